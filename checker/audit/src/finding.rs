@@ -172,7 +172,7 @@ mod tests {
         let first = broken.kept[0].to_string();
         assert_eq!(
             first,
-            "key-unknown: row 0 (n1 t, log index 0; in 9000 places in all, the next is n1 t, log index 1)"
+            "key-unknown: row 0 (n1 t, log index 0; also n1 t, log index 1; 9,000 locations in total)"
         );
         assert_eq!(findings.of(Invariant::EncPlain).findings, 0);
     }

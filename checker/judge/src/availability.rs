@@ -1,32 +1,35 @@
-//! AVAIL: when nothing is broken (any more), operations succeed within the recovery bound.
+//! AVAIL: while no fault is active, operations succeed within the recovery bound.
 //!
-//! Looked at are the beginning of the run and every moment at which the last active fault was
-//! healed. If the next fault comes before the bound is over, or the history ends, and nothing
-//! has succeeded by then, that moment says nothing. While the cluster can't serve by design
-//! (a majority must not apply what is committed), nothing is asked of it; the verdict says so.
-//! Between those moments service has to go on ([`crate::service`]). A finding names what ended the
-//! service ([`crate::cause`]), which may have been long before.
+//! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if
+//! nothing has succeeded yet when the next fault starts or the history ends, and the bound has not expired.
+//! Availability is not checked during an outage by design (a majority must not apply committed entries), and the
+//! verdict mentions such outages.
+//!
+//! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
+//! outage ([`crate::cause`]), which may be much earlier.
 
 use elle_rs::history::{Event, Kind, OutcomeEvent, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::StarvedTime;
 use keyquake_rollout::Outcome;
 
-use crate::calm::Calm;
 use crate::cause::{self, Cause};
 use crate::certified::Certified;
 use crate::due::DueTimes;
 use crate::expectations::Expectations;
+use crate::fault_free::FaultFreePeriod;
 use crate::finding::{Finding, Location};
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::run::{Judge, Run, Workload, count, inconclusive, seconds, valid, violated};
+use crate::run::{Checker, Run, Workload, inconclusive, seconds, valid, violated};
 use crate::service::Service;
 use crate::service_stop::{SHOWN, Scope, ServiceKind, ServiceStop};
+use crate::wording::count;
 use crate::unserved_majority;
 
 const ID: Invariant = Invariant::Avail;
 
-/// The service in all calms, and in those without the times in which the machine was starved.
+/// Checks availability twice: in all fault-free periods, and excluding the times in which the nodes were starved of
+/// CPU.
 pub(crate) struct Availability<'a> {
     of_all: ObservedService<'a>,
     without_starved_times: Option<ObservedService<'a>>,
@@ -47,7 +50,7 @@ impl<'a> Availability<'a> {
     }
 }
 
-impl Judge for Availability<'_> {
+impl Checker for Availability<'_> {
     fn event(&mut self, event: &Event) {
         self.of_all.event(event);
         if let Some(service) = &mut self.without_starved_times {
@@ -72,7 +75,7 @@ impl Judge for Availability<'_> {
     }
 }
 
-/// Times that may explain why the store was slow.
+/// Returns the times in which host load may explain why the store was slow.
 fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     match &expectations.busy[..] {
         [] => &expectations.starved,
@@ -80,19 +83,19 @@ fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     }
 }
 
-/// The service in these calms.
+/// The service that clients observed in a list of fault-free periods.
 struct ObservedService<'a> {
-    calms: &'a [Calm],
+    fault_free: &'a [FaultFreePeriod],
     service: Service<'a>,
     bound_ns: u64,
-    /// By calm that has begun, and workload.
+    /// The recovery of each workload, for each period that has started.
     recoveries: Vec<[Recovery; Workload::ALL.len()]>,
 }
 
 impl<'a> ObservedService<'a> {
     fn new(due: DueTimes<'a>, busy: &[StarvedTime], bound_ns: u64) -> Self {
         ObservedService {
-            calms: due.calms,
+            fault_free: due.fault_free,
             service: Service::new(due, busy, bound_ns),
             bound_ns,
             recoveries: Vec::new(),
@@ -101,20 +104,20 @@ impl<'a> ObservedService<'a> {
 
     fn event(&mut self, event: &Event) {
         self.service.event(event);
-        let has_begun = |next: &Calm| event.index() >= next.from;
-        while self.calms.get(self.recoveries.len()).is_some_and(has_begun) {
+        let has_started = |next: &FaultFreePeriod| event.index() >= next.from;
+        while self.fault_free.get(self.recoveries.len()).is_some_and(has_started) {
             self.recoveries.push(Default::default());
         }
-        let calm = self.recoveries.len().checked_sub(1);
-        let Some(calm) = calm.map(|last| &self.calms[last]) else {
+        let period = self.recoveries.len().checked_sub(1);
+        let Some(period) = period.map(|last| &self.fault_free[last]) else {
             return;
         };
-        let deadline_ns = calm
+        let deadline_ns = period
             .since_ns
-            .saturating_add(calm.recovers_within_ns(self.bound_ns));
+            .saturating_add(period.recovers_within_ns(self.bound_ns));
         let recoveries = self.recoveries.last_mut().into_iter().flatten();
         for (workload, recovery) in Workload::ALL.into_iter().zip(recoveries) {
-            recovery.take(event, calm, workload, deadline_ns);
+            recovery.take(event, period, workload, deadline_ns);
         }
     }
 
@@ -122,49 +125,49 @@ impl<'a> ObservedService<'a> {
         if run.stats.workloads.is_empty() {
             return None;
         }
-        let (calms, recoveries) = (self.calms, self.recoveries);
+        let (fault_free, recoveries) = (self.fault_free, self.recoveries);
         let interruptions = self.service.finish(&expectations.leaders);
         let mut outages = Outages::default();
-        let (mut judged, mut failed) = (0, 0);
+        let (mut checked, mut failed) = (0, 0);
         let mut longest = 0;
         let is_added_up = |stop: &ServiceStop| matches!(stop.scope, Scope::Kind(_));
         let stops = interruptions.stops.into_iter();
-        let stops = stops.filter(|stop| !is_refused_by_design(stop, expectations));
+        let stops = stops.filter(|stop| !is_rejected_by_design(stop, expectations));
         let (mut added_up, stops): (Vec<_>, Vec<_>) = stops.partition(is_added_up);
         for stop in stops {
-            judged += 1;
+            checked += 1;
             failed += 1;
             outages.add(stop.scope, Some(stop.since_ns), || {
-                ended(run, &stop, expectations)
+                service_stopped(run, &stop, expectations)
             });
         }
-        for (calm, recoveries) in calms.iter().zip(recoveries) {
+        for (period, recoveries) in fault_free.iter().zip(recoveries) {
             for (workload, recovery) in Workload::ALL.into_iter().zip(recoveries) {
                 match recovery {
                     Recovery::After(ns) => {
-                        judged += 1;
+                        checked += 1;
                         longest = longest.max(ns);
                     }
                     Recovery::Unknown | Recovery::Waiting(_) => {}
                     Recovery::Never(tried) => {
-                        judged += 1;
+                        checked += 1;
                         failed += 1;
-                        let last_ns = calm.last_ns[workload as usize];
+                        let last_ns = period.last_ns[workload as usize];
                         outages.add(Scope::Workload(workload), last_ns, || {
-                            not_recovered(run, calm, workload, &tried, expectations)
+                            not_recovered(run, period, workload, &tried, expectations)
                         });
                     }
                 }
             }
         }
-        // If the whole cluster had no service, its nodes are not reported one by one.
+        // Cluster-wide outages go first, so that they suppress the findings for individual nodes.
         added_up.sort_by_key(|stop| matches!(stop.scope, Scope::Kind(kind) if kind.node.is_some()));
         for stop in added_up {
             let Scope::Kind(kind) = stop.scope else {
                 continue;
             };
             if !outages.covers(kind) && !is_down_by_a_step(run, kind, &stop) {
-                judged += 1;
+                checked += 1;
                 failed += 1;
                 outages.add(stop.scope, Some(stop.since_ns), || {
                     not_served(run, &stop, kind, expectations)
@@ -179,31 +182,33 @@ impl<'a> ObservedService<'a> {
         {
             return Some(verdict);
         }
-        let moments = count(calms.len(), "fault-free period");
-        // A store without service is not reported as slow too.
+        let periods = count(fault_free.len(), "fault-free period");
+        // An outage is not also reported as a stall or slowdown.
         let is_served = findings.is_empty();
         let stalls = interruptions.stalls.filter(|_| is_served);
         let slowdown = interruptions.slowdown.filter(|_| is_served);
         Some(
             if let Some(slowdown) = slowdown.as_ref().filter(|one| one.is_certain) {
-                let reason = "the store was slower than at other times of the run".to_owned();
+                let reason = "The store became slower during the run".to_owned();
                 violated(ID, reason, vec![slowdown.finding()])
             } else if let Some(stalls) = stalls {
-                let reason = "the store, or a node, stopped again and again".to_owned();
+                let reason = "The store or one of its nodes stalled repeatedly".to_owned();
                 violated(ID, reason, vec![stalls])
             } else if !findings.is_empty() {
                 let reason = format!(
-                    "{failed} of {judged} times, a workload or a node did not recover within {bound}"
+                    "A workload or node did not recover within {bound} in {failed} of {}",
+                    count(checked, "check")
                 );
                 violated(ID, reason, findings)
             } else if let Some(slowdown) = slowdown {
                 let reason = format!(
-                    "{}. Other users of the host's disk can cause this too; repeat the run on an idle host",
+                    "Possible slowdown: {}. Other users of the host's disk can cause this too; repeat the run on \
+                     an idle host",
                     slowdown.finding().explanation
                 );
                 inconclusive(ID, reason)
-            } else if judged == 0 {
-                let reason = format!("none of {moments} was long enough to check recovery");
+            } else if checked == 0 {
+                let reason = format!("No fault-free period was long enough to check recovery (the run had {periods})");
                 inconclusive(ID, reason)
             } else {
                 let (longest, outages) = (seconds(longest), by_design(run.events));
@@ -212,7 +217,7 @@ impl<'a> ObservedService<'a> {
                     None => "; without a probe, outages during operator steps were not checked",
                 };
                 let reason = format!(
-                    "served in {moments}, slowest recovery {longest}, limit {bound}{outages}{probe}"
+                    "Served in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
                 );
                 valid(ID, reason)
             },
@@ -220,8 +225,10 @@ impl<'a> ObservedService<'a> {
     }
 }
 
-/// What holds of a verdict that was made as if the machine had always had time for the store. If it is violated,
-/// it is made `again` without the times when it had not: what only those show does not count.
+/// Discounts violations that CPU starvation may have caused.
+///
+/// `verdict` ignores the host's load. If it is violated, `again` repeats the check without the `starved` times. A
+/// violation that disappears in the second check makes the verdict inconclusive.
 pub(crate) fn without_starved_times(
     verdict: Option<InvariantVerdict>,
     starved: &[StarvedTime],
@@ -236,7 +243,7 @@ pub(crate) fn without_starved_times(
     again.or_else(|| Some(inconclusive(ID, too_busy(&violated.reason, starved))))
 }
 
-/// Why a finding does not count.
+/// Returns the reason for a verdict that is inconclusive because of CPU starvation.
 fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     let all = starved.iter().map(|time| time.until_ns - time.from_ns);
     format!(
@@ -246,7 +253,7 @@ fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     )
 }
 
-/// Says of operations that a majority did not serve them while faults lasted that left it alone.
+/// Returns a violation if an intact majority did not serve some operations during faults.
 fn not_served_under_faults(
     run: &Run<'_>,
     stops: &[ServiceStop],
@@ -255,15 +262,15 @@ fn not_served_under_faults(
     let bound_ns = expectations.recovery_bound_ns;
     let findings = unserved_majority::findings(run, stops, bound_ns);
     let reason = format!(
-        "while faults lasted that left a majority alone, it did not serve {} for longer than {}",
-        count(findings.len(), "kind of operation"),
-        words::time(bound_ns)
+        "An intact majority did not serve {} for more than {} during faults",
+        count(findings.len(), "operation type"),
+        seconds(bound_ns)
     );
     (!findings.is_empty()).then(|| violated(ID, reason, findings))
 }
 
-/// Says of operations in another history that one kind of them was not served.
-pub(crate) fn not_served_elsewhere(
+/// Returns a violation if some type of operation in an object history was not served.
+pub(crate) fn not_served_in_objects(
     run: &Run<'_>,
     stops: &[ServiceStop],
     expectations: &Expectations,
@@ -271,17 +278,17 @@ pub(crate) fn not_served_elsewhere(
     if stops.iter().any(|stop| !stop.majority.is_empty()) {
         return not_served_under_faults(run, stops, expectations);
     }
-    // If the whole cluster had no service, its nodes are not reported one by one.
-    let is_told = |kind: ServiceKind, stop: &ServiceStop| {
+    // A cluster-wide outage is not also reported for each node.
+    let is_covered = |kind: ServiceKind, stop: &ServiceStop| {
         let anywhere = Scope::Kind(ServiceKind { node: None, ..kind });
-        let told = (anywhere, &stop.command);
-        kind.node.is_some() && stops.iter().any(|stop| (stop.scope, &stop.command) == told)
+        let reported = (anywhere, &stop.command);
+        kind.node.is_some() && stops.iter().any(|stop| (stop.scope, &stop.command) == reported)
     };
     let findings = stops.iter().filter_map(|stop| match stop.scope {
         Scope::Kind(kind)
-            if !is_told(kind, stop)
+            if !is_covered(kind, stop)
                 && !is_down_by_a_step(run, kind, stop)
-                && !is_refused_by_design(stop, expectations) =>
+                && !is_rejected_by_design(stop, expectations) =>
         {
             Some(not_served(run, stop, kind, expectations))
         }
@@ -289,22 +296,22 @@ pub(crate) fn not_served_elsewhere(
     });
     let findings: Vec<_> = findings.collect();
     let reason = format!(
-        "{} went without service for longer than {}",
-        count(findings.len(), "kind of operation"),
-        words::time(expectations.recovery_bound_ns)
+        "{} did not succeed for more than {}",
+        count(findings.len(), "operation type"),
+        seconds(expectations.recovery_bound_ns)
     );
     (!findings.is_empty()).then(|| violated(ID, reason, findings))
 }
 
-/// Whether the missing service is that of changes at one node, in a store where only the leader takes them.
-fn is_refused_by_design(stop: &ServiceStop, expectations: &Expectations) -> bool {
+/// Returns whether the outage only affects writes on one node, in a store where only the leader accepts writes.
+fn is_rejected_by_design(stop: &ServiceStop, expectations: &Expectations) -> bool {
     let is_change_at_node =
         matches!(stop.scope, Scope::Kind(kind) if kind.changes && kind.node.is_some());
     is_change_at_node && expectations.changes_at_leader_only
 }
 
-/// Whether an operator's step touched the node since its last success, and it is not known to serve
-/// behind it: it may have been removed, or have halted by right.
+/// Returns whether an operator step affected the node after its last success, and left it not known to be serving.
+/// The node may have been removed, or may have halted as expected.
 fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bool {
     let Some(node) = kind.node else { return false };
     let steps = |step: u32| {
@@ -329,7 +336,7 @@ fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bo
     last.is_some_and(|outcome| outcome.observed.parse() != Ok(Outcome::Serves))
 }
 
-/// The outages by design that the verdict leaves out, in words.
+/// Describes the outages by design that were not checked, as a suffix for the verdict's reason.
 fn by_design(events: &[Event]) -> String {
     let mut reasons = events.iter().filter_map(|event| match event {
         Event::Outage(outage) if outage.begins => Some(outage),
@@ -338,23 +345,23 @@ fn by_design(events: &[Event]) -> String {
     match (reasons.next(), reasons.count()) {
         (None, _) => String::new(),
         (Some(first), others) => format!(
-            "; nothing was asked of it during {} by design (at {}: {})",
+            "; not checked during {} by design (first at {}: {})",
             count(1 + others, "outage"),
-            words::time(first.time_ns),
+            seconds(first.time_ns),
             first.reason
         ),
     }
 }
 
-/// Whether the operations of a workload succeed again in a calm.
+/// The recovery of a workload in one fault-free period.
 enum Recovery {
-    /// None has succeeded so far; these were tried, by the index of their invocations.
+    /// No operation has succeeded yet. Holds the invocation indices of the attempts.
     Waiting(Vec<u64>),
-    /// One succeeded after this many nanoseconds.
+    /// An operation succeeded after this many nanoseconds.
     After(u64),
-    /// The calm was too short, or no operation was tried.
+    /// The period was too short, or no operation was attempted.
     Unknown,
-    /// The bound went by, and these were tried.
+    /// The bound expired without a success. Holds the invocation indices of the attempts.
     Never(Vec<u64>),
 }
 
@@ -365,12 +372,12 @@ impl Default for Recovery {
 }
 
 impl Recovery {
-    fn take(&mut self, event: &Event, calm: &Calm, workload: Workload, deadline_ns: u64) {
+    fn take(&mut self, event: &Event, period: &FaultFreePeriod, workload: Workload, deadline_ns: u64) {
         let Recovery::Waiting(tried) = self else {
             return;
         };
         let now_ns = event.time_ns();
-        if calm.until_ns.is_some_and(|until| now_ns > until) {
+        if period.until_ns.is_some_and(|until| now_ns > until) {
             *self = Recovery::Unknown;
         } else if now_ns > deadline_ns {
             *self = match std::mem::take(tried) {
@@ -381,7 +388,7 @@ impl Recovery {
             && Workload::of(&op.action) == workload
         {
             match op.kind {
-                Kind::Ok => *self = Recovery::After(now_ns - calm.since_ns.min(now_ns)),
+                Kind::Ok => *self = Recovery::After(now_ns - period.since_ns.min(now_ns)),
                 Kind::Invoke => tried.push(op.index),
                 Kind::Fail | Kind::Info => {}
             }
@@ -389,28 +396,28 @@ impl Recovery {
     }
 }
 
-/// Times without service; one that outlasts several faults is told once.
+/// The outages found so far. An outage that spans several faults is reported once.
 #[derive(Default)]
 struct Outages {
-    /// What had no service, and when an operation had succeeded last.
-    told: Vec<(Scope, Option<u64>)>,
+    /// The scope of each reported outage, and the time of the last success before it.
+    reported: Vec<(Scope, Option<u64>)>,
     findings: Vec<Finding>,
 }
 
 impl Outages {
-    /// Whether the reason that a service was missed for is told.
+    /// Returns whether a reported outage already explains why this type of operation was not served.
     fn covers(&self, kind: ServiceKind) -> bool {
-        self.told.iter().any(|(scope, _)| match scope {
+        self.reported.iter().any(|(scope, _)| match scope {
             Scope::Workload(workload) => workload.name() == kind.workload,
             Scope::Node(node) => Some(*node) == kind.node,
-            Scope::Kind(told) => told.node.is_none() || told.node == kind.node,
+            Scope::Kind(reported) => reported.node.is_none() || reported.node == kind.node,
         })
     }
 
     fn add(&mut self, scope: Scope, last_ns: Option<u64>, finding: impl FnOnce() -> Finding) {
         let which = (scope, last_ns);
-        if !self.told.contains(&which) {
-            self.told.push(which);
+        if !self.reported.contains(&which) {
+            self.reported.push(which);
             self.findings.push(finding());
         }
     }
@@ -418,52 +425,53 @@ impl Outages {
 
 fn not_recovered(
     run: &Run<'_>,
-    calm: &Calm,
+    period: &FaultFreePeriod,
     workload: Workload,
     tried: &[u64],
     expectations: &Expectations,
 ) -> Finding {
-    let last_ns = calm.last_ns[workload as usize];
-    let cause = last_ns.and_then(|last| cause::between(run, last, calm.since_ns));
-    let bound = words::time(calm.recovers_within_ns(expectations.recovery_bound_ns));
-    let (name, since) = (workload.name(), words::time(calm.since_ns));
-    let tries = format!("though no fault was active; {} were tried", tried.len());
+    let last_ns = period.last_ns[workload as usize];
+    let cause = last_ns.and_then(|last| cause::between(run, last, period.since_ns));
+    let bound = seconds(period.recovers_within_ns(expectations.recovery_bound_ns));
+    let (name, since) = (workload.name(), seconds(period.since_ns));
+    let attempts = count(tried.len(), "attempt");
+    let tries = format!("although no fault was active ({attempts})");
     let explanation = match (cause, last_ns) {
-        (Some(Cause { fault, words }), Some(last)) if fault.is_none() || fault != calm.fault => {
+        (Some(Cause { fault, description }), Some(last)) if fault.is_none() || fault != period.fault => {
             format!(
-                "no {name} operation succeeded after {}, when {words}; nor for {bound} after {} at \
-                 {since}, {tries}",
-                words::time(last),
-                calm.what,
+                "no {name} operation succeeded after {}, when {description}. The outage continued for {bound} \
+                 after {} at {since}, {tries}",
+                seconds(last),
+                period.start_event,
             )
         }
         _ => format!(
             "after {} at {since}, no {name} operation succeeded for {bound}, {tries}",
-            calm.what
+            period.start_event
         ),
     };
-    unavailable(last_ns.unwrap_or(calm.since_ns), tried, explanation)
+    unavailable(last_ns.unwrap_or(period.since_ns), tried, explanation)
 }
 
-/// Service that has ended in the middle of a calm.
-fn ended(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectations) -> Finding {
+/// Returns the finding for an outage that started in the middle of a fault-free period.
+fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectations) -> Finding {
     let (since, bound) = (
-        words::time(stop.since_ns),
-        words::time(expectations.recovery_bound_ns),
+        seconds(stop.since_ns),
+        seconds(expectations.recovery_bound_ns),
     );
     let cause = cause::between(run, stop.since_ns, stop.until_ns);
-    let when = cause.map_or_else(
-        || "nothing was done to the cluster".to_owned(),
-        |cause| cause.words,
+    let cause = cause.map_or_else(
+        || "No exit, fault or step explains it".to_owned(),
+        |cause| format!("It started when {}", cause.description),
     );
     let scope = match stop.scope {
         Scope::Workload(workload) => format!("no {} operation succeeded", workload.name()),
-        Scope::Node(node) => format!("no operation at {} succeeded", words::node(node)),
+        Scope::Node(node) => format!("no operation on {} succeeded", words::node(node)),
         Scope::Kind(kind) => format!("no {kind} succeeded"),
     };
     let explanation = format!(
-        "{scope} for {bound} after {since}, when {when}; no fault was active, and {} were tried",
-        stop.tried.count
+        "{scope} for {bound} after {since}, although no fault was active ({}). {cause}",
+        count(stop.tried.count, "attempt")
     );
     let mut finding = unavailable(stop.since_ns, &stop.tried.first, explanation);
     if let Scope::Node(node) = stop.scope {
@@ -472,7 +480,8 @@ fn ended(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectations) -> Find
     finding
 }
 
-/// A kind of operation that had no success for longer than the bound, the calms added up.
+/// Returns the finding for a type of operation that did not succeed for longer than the bound, summed over several
+/// fault-free periods.
 fn not_served(
     run: &Run<'_>,
     stop: &ServiceStop,
@@ -480,11 +489,11 @@ fn not_served(
     expectations: &Expectations,
 ) -> Finding {
     let since = match stop.since_ns {
-        0 => "since the run began".to_owned(),
+        0 => "since the start of the run".to_owned(),
         last_ns => {
             let cause = cause::between(run, last_ns, stop.until_ns);
-            let cause = cause.map_or_else(String::new, |cause| format!(", when {}", cause.words));
-            format!("after {}{cause}", words::time(last_ns))
+            let cause = cause.map_or_else(String::new, |cause| format!(", when {}", cause.description));
+            format!("after {}{cause}", seconds(last_ns))
         }
     };
     let what = match &stop.command {
@@ -492,11 +501,10 @@ fn not_served(
         None => kind.to_string(),
     };
     let explanation = format!(
-        "no {what} succeeded {since}; until {} that was more than {} without an active \
-         fault, and {} were tried",
-        words::time(stop.until_ns),
-        words::time(expectations.recovery_bound_ns),
-        stop.tried.count
+        "no {what} succeeded {since}. By {}, the outage had lasted for more than {} of fault-free time ({})",
+        seconds(stop.until_ns),
+        seconds(expectations.recovery_bound_ns),
+        count(stop.tried.count, "attempt")
     );
     let mut finding = unavailable(stop.since_ns, &stop.tried.first, explanation);
     finding.about = stop.command.clone();

@@ -1,4 +1,4 @@
-//! The report of the checker on a history, as the verdict on an invariant.
+//! Converts the reports of `elle-rs` into invariant verdicts.
 
 use elle_rs::levels::Level;
 use elle_rs::linear::{self, Method, Outcome, PartReport};
@@ -8,8 +8,10 @@ use keyquake_invariants::Invariant;
 
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
+use crate::wording::{count, grouped};
 
-/// The verdict on operations: violated if any part is, else inconclusive if any is undecided.
+/// Returns the verdict for a linearizability report. It is violated if any part of the history is violated, and
+/// otherwise inconclusive if any part is undecided.
 pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     let mut findings = Vec::new();
     let mut undecided: Vec<(u64, &str)> = Vec::new();
@@ -22,35 +24,34 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     }
     let sum = |of: fn(&PartReport) -> u64| report.parts.iter().map(of).sum::<u64>();
     let (operations, pending) = (sum(|part| part.operations), sum(|part| part.pending));
-    let rests_on = format!(
-        "{operations} operations in {}, {pending} of them pending{}",
-        match report.parts.len() {
-            1 => "1 part".to_owned(),
-            parts => format!("{parts} parts"),
-        },
+    let summary = format!(
+        "{} in {}, {} indeterminate{}",
+        count(operations, "operation"),
+        count(report.parts.len(), "part"),
+        grouped(pending),
         describe_search(report),
     );
-    // The smallest is the one to look at.
+    // Report the smallest undecided part, which is the easiest to inspect.
     undecided.sort_by_key(|&(operations, _)| operations);
     let (verdict, reason) = match (findings.len(), undecided.first(), &report.torn) {
         (1.., ..) => {
-            let parts = findings.len();
-            let broken = format!("not linearizable in {parts} of {rests_on}");
+            let parts = count(findings.len(), "part");
+            let broken = format!("Not linearizable in {parts}; checked {summary}");
             (Verdict::Violated, broken)
         }
         (0, Some((_, reason)), None) => (
             Verdict::Inconclusive,
-            format!("undecided: {reason}; looked at {rests_on}"),
+            format!("Undecided: {reason}; checked {summary}"),
         ),
         (0, Some((_, reason)), Some(torn)) => (
             Verdict::Inconclusive,
-            format!("{torn}; what is left is undecided: {reason}; looked at {rests_on}"),
+            format!("Undecided: {reason}; {torn}; checked {summary}"),
         ),
         (0, None, Some(torn)) => (
             Verdict::Inconclusive,
-            format!("{torn}; what is left is linearizable: {rests_on}"),
+            format!("Incomplete history: {torn}; the rest is linearizable: {summary}"),
         ),
-        (0, None, None) => (Verdict::Valid, format!("an order explains all: {rests_on}")),
+        (0, None, None) => (Verdict::Valid, format!("Linearizable: {summary}")),
     };
     InvariantVerdict {
         id: Invariant::Lin.into(),
@@ -60,7 +61,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     }
 }
 
-/// The number of parts that had to be searched, and why the first one had to be.
+/// Describes how many parts needed a search, and why the first of them did.
 fn describe_search(report: &linear::Report) -> String {
     let is_searched = |part: &&PartReport| part.method == Method::Search;
     let searched = || report.parts.iter().filter(is_searched);
@@ -69,12 +70,12 @@ fn describe_search(report: &linear::Report) -> String {
         searched().find_map(|part| part.note.as_ref()),
     ) {
         (0, _) => String::new(),
-        (count, Some(note)) => format!(", {count} searched ({note})"),
-        (count, None) => format!(", {count} searched"),
+        (parts, Some(note)) => format!(", {} searched ({note})", count(parts, "part")),
+        (parts, None) => format!(", {} searched", count(parts, "part")),
     }
 }
 
-/// The id of an isolation level in verdicts.
+/// Returns the invariant ID that verdicts use for an isolation level.
 fn level_id(level: Level) -> &'static str {
     match level {
         Level::StrictSerializable => Invariant::Sser.as_str(),
@@ -93,35 +94,40 @@ fn level_id(level: Level) -> &'static str {
     }
 }
 
+/// Returns the verdict for a report on transactions. Its ID is that of the isolation level.
 pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
     let counts = report.outcome.counts;
     let level = report.outcome.level.name();
-    let mut rests_on = format!(
-        "{} transactions on {} keys, {} reads and {} writes, and {} pending transactions",
-        counts.committed, counts.keys, counts.reads, counts.appends, counts.indeterminate
+    let mut summary = format!(
+        "{} on {} ({}, {}), {} indeterminate",
+        count(counts.committed, "transaction"),
+        count(counts.keys, "key"),
+        count(counts.reads, "read"),
+        count(counts.appends, "write"),
+        grouped(counts.indeterminate)
     );
     for note in &report.notes {
-        rests_on += &format!("; {note}");
+        summary += &format!("; {note}");
     }
     let (verdict, reason, findings) = match (&report.outcome.decision, &report.vacuous) {
         (Decision::Valid, Some(reason)) => (
             Verdict::Inconclusive,
-            format!("nothing to judge {level} by: {reason}; looked at {rests_on}"),
+            format!("Too little data to check {level}: {reason}; checked {summary}"),
             Vec::new(),
         ),
         (Decision::Valid, None) => (
             Verdict::Valid,
-            format!("nothing that {level} forbids; it rests on {rests_on}"),
+            format!("Satisfies {level}: {summary}"),
             Vec::new(),
         ),
         (Decision::Undecided { reason }, _) => (
             Verdict::Inconclusive,
-            format!("undecided at {level}: {reason}; looked at {rests_on}"),
+            format!("Undecided at {level}: {reason}; checked {summary}"),
             Vec::new(),
         ),
         (Decision::Violated { findings }, _) => (
             Verdict::Violated,
-            format!("not {level}; looked at {rests_on}"),
+            format!("Violates {level}; checked {summary}"),
             findings.iter().cloned().map(Finding::from).collect(),
         ),
     };

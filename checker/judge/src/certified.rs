@@ -1,14 +1,15 @@
-//! What shows the verdicts of the consistency checkers, for a verifier that shares no code with them.
+//! Certificates for the verdicts of the consistency checkers. An independent verifier can check them.
 
 use elle_rs::certificate::Certificate;
 
 use crate::judgement::{InvariantVerdict, Judgement, Stats, Verdict};
+use crate::wording::grouped;
 
-/// Operations that a certificate can put in an order: each takes 8 bytes in memory, and about as many in
+/// The maximum number of operations in a certificate's witness. Each takes 8 bytes in memory, and about as many in
 /// the file.
 pub(crate) const OPERATIONS_MAX: u64 = 10_000_000;
 
-/// The judgement of a history, with its certificates.
+/// The verdicts on a history, with their certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {
     pub judgement: Judgement,
@@ -26,7 +27,7 @@ pub struct Certified {
 }
 
 impl Certified {
-    /// An inconclusive verdict has no certificate.
+    /// Returns the entry for an inconclusive verdict, which has no certificate.
     pub(crate) fn nothing(verdict: &InvariantVerdict) -> Certified {
         Certified {
             invariant: verdict.id.clone(),
@@ -34,7 +35,7 @@ impl Certified {
         }
     }
 
-    /// Certifies what was decided. `operations` would have to stand in the order that shows it is valid.
+    /// Certifies a verdict. `operations` is the number of operations that the witness of a valid verdict would list.
     pub(crate) fn new(
         verdict: &InvariantVerdict,
         stats: &Stats,
@@ -44,10 +45,12 @@ impl Certified {
         let certificate = match verdict.verdict {
             Verdict::Inconclusive => return Certified::nothing(verdict),
             Verdict::Valid if stats.torn.is_some() => {
-                Err("the history is torn, so what it shows is not all".to_owned())
+                Err("the history is truncated, so some operations are missing".to_owned())
             }
             Verdict::Valid if operations > OPERATIONS_MAX => Err(format!(
-                "an order of {operations} operations is too long to be kept; the most is {OPERATIONS_MAX}"
+                "a witness of {} operations is too large to store; the limit is {}",
+                grouped(operations),
+                grouped(OPERATIONS_MAX)
             )),
             Verdict::Valid | Verdict::Violated => certificate(entries(stats)),
         };
@@ -58,7 +61,7 @@ impl Certified {
     }
 }
 
-/// Invocations and completions in the history.
+/// Returns the number of invocations and completions in the history.
 fn entries(stats: &Stats) -> u64 {
     let workloads = stats.workloads.values();
     workloads

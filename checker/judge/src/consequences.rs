@@ -1,10 +1,11 @@
-//! What operators' steps do to clients: anomalies that a rule of the rollout forbids by its own name.
+//! Attributes client-visible anomalies to the operator steps that may have caused them.
 //!
-//! Nothing is looked for here: what LIN, SSER, DUR, ERR and AVAIL found is set beside what was
-//! being done to the cluster at that moment. ROL-BARRIER is about operations under way while phase
-//! 2 is turned on, and about writes never succeeding again after it. A store that does the same to
-//! clients before there is a barrier does it without one, and then the barrier is not named.
-//! ROL-HALT is about the answers of a member that has halted.
+//! This module finds no new anomalies. It correlates the findings of LIN, SSER, DUR, ERR and AVAIL with the steps
+//! that were in progress, and repeats them under a rollout invariant:
+//!
+//! - ROL-BARRIER covers operations that were in flight while phase 2 was enabled, and writes that never succeed
+//!   afterwards. An anomaly that also occurred before the barrier is not attributed to it.
+//! - ROL-HALT covers responses from a member that has halted.
 
 use elle_rs::history::words;
 use keyquake_invariants::Invariant;
@@ -14,9 +15,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::run::{Operation, Run, count, violated};
+use crate::run::{Operation, Run, violated};
+use crate::wording::count;
 
-/// Adds what the others' findings say of the rollout to its invariants.
+/// Copies the findings that a step may have caused to the corresponding rollout invariant.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     let named = operations(invariants);
     if named.is_empty() {
@@ -24,32 +26,32 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     }
     let of_findings = run
         .operations()
-        .filter(|operation| named.contains(&operation.asked.index));
+        .filter(|operation| named.contains(&operation.invocation.index));
     let operations: FxHashMap<u64, Operation<'_>> = of_findings
-        .map(|operation| (operation.asked.index, operation))
+        .map(|operation| (operation.invocation.index, operation))
         .collect();
     let barriers = barriers(run);
     let halts = halts(run);
     let (mut at_barriers, mut of_halted) = (Vec::new(), Vec::new());
-    for finding in broken(invariants, &Invariant::OF_CLIENTS) {
+    for finding in findings_of(invariants, &Invariant::OF_CLIENTS) {
         let of_finding = || finding.ops.iter().filter_map(|op| operations.get(op));
-        let met = |barrier: &&Barrier| {
-            of_finding().any(|op| barrier.met(run, op))
-                && !before(run, barrier, &finding.anomaly, invariants, &operations)
+        let overlaps = |barrier: &&Barrier| {
+            of_finding().any(|op| barrier.overlaps(run, op))
+                && !occurred_before(run, barrier, &finding.anomaly, invariants, &operations)
         };
-        if let Some(barrier) = barriers.iter().find(met) {
+        if let Some(barrier) = barriers.iter().find(overlaps) {
             at_barriers.push(explained_by(finding, &barrier.describe()));
         }
-        let answered = |halt: &&Halt| of_finding().any(|op| halt.answered(op));
-        if let Some(halt) = halts.iter().find(answered) {
+        let served = |halt: &&Halt| of_finding().any(|op| halt.served(op));
+        if let Some(halt) = halts.iter().find(served) {
             of_halted.push(explained_by(finding, &halt.describe()));
         }
     }
-    for finding in broken(invariants, &[Invariant::Avail]) {
+    for finding in findings_of(invariants, &[Invariant::Avail]) {
         let first = finding.ops.first().and_then(|op| operations.get(op));
-        let since = first.map(|operation| operation.asked.time_ns);
-        let never_ended = |barrier: &&Barrier| since.is_some_and(|at| barrier.never_ended(run, at));
-        if let Some(barrier) = barriers.iter().find(never_ended) {
+        let since = first.map(|operation| operation.invocation.time_ns);
+        let was_never_lifted = |barrier: &&Barrier| since.is_some_and(|at| barrier.was_never_lifted(run, at));
+        if let Some(barrier) = barriers.iter().find(was_never_lifted) {
             at_barriers.push(explained_by(finding, &barrier.describe()));
         }
     }
@@ -57,17 +59,17 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     add_findings(invariants, Invariant::RolHalt, of_halted);
 }
 
-/// The operations that [`add`] asks about, by the index of their invocations.
+/// Returns the invocation indices of the operations that [`add`] needs.
 pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
     let findings =
-        broken(invariants, &Invariant::OF_CLIENTS).chain(broken(invariants, &[Invariant::Avail]));
+        findings_of(invariants, &Invariant::OF_CLIENTS).chain(findings_of(invariants, &[Invariant::Avail]));
     findings
         .flat_map(|finding| finding.ops.iter().copied())
         .collect()
 }
 
-/// Whether clients met with the same before phase 2 was turned on.
-fn before(
+/// Returns whether clients saw the same anomaly before phase 2 was enabled.
+fn occurred_before(
     run: &Run<'_>,
     barrier: &Barrier,
     anomaly: &str,
@@ -79,12 +81,12 @@ fn before(
         ended.is_some_and(|at| run.time_at(at) < barrier.from_ns)
     };
     let mut same =
-        broken(invariants, &Invariant::OF_CLIENTS).filter(|finding| finding.anomaly == anomaly);
+        findings_of(invariants, &Invariant::OF_CLIENTS).filter(|finding| finding.anomaly == anomaly);
     same.any(|finding| !finding.ops.is_empty() && finding.ops.iter().all(was_over))
 }
 
-/// The findings under these invariants.
-fn broken<'a>(
+/// Returns the findings of these invariants.
+fn findings_of<'a>(
     invariants: &'a [InvariantVerdict],
     ids: &'a [Invariant],
 ) -> impl Iterator<Item = &'a Finding> {
@@ -101,12 +103,12 @@ fn explained_by(finding: &Finding, when: &str) -> Finding {
     }
 }
 
-/// Adds findings to an invariant, which may not have been judged so far.
+/// Adds findings to an invariant, and creates its verdict if it has none yet.
 fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findings: Vec<Finding>) {
     if findings.is_empty() {
         return;
     }
-    let reason = format!("clients met with {}", count(findings.len(), "finding"));
+    let reason = count(findings.len(), "client-visible finding");
     match invariants.iter_mut().find(|one| one.id == id) {
         None => invariants.push(violated(id, reason, findings)),
         Some(judged) => {
@@ -120,11 +122,11 @@ fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findi
     }
 }
 
-/// Phase 2 being turned on.
+/// The period in which phase 2 was being enabled.
 struct Barrier {
-    /// From the moment when the call was about to be made …
+    /// The time just before the call was made.
     from_ns: u64,
-    /// … until its answer was there.
+    /// The time at which its response arrived.
     until_ns: u64,
 }
 
@@ -132,7 +134,7 @@ fn barriers(run: &Run<'_>) -> Vec<Barrier> {
     let call = Call::EnableRaftEnvelope.to_string();
     let cutover = SubjectKind::Call { call };
     let calls = run.timeline.outcomes.iter().filter(|outcome| {
-        // Where phase 2 is on already, the call changes nothing.
+        // If phase 2 is already enabled, the call has no effect.
         outcome.facts.subject.kind == cutover
             && outcome.event.invariant != Invariant::RolIdempotent
             && matches!(
@@ -151,34 +153,35 @@ fn barriers(run: &Run<'_>) -> Vec<Barrier> {
 }
 
 impl Barrier {
-    /// Whether an operation was under way while it stood.
-    fn met(&self, run: &Run<'_>, operation: &Operation<'_>) -> bool {
+    /// Returns whether the operation is a write that was in flight during the barrier.
+    fn overlaps(&self, run: &Run<'_>, operation: &Operation<'_>) -> bool {
         let ended = operation.pair.complete.map(|at| run.time_at(at));
-        operation.asked.time_ns <= self.until_ns
+        operation.invocation.time_ns <= self.until_ns
             && ended.is_none_or(|ended| ended >= self.from_ns)
-            && changes(&operation.asked.action)
+            && changes(&operation.invocation.action)
     }
 
-    /// Whether it never ended, for all that clients know: what failed from a moment on came after it,
-    /// and no write has succeeded since. (One that was sent before may be answered a little later.)
-    fn never_ended(&self, run: &Run<'_>, since_ns: u64) -> bool {
+    /// Returns whether the barrier was never lifted, as far as clients can observe. That is the case if the outage at
+    /// `since_ns` started no earlier than the barrier, and no write that was sent after the barrier succeeded. Writes
+    /// that were sent earlier don't count, because their responses may arrive late.
+    fn was_never_lifted(&self, run: &Run<'_>, since_ns: u64) -> bool {
         let succeeded = |operation: &Operation<'_>| {
-            let is_later = operation.asked.time_ns > self.until_ns;
-            is_later && operation.answer.is_some() && changes(&operation.asked.action)
+            let is_later = operation.invocation.time_ns > self.until_ns;
+            is_later && operation.response.is_some() && changes(&operation.invocation.action)
         };
         since_ns >= self.from_ns && !run.operations().any(|operation| succeeded(&operation))
     }
 
     fn describe(&self) -> String {
         format!(
-            "phase 2 was turned on between {} and {}",
+            "phase 2 was enabled between {} and {}",
             words::time(self.from_ns),
             words::time(self.until_ns)
         )
     }
 }
 
-/// The time in which a member has halted, and was not started anew.
+/// A period in which a member was halted and had not been restarted.
 struct Halt {
     node: u16,
     from_ns: u64,
@@ -194,11 +197,11 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
         let (Some(node), Some(observed)) = (event.node, observed) else {
             continue;
         };
-        // What was found of its files or keys says nothing of its process.
+        // An outcome about the node's files or keys does not show the state of its process.
         if matches!(observed, Outcome::Changed | Outcome::Unchanged) {
             continue;
         }
-        // Any other outcome of a node ends what was before: it was started, or has halted again.
+        // Any other outcome ends the node's previous halt: it was either restarted or has halted again.
         for halt in halts.iter_mut().filter(|halt| halt.node == node) {
             halt.until_ns.get_or_insert(event.time_ns);
         }
@@ -216,20 +219,21 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
 }
 
 impl Halt {
-    /// Whether it is this member that answered a read, after it had halted. A write it may send on.
-    fn answered(&self, operation: &Operation<'_>) -> bool {
-        let Some(answer) = operation.answer else {
+    /// Returns whether this member served the read while it was halted. Writes don't count, because it may forward
+    /// them.
+    fn served(&self, operation: &Operation<'_>) -> bool {
+        let Some(response) = operation.response else {
             return false;
         };
-        operation.asked.node == Some(self.node)
-            && !changes(&operation.asked.action)
-            && operation.asked.time_ns >= self.from_ns
-            && self.until_ns.is_none_or(|until| answer.time_ns <= until)
+        operation.invocation.node == Some(self.node)
+            && !changes(&operation.invocation.action)
+            && operation.invocation.time_ns >= self.from_ns
+            && self.until_ns.is_none_or(|until| response.time_ns <= until)
     }
 
     fn describe(&self) -> String {
         format!(
-            "{} had halted at {}, and answered",
+            "{} served a read after it had halted at {}",
             words::node(self.node),
             words::time(self.from_ns)
         )

@@ -39,11 +39,11 @@ impl CheckContext {
         })
     }
 
-    /// Returns when service is due: first regardless of the host's load, then without the times in which it was starved.
+    /// Returns the times in which service is due, both including and excluding the times of CPU starvation.
     pub fn due(&self) -> [DueTimes<'_>; 2] {
-        let calms = [&self.survey.calms, &self.survey.without_starved_times];
+        let fault_free = [&self.survey.fault_free, &self.survey.without_starved_times];
         [0, 1].map(|at: usize| DueTimes {
-            calms: &calms[at].found,
+            fault_free: &fault_free[at].found,
             majorities: &self.majorities[at],
             halted: &self.halted,
         })

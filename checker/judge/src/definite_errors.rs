@@ -1,43 +1,45 @@
-//! ERR: an operation answered with a definite error took no effect.
+//! ERR: an operation that failed with a definite error has no effect.
 
 use elle_rs::Finding;
 use elle_rs::history::pairs::{Outcome, Pair};
-use elle_rs::history::{Action, Event, Key, Step, Value, words};
+use elle_rs::history::{Action, Event, Key, Step, Value};
 use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::InvariantVerdict;
-use crate::run::{Judge, Operation, Run, anomalies, valid, violated};
+use crate::run::{Checker, Operation, Run, anomalies, seconds, valid, violated};
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::Err;
 
-/// The operations that were answered as failed, and took effect.
+/// Finds operations that were reported as failed, but took effect.
 #[derive(Default)]
 pub(crate) struct ErrorCheck {
-    /// Failed operations that were writes.
-    changing: usize,
-    /// Each with the place and key it was seen at.
+    /// The number of failed writes.
+    failed_writes: usize,
+    /// The findings, each with the index of the operation that observed the value, and the key.
     findings: Vec<((u64, Key), Finding)>,
-    /// Those that took effect, by the index of their invocations: one may have put several values.
+    /// The invocation indices of the failed operations that took effect. One operation may cause several findings, if
+    /// it wrote several values.
     took_effect: FxHashSet<u64>,
 }
 
-impl Judge for ErrorCheck {
-    fn look(&mut self, run: &Run<'_>) {
+impl Checker for ErrorCheck {
+    fn check_keys(&mut self, run: &Run<'_>) {
         let writes = Writes::of(run);
-        self.changing += run.operations().filter(|one| is_changing(run, one)).count();
-        let mut told: FxHashSet<Put> = FxHashSet::default();
-        // What has been looked through of each list; reads that agree with it need no second look.
-        let mut looked: FxHashMap<Key, &[Value]> = FxHashMap::default();
+        self.failed_writes += run.operations().filter(|one| is_failed_write(run, one)).count();
+        let mut reported: FxHashSet<Put> = FxHashSet::default();
+        // The longest list scanned so far for each key. A read of a prefix of it does not need to be scanned again.
+        let mut scanned: FxHashMap<Key, &[Value]> = FxHashMap::default();
         for operation in run
             .operations()
-            .filter(|operation| operation.answer.is_some())
+            .filter(|operation| operation.response.is_some())
         {
-            for put in writes.seen_by(&operation, &mut looked) {
-                if told.insert(put) {
-                    let at = (operation.asked.index, put.1);
+            for put in writes.seen_by(&operation, &mut scanned) {
+                if reported.insert(put) {
+                    let at = (operation.invocation.index, put.1);
                     let failed = writes.failed[&put];
                     let invoked = run.events.get(failed.invoke as usize);
                     self.took_effect.extend(invoked.map(Event::index));
@@ -66,24 +68,25 @@ impl Judge for ErrorCheck {
         let findings: Vec<Finding> = self.findings.into_iter().map(|(_, found)| found).collect();
         if findings.is_empty() {
             let reason = format!(
-                "none of {failed} operations answered as failed was seen to have taken effect \
-                 ({} of them would have changed something)",
-                self.changing
+                "No failed operation was seen to take effect: checked {}, including {}",
+                count(failed, "failure"),
+                count(self.failed_writes, "write")
             );
             return Some(valid(ID, reason));
         }
         let reason = format!(
-            "{} of {failed} operations answered as failed took effect ({})",
-            self.took_effect.len(),
+            "{} of {} took effect ({})",
+            grouped(self.took_effect.len()),
+            count(failed, "failed operation"),
             anomalies(&findings)
         );
         Some(violated(ID, reason, findings))
     }
 }
 
-/// Whether an operation was answered as failed, and would have changed something. Where a run is looked at in parts,
-/// a transaction counts in that of the first key it changes.
-fn is_changing(run: &Run<'_>, operation: &Operation<'_>) -> bool {
+/// Returns whether an operation is a failed write. If a run is checked in parts, a transaction counts only in the
+/// part with the first key that it writes.
+fn is_failed_write(run: &Run<'_>, operation: &Operation<'_>) -> bool {
     let mut first = None;
     each_put(operation, |put| {
         first.get_or_insert(put.1);
@@ -91,10 +94,10 @@ fn is_changing(run: &Run<'_>, operation: &Operation<'_>) -> bool {
     operation.pair.outcome == Outcome::Fail && first.is_some_and(|key| run.covers(key))
 }
 
-/// A value put under a key: in a register, or in a list.
+/// A written value: whether it was appended to a list, its key, and the value itself.
 type Put = (bool, Key, Value);
 
-/// Values that only failed operations would have put.
+/// The values that only failed operations tried to write.
 struct Writes {
     failed: FxHashMap<Put, Pair>,
     lists: FxHashSet<Key>,
@@ -123,14 +126,14 @@ impl Writes {
         Writes { failed, lists }
     }
 
-    /// Failed puts that an acknowledged operation saw.
+    /// Returns the values of failed writes that an acknowledged operation observed.
     fn seen_by<'a>(
         &self,
         operation: &Operation<'a>,
-        looked: &mut FxHashMap<Key, &'a [Value]>,
+        scanned: &mut FxHashMap<Key, &'a [Value]>,
     ) -> Vec<Put> {
         let mut seen = Vec::new();
-        let mut look = |put: Put| {
+        let mut observe = |put: Put| {
             if self.failed.contains_key(&put) {
                 seen.push(put);
             }
@@ -150,7 +153,7 @@ impl Writes {
                 expected: value,
                 swapped: true,
                 ..
-            } => look((false, *key, *value)),
+            } => observe((false, *key, *value)),
             Action::Txn { steps } => {
                 for step in steps {
                     let Step::Read {
@@ -160,7 +163,7 @@ impl Writes {
                     else {
                         continue;
                     };
-                    let before = looked.entry(*key).or_default();
+                    let before = scanned.entry(*key).or_default();
                     if !self.lists.contains(key) || before.starts_with(list) {
                         continue;
                     }
@@ -171,7 +174,7 @@ impl Writes {
                     };
                     list[from..]
                         .iter()
-                        .for_each(|&value| look((true, *key, value)));
+                        .for_each(|&value| observe((true, *key, value)));
                     if list.len() > before.len() {
                         *before = list;
                     }
@@ -211,7 +214,7 @@ fn finding(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> F
     let mut ops: Vec<u64> = [failed, observer.pair].iter().filter_map(invoked).collect();
     ops.sort_unstable();
     Finding {
-        // Elle's name for it in lists, and the one for registers.
+        // Elle calls this anomaly G1a in lists, and a dirty read in registers.
         anomaly: if is_list {
             Anomaly::G1a
         } else {
@@ -221,12 +224,12 @@ fn finding(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> F
         key: Some(key),
         ops,
         explanation: format!(
-            "{} was answered as failed at {} ({}), and yet its {value} was seen by {}, which began at {}",
+            "{} failed at {} ({}), but its value {value} was observed by {}, which started at {}",
             run.describe(&failed),
-            words::time(failed.complete.map_or(0, |at| run.time_at(at))),
-            error.unwrap_or("no reason was given"),
+            seconds(failed.complete.map_or(0, |at| run.time_at(at))),
+            error.unwrap_or("no error message"),
             run.describe(&observer.pair),
-            words::time(run.time_at(observer.pair.invoke)),
+            seconds(run.time_at(observer.pair.invoke)),
         ),
     }
 }

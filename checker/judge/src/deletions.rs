@@ -1,8 +1,8 @@
-//! Keys of collections and strings that are deleted whole and used again: what is deleted stays deleted, and a key
-//! begins empty.
+//! Checks collections and strings whose keys are deleted and reused. Deleted elements must stay deleted, and a
+//! recreated key must start empty.
 //!
-//! Each element is written once and judged by its own [lifetime](crate::lifetime). Sizes, and answers that say only
-//! whether there was anything, are compared with the lifetimes of all elements of the key.
+//! Each element is written once, and is checked against its own [lifetime](crate::lifetime). Sizes, and responses
+//! that only show whether the key exists, are checked against the lifetimes of all elements of the key.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -16,29 +16,30 @@ use serde_json::Value;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
-use crate::run::{count, inconclusive, valid, violated};
+use crate::run::{inconclusive, valid, violated};
+use crate::wording::count;
 
 /// The name of this model in workloads.
 pub(crate) const MODEL: &str = "deletion";
 
-/// What an operation does to the elements of its key.
+/// The effect of an operation on the elements of its key.
 #[derive(Clone, Copy, PartialEq)]
 enum Change {
     Nothing,
     Add(u64),
-    /// Removes all other elements.
+    /// Adds the element and removes all others.
     Replace(u64),
     Delete,
 }
 
-/// What an answer tells.
-enum Look {
+/// What a response reveals about the elements of its key.
+enum KeyObservation {
     Nothing,
     Elements(Vec<u64>),
     Contains(u64, bool),
     Size(u64),
-    /// There was at least one element.
-    Something,
+    /// The key had at least one element.
+    NonEmpty,
 }
 
 struct Operation {
@@ -46,7 +47,7 @@ struct Operation {
     change: Change,
     /// Whether the change was acknowledged.
     is_certain: bool,
-    look: Look,
+    observation: KeyObservation,
 }
 
 #[derive(Default)]
@@ -56,80 +57,81 @@ struct DeletedKey {
     is_single: bool,
 }
 
-/// Judges such a history, for the invariant of this id.
-pub(crate) fn judge(id: Invariant, path: &Path) -> io::Result<InvariantVerdict> {
+/// Checks the history at `path`, and returns the verdict under the invariant `id`.
+pub(crate) fn check(id: Invariant, path: &Path) -> io::Result<InvariantVerdict> {
     let mut keys: BTreeMap<u64, DeletedKey> = BTreeMap::new();
     let mut open: HashMap<u32, (ObjectEntry, Value)> = HashMap::new();
-    let mut take = |asked: (ObjectEntry, Value), answer: Option<&ObjectEntry>| {
-        let key = keys.entry(asked.0.key.unwrap_or_default()).or_default();
-        key.is_single |= asked.0.function.starts_with("put");
-        key.operations.extend(operation(&asked, answer));
+    let mut take = |invocation: (ObjectEntry, Value), response: Option<&ObjectEntry>| {
+        let key = keys.entry(invocation.0.key.unwrap_or_default()).or_default();
+        key.is_single |= invocation.0.function.starts_with("put");
+        key.operations.extend(operation(&invocation, response));
     };
     for entry in object_entries(path)? {
         let entry = entry?;
         if entry.kind == Kind::Invoke {
             let value = entry.value();
             open.insert(entry.process, (entry, value));
-        } else if let Some(asked) = open.remove(&entry.process) {
-            take(asked, Some(&entry));
+        } else if let Some(invocation) = open.remove(&entry.process) {
+            take(invocation, Some(&entry));
         }
     }
-    for asked in open.into_values() {
-        take(asked, None);
+    for invocation in open.into_values() {
+        take(invocation, None);
     }
     Ok(conclude(id, &keys))
 }
 
-/// An operation as far as it matters; `None` if it failed or said nothing.
+/// Converts an invocation and its completion. Returns `None` if the operation failed, or neither wrote nor observed
+/// anything.
 fn operation(
-    (asked, value): &(ObjectEntry, Value),
-    answer: Option<&ObjectEntry>,
+    (invocation, value): &(ObjectEntry, Value),
+    response: Option<&ObjectEntry>,
 ) -> Option<Operation> {
-    let kind = answer.map_or(Kind::Info, |answer| answer.kind);
+    let kind = response.map_or(Kind::Info, |response| response.kind);
     let is_certain = kind == Kind::Ok;
     if kind == Kind::Fail {
         return None;
     }
-    // An answer that holds what was never written is a finding already.
-    let told = answer.filter(|answer| is_certain && answer.error.is_none());
-    let told = told.map(ObjectEntry::value).unwrap_or_default();
+    // A response with a corrupt value is already reported as a separate finding.
+    let result = response.filter(|response| is_certain && response.error.is_none());
+    let result = result.map(ObjectEntry::value).unwrap_or_default();
     let element = value.as_u64().unwrap_or_default();
-    let (change, look) = match (&*asked.function, told.as_bool()) {
-        ("add", _) => (Change::Add(element), Look::Nothing),
-        ("renew" | "put", _) => (Change::Replace(element), Look::Nothing),
-        ("put-if-absent", Some(true)) => (Change::Add(element), Look::Elements(vec![])),
-        ("put-if-absent", Some(false)) => (Change::Nothing, Look::Something),
-        ("put-if-absent", None) => (Change::Add(element), Look::Nothing),
-        ("put-if-present", Some(true)) => (Change::Replace(element), Look::Something),
-        ("put-if-present", Some(false)) => (Change::Nothing, Look::Elements(vec![])),
-        ("put-if-present", None) => (Change::Replace(element), Look::Nothing),
-        ("delete", Some(true)) => (Change::Delete, Look::Something),
-        ("delete", Some(false)) => (Change::Nothing, Look::Elements(vec![])),
-        ("delete", None) => (Change::Delete, Look::Nothing),
-        ("contains", Some(is_there)) => (Change::Nothing, Look::Contains(element, is_there)),
-        _ => match &told {
+    let (change, observation) = match (&*invocation.function, result.as_bool()) {
+        ("add", _) => (Change::Add(element), KeyObservation::Nothing),
+        ("renew" | "put", _) => (Change::Replace(element), KeyObservation::Nothing),
+        ("put-if-absent", Some(true)) => (Change::Add(element), KeyObservation::Elements(vec![])),
+        ("put-if-absent", Some(false)) => (Change::Nothing, KeyObservation::NonEmpty),
+        ("put-if-absent", None) => (Change::Add(element), KeyObservation::Nothing),
+        ("put-if-present", Some(true)) => (Change::Replace(element), KeyObservation::NonEmpty),
+        ("put-if-present", Some(false)) => (Change::Nothing, KeyObservation::Elements(vec![])),
+        ("put-if-present", None) => (Change::Replace(element), KeyObservation::Nothing),
+        ("delete", Some(true)) => (Change::Delete, KeyObservation::NonEmpty),
+        ("delete", Some(false)) => (Change::Nothing, KeyObservation::Elements(vec![])),
+        ("delete", None) => (Change::Delete, KeyObservation::Nothing),
+        ("contains", Some(is_there)) => (Change::Nothing, KeyObservation::Contains(element, is_there)),
+        _ => match &result {
             Value::Array(elements) => {
                 let elements = elements.iter().filter_map(Value::as_u64);
-                (Change::Nothing, Look::Elements(elements.collect()))
+                (Change::Nothing, KeyObservation::Elements(elements.collect()))
             }
-            Value::Number(size) => (Change::Nothing, Look::Size(size.as_u64()?)),
+            Value::Number(size) => (Change::Nothing, KeyObservation::Size(size.as_u64()?)),
             _ => return None,
         },
     };
-    let end = answer
+    let end = response
         .filter(|_| is_certain)
         .map_or(u64::MAX, |one| one.index);
-    let start = asked.index;
+    let start = invocation.index;
     Some(Operation {
         span: Span { start, end },
         change,
         is_certain,
-        look,
+        observation,
     })
 }
 
 impl DeletedKey {
-    /// The elements that were added, each with what is known about it.
+    /// Returns the lifetime of each element that was added.
     fn lifetimes(&self) -> BTreeMap<u64, Lifetime> {
         let additions = self.operations.iter().filter_map(|one| match one.change {
             Change::Add(element) | Change::Replace(element) => Some((element, one)),
@@ -150,9 +152,9 @@ impl DeletedKey {
         };
         let others = self.operations.iter();
         for other in others.filter(|other| other.span != addition.span) {
-            let found = match &other.look {
-                Look::Elements(elements) => Some(elements.contains(&element)),
-                Look::Contains(one, is_there) if *one == element => Some(*is_there),
+            let found = match &other.observation {
+                KeyObservation::Elements(elements) => Some(elements.contains(&element)),
+                KeyObservation::Contains(one, is_there) if *one == element => Some(*is_there),
                 _ => None,
             };
             match found {
@@ -170,7 +172,7 @@ impl DeletedKey {
         lifetime
     }
 
-    /// What contradicts this model: the anomaly, the operations and the explanation.
+    /// Returns the violations of the model, each as an anomaly, its operations and an explanation.
     fn contradictions(&self) -> Vec<(Anomaly, Vec<u64>, String)> {
         let lifetimes = self.lifetimes();
         let mut wrong = Vec::new();
@@ -184,25 +186,26 @@ impl DeletedKey {
         let added: BTreeSet<u64> = self.operations.iter().filter_map(Operation::adds).collect();
         for operation in &self.operations {
             let at = operation.span.start;
-            let thin_air = match &operation.look {
-                Look::Elements(elements) => elements.iter().find(|one| !added.contains(one)),
-                Look::Contains(element, true) => Some(element).filter(|one| !added.contains(one)),
+            let thin_air = match &operation.observation {
+                KeyObservation::Elements(elements) => elements.iter().find(|one| !added.contains(one)),
+                KeyObservation::Contains(element, true) => Some(element).filter(|one| !added.contains(one)),
                 _ => None,
             };
             if let Some(element) = thin_air {
                 let text = format!(
-                    "line {} found element {element}, which was never added",
+                    "line {} read element {element}, which was never added",
                     at + 1
                 );
                 wrong.push((Anomaly::ThinAir, vec![at], text));
             }
         }
-        // What follows from one wrong element would be told of all sizes.
+        // One wrong element would make every size wrong too, so sizes are only checked if the elements are
+        // consistent.
         if wrong.is_empty() {
             wrong.extend(self.wrong_sizes(&presences));
         }
         if wrong.is_empty() && self.is_single {
-            wrong.extend(two_at_once(&presences));
+            wrong.extend(overlapping_values(&presences));
         }
         wrong
     }
@@ -212,9 +215,9 @@ impl DeletedKey {
         elements: &[(u64, Lifetime, Option<Presence>)],
     ) -> Option<(Anomaly, Vec<u64>, String)> {
         self.operations.iter().find_map(|operation| {
-            let (least, most) = match operation.look {
-                Look::Size(size) => (size, size),
-                Look::Something => (1, u64::MAX),
+            let (least, most) = match operation.observation {
+                KeyObservation::Size(size) => (size, size),
+                KeyObservation::NonEmpty => (1, u64::MAX),
                 _ => return None,
             };
             let span = operation.span;
@@ -225,12 +228,13 @@ impl DeletedKey {
                 .filter(|(_, one, _)| one.may_be_there(span))
                 .count() as u64;
             let line = span.start + 1;
-            let text = match operation.look {
+            let text = match operation.observation {
                 _ if surely <= most && least <= possibly => return None,
-                Look::Size(size) => format!(
-                    "line {line} counted {size} elements, but there were {surely} to {possibly}"
+                KeyObservation::Size(size) => format!(
+                    "line {line} counted {}, but the key had between {surely} and {possibly}",
+                    count(size, "element")
                 ),
-                _ => format!("line {line} found the key in use, but it was empty"),
+                _ => format!("line {line} reported that the key exists, but it was empty"),
             };
             Some((Anomaly::WrongSize, vec![span.start], text))
         })
@@ -246,8 +250,8 @@ impl Operation {
     }
 }
 
-/// Two elements of a string that were both certainly there at one moment.
-fn two_at_once(
+/// Finds two values of a string that must have been present at the same time.
+fn overlapping_values(
     elements: &[(u64, Lifetime, Option<Presence>)],
 ) -> Option<(Anomaly, Vec<u64>, String)> {
     let shown = elements.iter().filter_map(|(element, lifetime, presence)| {
@@ -262,7 +266,7 @@ fn two_at_once(
         return None;
     };
     let text = format!(
-        "line {} found element {one}, which element {other} of line {} had replaced",
+        "line {} read element {one}, which had been overwritten by element {other} in line {}",
         last + 1,
         added + 1
     );
@@ -281,7 +285,7 @@ fn explain(
             Anomaly::ThinAir,
             vec![read.start, added],
             format!(
-                "line {} found element {element} before it was added in line {added_at}",
+                "line {} read element {element} before it was added in line {added_at}",
                 read.start + 1
             ),
         ),
@@ -289,7 +293,7 @@ fn explain(
             Anomaly::Lost,
             vec![added, read.start],
             format!(
-                "line {} missed element {element}, which line {added_at} had added and nothing had deleted",
+                "line {} did not find element {element}, which was added in line {added_at} and not deleted",
                 read.start + 1
             ),
         ),
@@ -297,7 +301,8 @@ fn explain(
             Anomaly::DeletedValue,
             vec![added, gone.start, read.start],
             format!(
-                "line {} found element {element} of line {added_at}, which was gone since line {}",
+                "line {} read element {element} (added in line {added_at}), although line {} showed that it was \
+                 already gone",
                 read.start + 1,
                 gone.start + 1
             ),
@@ -307,15 +312,15 @@ fn explain(
 
 fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict {
     let operations = || keys.values().flat_map(|key| &key.operations);
-    let looks = operations().filter(|one| !matches!(one.look, Look::Nothing));
-    let looks = looks.count();
+    let observations = operations().filter(|one| !matches!(one.observation, KeyObservation::Nothing));
+    let observations = observations.count();
     let deletions =
         operations().filter(|one| matches!(one.change, Change::Replace(_) | Change::Delete));
-    let looked_at = format!(
-        "{} on {}, which were deleted or replaced {} times",
-        count(looks, "answer"),
+    let summary = format!(
+        "{} on {}, with {}",
+        count(observations, "response"),
         count(keys.len(), "key"),
-        deletions.count()
+        count(deletions.count(), "delete or overwrite operation")
     );
     let findings = keys.iter().flat_map(|(key, operations)| {
         let mut kinds = BTreeMap::new();
@@ -333,12 +338,12 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
         kinds.into_values()
     });
     let findings: Vec<Finding> = findings.collect();
-    match (findings.is_empty(), looks) {
-        (false, _) => violated(id, format!("deleted keys contradict {looked_at}"), findings),
-        (true, 0) => inconclusive(id, "no operation was answered".to_owned()),
+    match (findings.is_empty(), observations) {
+        (false, _) => violated(id, format!("Inconsistent with the deletions; checked {summary}"), findings),
+        (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
         (true, _) => valid(
             id,
-            format!("each element has a time that explains {looked_at}"),
+            format!("Consistent with the deletions: {summary}"),
         ),
     }
 }

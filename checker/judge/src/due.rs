@@ -1,33 +1,33 @@
 //! The times of a run in which clients must be served.
 
-use crate::calm::Calm;
+use crate::fault_free::FaultFreePeriod;
 use crate::halted::HaltedTimes;
 use crate::majority::MajorityTime;
 
 #[derive(Clone, Copy)]
 pub(crate) struct DueTimes<'a> {
-    /// Without a fault, by all.
-    pub calms: &'a [Calm],
-    /// While a fault lasts, by a majority that it leaves alone.
+    /// The fault-free periods, in which every node must serve.
+    pub fault_free: &'a [FaultFreePeriod],
+    /// The periods in which an intact majority must serve despite a fault.
     pub majorities: &'a [MajorityTime],
-    /// Not by these nodes.
+    /// The times in which individual nodes are exempt.
     pub halted: &'a HaltedTimes,
 }
 
-/// One of these times.
+/// A period in which service is due, as seen at one point in time.
 #[derive(Clone, Copy)]
 pub(crate) struct DueTime<'a> {
     pub since_ns: u64,
-    /// When nodes had tried again to connect to each other.
+    /// The time by which all nodes have retried their connections to each other.
     pub connected_ns: u64,
-    /// `None`: no fault lasts.
+    /// The intact majority, or `None` if no fault is active.
     majority: Option<&'a MajorityTime>,
     now_ns: u64,
     halted: &'a HaltedTimes,
 }
 
 impl DueTime<'_> {
-    /// Whether the clients of a node must be served.
+    /// Returns whether a node must serve its clients.
     pub fn is_due_at(&self, node: u16) -> bool {
         let may_serve = self
             .majority
@@ -36,7 +36,7 @@ impl DueTime<'_> {
     }
 }
 
-/// Finds the time that a moment is in. The moments come in their order.
+/// Finds the period that contains a timestamp. Timestamps must be passed in ascending order.
 pub(crate) struct DueCursor<'a> {
     left: DueTimes<'a>,
 }
@@ -49,20 +49,20 @@ impl<'a> DueTimes<'a> {
 
 impl<'a> DueCursor<'a> {
     pub fn at(&mut self, now_ns: u64) -> Option<DueTime<'a>> {
-        let is_over = |calm: &Calm| calm.until_ns.is_some_and(|until| until < now_ns);
-        while let [first, left @ ..] = self.left.calms
+        let is_over = |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| until < now_ns);
+        while let [first, left @ ..] = self.left.fault_free
             && is_over(first)
         {
-            self.left.calms = left;
+            self.left.fault_free = left;
         }
         while let [first, left @ ..] = self.left.majorities
             && first.until_ns < now_ns
         {
             self.left.majorities = left;
         }
-        let calm = self.left.calms.first().map(|calm| DueTime {
-            since_ns: calm.since_ns,
-            connected_ns: calm.since_ns.saturating_add(calm.recovers_within_ns(0)),
+        let period = self.left.fault_free.first().map(|period| DueTime {
+            since_ns: period.since_ns,
+            connected_ns: period.since_ns.saturating_add(period.recovers_within_ns(0)),
             majority: None,
             now_ns,
             halted: self.left.halted,
@@ -74,7 +74,7 @@ impl<'a> DueCursor<'a> {
             now_ns,
             halted: self.left.halted,
         });
-        let mut both = [calm, majority].into_iter().flatten();
+        let mut both = [period, majority].into_iter().flatten();
         both.find(|due| due.since_ns <= now_ns)
     }
 }

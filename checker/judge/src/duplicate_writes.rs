@@ -1,8 +1,7 @@
-//! LIN: writes that the store carried out twice, as the disks show.
+//! LIN: writes that the store applied twice, according to its disks.
 //!
-//! A store that sends a write again by itself may carry it out again, after other writes. Clients then see a value
-//! come back that had been replaced. That looks like a stale read, and is none: the node that answered had the
-//! newest state.
+//! A store that retries a write internally may apply it a second time, after other writes. Clients then see an
+//! overwritten value reappear. That looks like a stale read, but the node that responded had the latest state.
 
 use std::collections::BTreeMap;
 
@@ -11,27 +10,28 @@ use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::finding::Finding;
 use crate::judgement::Judgement;
+use crate::run::seconds;
 
-/// A value that a store carried out twice, though a client wrote it once.
+/// A value that the store wrote twice, although the client sent it once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrittenTwice {
     /// The client's key.
     pub key: Key,
     pub value: Value,
-    /// The operation that wrote it, by the index of its invocation.
+    /// The invocation index of the operation that wrote it.
     pub op: Option<u64>,
-    /// When it was committed first and last, in milliseconds since 1970.
+    /// The times of its first and last commit, in milliseconds since the Unix epoch.
     pub times_ms: [u64; 2],
-    /// The value that replaced it in the end, if one did.
+    /// The value that finally overwrote it, if any.
     pub replaced_by: Option<Value>,
 }
 
 struct KeyOperation<'a> {
-    /// The places of its events.
+    /// The positions of its invocation and completion in the list of events.
     invoked: u32,
     completed: Option<u32>,
-    begun_ns: u64,
-    /// What was asked, or what came back if it was acknowledged.
+    started_ns: u64,
+    /// The request, or the response if the operation was acknowledged.
     action: &'a Action,
     acknowledged_ns: Option<u64>,
 }
@@ -55,16 +55,16 @@ impl KeyOperation<'_> {
     }
 }
 
-/// By the index of its invocation.
+/// The operations on one key, by invocation index.
 type OfKey<'a> = BTreeMap<u64, KeyOperation<'a>>;
 
-/// Names the writes that explain findings of LIN, before those findings.
+/// Adds a finding for each duplicate write that explains a finding of LIN. The new findings come first.
 pub(crate) fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], events: &[Event]) {
     let mut invariants = judgement.invariants.iter_mut();
-    let Some(broken) = invariants.find(|one| one.id == Invariant::Lin) else {
+    let Some(lin) = invariants.find(|one| one.id == Invariant::Lin) else {
         return;
     };
-    let keys = broken.findings.iter().filter_map(|finding| finding.key);
+    let keys = lin.findings.iter().filter_map(|finding| finding.key);
     let mut operations: BTreeMap<Key, OfKey<'_>> = keys.map(|key| (key, OfKey::new())).collect();
     collect(events, &mut operations);
     let mut writes = Vec::new();
@@ -73,7 +73,7 @@ pub(crate) fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], eve
             continue;
         };
         let mut first: Option<&Finding> = None;
-        for finding in &mut broken.findings {
+        for finding in &mut lin.findings {
             if finding.key == Some(write.key) && explains(write, finding, of_key) {
                 finding.about = Some(Anomaly::DuplicateWrite.into());
                 first = first.or(Some(finding));
@@ -81,12 +81,12 @@ pub(crate) fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], eve
         }
         writes.extend(first.map(|first| finding_on(write, first, of_key, events)));
     }
-    broken.findings.splice(..0, writes);
+    lin.findings.splice(..0, writes);
 }
 
 fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
     let mut open: BTreeMap<u32, (Key, u64)> = BTreeMap::new();
-    for (place, event) in (0..).zip(events) {
+    for (position, event) in (0..).zip(events) {
         let Event::Op(op) = event else { continue };
         if op.kind == Kind::Invoke {
             let Some(key) = op.action.key().filter(|key| operations.contains_key(key)) else {
@@ -94,9 +94,9 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
             };
             open.insert(op.process, (key, op.index));
             let operation = KeyOperation {
-                invoked: place,
+                invoked: position,
                 completed: None,
-                begun_ns: op.time_ns,
+                started_ns: op.time_ns,
                 action: &op.action,
                 acknowledged_ns: None,
             };
@@ -107,7 +107,7 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
         } else if let Some((key, index)) = open.remove(&op.process)
             && let Some(operation) = operations.get_mut(&key).and_then(|all| all.get_mut(&index))
         {
-            operation.completed = Some(place);
+            operation.completed = Some(position);
             if op.kind == Kind::Ok {
                 operation.action = &op.action;
                 operation.acknowledged_ns = Some(op.time_ns);
@@ -116,12 +116,12 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
     }
 }
 
-/// Whether a finding is about this value, which may have been there again: what replaced it in the end was not
-/// done when the last of the named operations that saw it began.
+/// Returns whether the duplicate write explains a finding. It does if an operation of the finding observed the value,
+/// and the last such operation started before the final overwrite was acknowledged.
 fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool {
     let named = finding.ops.iter().filter_map(|op| of_key.get(op));
     let saw = named.filter(|one| one.saw(write.value));
-    let Some(last_ns) = saw.map(|one| one.begun_ns).max() else {
+    let Some(last_ns) = saw.map(|one| one.started_ns).max() else {
         return false;
     };
     let replaced_ns = write.replaced_by.and_then(|value| {
@@ -148,10 +148,10 @@ fn finding_on(
         key: Some(write.key),
         ops: write.op.iter().chain(&shown_by.ops).copied().collect(),
         explanation: format!(
-            "{what} took effect twice: on the disks, key {} has this value in two versions, {} apart and with others \
-             in between. The client sent it once",
+            "{what} took effect twice, although the client sent it once. On disk, key {} has two versions with \
+             this value, {} apart and with other versions in between",
             write.key,
-            words::time((last - first) * 1_000_000)
+            seconds((last - first) * 1_000_000)
         ),
         about: Some(Anomaly::DuplicateWrite.into()),
         time_ns: shown_by.time_ns,
@@ -167,7 +167,7 @@ mod tests {
     use crate::{InvariantVerdict, Verdict};
 
     #[test]
-    fn a_value_that_came_back_is_named_before_the_reads_that_saw_it() {
+    fn duplicate_write_is_reported_before_the_reads_that_saw_it() {
         let mut events = Vec::new();
         let mut run = |process: u32, action: Action| {
             for kind in [Kind::Invoke, Kind::Ok] {
@@ -188,7 +188,7 @@ mod tests {
             key: 3,
             value: Some(value),
         };
-        // 10 comes back after 11, and is replaced by 12; the last read is stale whatever came before.
+        // 10 reappears after 11, and is then overwritten by 12. The last read is stale regardless of the duplicate.
         for (process, action) in [write(10), write(11), read(10), write(12), read(10)]
             .into_iter()
             .enumerate()
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(write.anomaly, Anomaly::DuplicateWrite);
         assert!(write.explanation.contains("took effect twice"), "{write}");
         assert_eq!((&*read.anomaly, &read.about), ("stale-read", &write.about));
-        // A read that is stale for another reason stays what it is.
+        // A read that is stale for another reason is left unchanged.
         assert_eq!(judged(&[6, 8]), [stale(&[6, 8])]);
     }
 }

@@ -1,7 +1,7 @@
-//! Elements that a collection holds several times, though a client added each of them once.
+//! Finds elements that occur several times in a collection, although a client added each of them once.
 //!
-//! The model of a set knows nothing of it: to it, a length that counts such an element is another set. So the
-//! lengths of these collections are left out, and what is broken without them is told beside it.
+//! The set model has no duplicates, so a size that counts one would be reported as a second violation. The history is
+//! therefore checked again without the sizes of these collections, and any remaining violations are reported too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -17,14 +17,14 @@ use crate::finding::Finding;
 /// The class of a client's note on such a response, followed by the element: `duplicate-elements 5: …`.
 const ANOMALY: Anomaly = Anomaly::DuplicateElements;
 
-/// The findings on answers in which an element is there several times: one for each element.
+/// The findings for responses with duplicate elements, one per element.
 #[derive(Default)]
 pub(crate) struct Duplicates {
     found: BTreeMap<(Option<u64>, String), Finding>,
 }
 
 impl Duplicates {
-    /// Takes a client's note on the answer to an operation; `false` if it is about something else.
+    /// Processes a client's note on a response. Returns `false` if the note is not about a duplicate.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
         let tagged = note.split_once(": ").and_then(|(class, what)| {
             let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;
@@ -54,26 +54,27 @@ impl Duplicates {
         self.found.into_values()
     }
 
-    /// The history with the lengths of these collections as questions that were never answered.
+    /// Returns the history with the size queries on these collections marked as failed.
     pub fn without_lengths(&self, history: &Path) -> io::Result<Vec<u8>> {
         let keys: BTreeSet<Option<u64>> = self.found.keys().map(|(key, _)| *key).collect();
         let is_length =
             |value: &Value| value["f"] == "size" && keys.contains(&value["key"].as_u64());
-        unanswered(history, is_length)
+        discard_responses(history, is_length)
     }
 }
 
-/// A history of objects with these operations as questions that were never answered.
-pub(crate) fn unanswered(
+/// Returns an object history in which the selected operations are marked as failed, so that checkers ignore their
+/// responses.
+pub(crate) fn discard_responses(
     history: &Path,
-    is_left_out: impl Fn(&Value) -> bool,
+    is_excluded: impl Fn(&Value) -> bool,
 ) -> io::Result<Vec<u8>> {
     let mut lines = Vec::new();
     for line in BufReader::new(File::open(history)?).lines() {
         let line = line?;
-        // A last line that was cut off stays so.
+        // A truncated last line is copied unchanged.
         match serde_json::from_str::<Value>(&line) {
-            Ok(mut value) if value["type"] == "ok" && is_left_out(&value) => {
+            Ok(mut value) if value["type"] == "ok" && is_excluded(&value) => {
                 value["type"] = "fail".into();
                 lines.extend(value.to_string().into_bytes());
             }

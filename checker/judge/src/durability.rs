@@ -1,8 +1,8 @@
-//! DUR: what was acknowledged is still there when all faults have healed.
+//! DUR: acknowledged writes are still present after all faults have healed.
 //!
-//! Only reads of the final phase count. An append is lost if it is in none of the final reads
-//! of its key. Of a register only the last values can be seen: a write is lost if each final
-//! read saw a value (or nil) that was already history when the write began.
+//! Only the reads of the final phase count. An append is lost if no final read of its key contains it. A register
+//! only shows its latest value, so a write is lost if every final read returned nil, or a value whose write had
+//! completed before this write started.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,22 +17,23 @@ use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::InvariantVerdict;
 use crate::run::{
-    Judge, Operation, Run, anomalies, count, first_few, inconclusive, valid, violated,
+    Checker, Operation, Run, anomalies, first_few, inconclusive, seconds, valid, violated,
 };
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::Dur;
 
-/// What was looked at, and found.
+/// The findings and counts so far.
 #[derive(Default)]
 pub(crate) struct DurabilityCheck {
     findings: Vec<(Object, Finding)>,
     acknowledged: usize,
     keys: usize,
-    /// Keys that no final read came back for.
+    /// The keys without a successful final read.
     unread: Vec<Object>,
 }
 
-/// A list or a register by its key; told in this order.
+/// A list or register, identified by its key. Findings are sorted in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Object {
     List(Key),
@@ -48,8 +49,8 @@ impl fmt::Display for Object {
     }
 }
 
-impl Judge for DurabilityCheck {
-    fn look(&mut self, run: &Run<'_>) {
+impl Checker for DurabilityCheck {
+    fn check_keys(&mut self, run: &Run<'_>) {
         if let Some(since) = run.final_phase {
             lists(run, since, self);
             registers(run, since, self);
@@ -69,7 +70,7 @@ impl Judge for DurabilityCheck {
         if malformed.is_some() || run.final_phase.is_some() {
             return malformed.or_else(|| Some(self.conclude()));
         }
-        let reason = "the history has no final phase: nothing was read back after the faults";
+        let reason = "The history has no final phase, so nothing was read back after the faults";
         Some(inconclusive(ID, reason.to_owned()))
     }
 }
@@ -79,33 +80,33 @@ impl DurabilityCheck {
         self.findings.sort_by_key(|&(object, _)| object);
         self.unread.sort();
         let findings: Vec<Finding> = self.findings.into_iter().map(|(_, found)| found).collect();
-        let rests_on = format!(
-            "{} acknowledged writes and appends on {} with a final read",
-            self.acknowledged,
+        let summary = format!(
+            "{} on {}",
+            count(self.acknowledged, "acknowledged write"),
             count(self.keys, "key")
         );
         if !findings.is_empty() {
-            let reason = format!("{}; looked at {rests_on}", anomalies(&findings));
+            let reason = format!("Lost writes ({}); checked {summary}", anomalies(&findings));
             return violated(ID, reason, findings);
         }
         if !self.unread.is_empty() {
             let reason = format!(
-                "no final read came back for {}; elsewhere nothing is lost of {rests_on}",
+                "No final read succeeded for {}; the other keys lost nothing ({summary})",
                 first_few(&self.unread)
             );
             return inconclusive(ID, reason);
         }
         if self.keys == 0 {
-            return inconclusive(ID, "nothing was acknowledged that could be lost".to_owned());
+            return inconclusive(ID, "No write was acknowledged, so none could be lost".to_owned());
         }
-        valid(ID, format!("nothing is lost of {rests_on}"))
+        valid(ID, format!("No lost writes: {summary}"))
     }
 }
 
 #[derive(Default)]
 struct List {
     appends: Vec<(Value, Pair)>,
-    /// The first final read that came back.
+    /// The first successful final read.
     first_read: Option<Pair>,
     reads: usize,
     seen: FxHashSet<Value>,
@@ -114,7 +115,7 @@ struct List {
 fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
     let mut lists: BTreeMap<Key, List> = BTreeMap::new();
     for operation in run.operations() {
-        let (Action::Txn { steps }, Some(_)) = (operation.action(), operation.answer) else {
+        let (Action::Txn { steps }, Some(_)) = (operation.action(), operation.response) else {
             continue;
         };
         for step in steps {
@@ -143,7 +144,7 @@ fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
             continue;
         };
         seen.keys += 1;
-        // One that began after the first final read need not be in it.
+        // An append that had not completed when the first final read started may be missing from it.
         let due = || {
             let before = |pair: &Pair| pair.complete.is_some_and(|at| at < first.invoke);
             list.appends.iter().filter(move |(_, pair)| before(pair))
@@ -159,18 +160,18 @@ fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
 
 fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) -> Finding {
     const SHOWN: usize = 6;
-    let told: Vec<String> = lost
+    let listed: Vec<String> = lost
         .iter()
         .take(SHOWN)
         .map(|(value, pair)| {
             let when = pair.complete.map_or(0, |at| run.time_at(at));
             let what = run.describe(pair);
-            format!("{value} by {what}, acknowledged at {}", words::time(when))
+            format!("{value} by {what}, acknowledged at {}", seconds(when))
         })
         .collect();
     let more = lost.len().saturating_sub(SHOWN);
     let more = if more > 0 {
-        format!("; and {more} more")
+        format!("; and {} more", grouped(more))
     } else {
         String::new()
     };
@@ -179,11 +180,11 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
         key: Some(key),
         ops: indices(run, lost.iter().map(|(_, pair)| pair)),
         explanation: format!(
-            "{} acknowledged to key {key} {} in none of its {}: {}{more}",
-            count(lost.len(), "append"),
+            "{} to key {key} {} missing from its {}: {}{more}",
+            count(lost.len(), "acknowledged append"),
             if lost.len() == 1 { "is" } else { "are" },
             count(reads, "final read"),
-            told.join("; "),
+            listed.join("; "),
         ),
     }
 }
@@ -198,13 +199,13 @@ fn indices<'p>(run: &Run<'_>, pairs: impl Iterator<Item = &'p Pair>) -> Vec<u64>
     ops
 }
 
-/// One register: which operation put which value, and what final reads saw.
+/// The writes to one register, and the results of its final reads.
 #[derive(Default)]
 struct Register {
-    /// `None` for a value that was put twice: its writer is unknown.
+    /// The operation that wrote each value, or `None` if several operations wrote it.
     writers: FxHashMap<Value, Option<Pair>>,
     acknowledged: usize,
-    /// The acknowledged write that began last, of those before the final phase.
+    /// The acknowledged write that started last, among those that completed before the final phase.
     last: Option<Pair>,
     reads: Vec<(Option<Value>, Pair)>,
 }
@@ -222,7 +223,7 @@ fn registers(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
         }
         seen.keys += 1;
         seen.acknowledged += register.acknowledged;
-        // Whether a value was history when the last write began.
+        // A value is old if its write had completed before the last write started.
         let is_old = |value: &Option<Value>| match value {
             None => true,
             Some(value) => {
@@ -285,13 +286,13 @@ fn lost_write(run: &Run<'_>, key: Key, register: &Register, last: Pair) -> Findi
         key: Some(key),
         ops: indices(run, read.into_iter().chain([&last])),
         explanation: format!(
-            "all {} of key {key} saw {}, which was history already when {} began at {}; that was \
-             acknowledged at {} and is lost",
+            "{} is lost: it started at {} and was acknowledged at {}, but the {} of key {key} returned only older \
+             values ({})",
+            run.describe(&last),
+            seconds(run.time_at(last.invoke)),
+            seconds(complete),
             count(register.reads.len(), "final read"),
             values.join(" or "),
-            run.describe(&last),
-            words::time(run.time_at(last.invoke)),
-            words::time(complete),
         ),
     }
 }

@@ -1,67 +1,66 @@
-//! What a run has to amount to for its verdict to mean anything, and what is known of it beside its
-//! history.
+//! The inputs of the checks other than the history: the thresholds that a run must meet, and facts about the run.
 
 use std::collections::BTreeMap;
 
 use elle_rs::history::Key;
 use keyquake_record::{Facts, FailedProcess, Leadership, ProbeLog, StarvedTime, TimeApart};
 
-/// The bounds a run is judged by, and what is known of its faults and leaders.
+/// The thresholds for checking a run, and what is known about its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations {
-    /// Successful operations below which a workload says nothing. Of them a tenth have to
-    /// observe, and a tenth to change something.
+    /// The minimum number of successful operations for a conclusive verdict on a workload. At least a tenth of this
+    /// number must be reads, and a tenth writes.
     pub min_ok_per_workload: u64,
-    /// Operations begun while another one on their key was open, below which a workload says
-    /// nothing: without contention every order is as good as another.
+    /// The minimum number of operations that must start while another operation on the same key is in flight. Without
+    /// contention, the order of the operations is not tested.
     pub min_contended_per_workload: u64,
-    /// How long after a fault was healed, or after the run began, operations may take to succeed
-    /// again, in nanoseconds.
+    /// How long the store may take to serve again after a fault is healed or the run starts, in nanoseconds.
     pub recovery_bound_ns: u64,
-    /// The longest that a node waits before it tries again to connect to another, in nanoseconds. It waits no
-    /// longer than the other was out of reach, and operations may take so much longer to succeed again.
+    /// The store's maximum reconnect backoff, in nanoseconds. A node's backoff is never longer than its peer was
+    /// unreachable, and it extends the recovery bound.
     pub max_backoff_ns: u64,
-    /// How long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
     pub stall_recovery_ns: u64,
     /// The results of the availability probe, if the run had one.
     pub probes: Option<ProbeLog>,
-    /// When the machine had no time for the store's processes, oldest first. Nothing is asked of the store then.
+    /// The times in which the store's processes were starved of CPU, oldest first. Availability is not required in
+    /// them.
     pub starved: Vec<StarvedTime>,
     /// The processes that exited with an error code, whether or not the history records that.
     pub failed_processes: Vec<FailedProcess>,
-    /// When it had less time for them than they wanted, oldest first; the starved times are among them. The store may
-    /// be slow then.
+    /// The times in which the store's processes got less CPU than they needed, oldest first. They include the starved
+    /// times. The store may be slow in them.
     pub busy: Vec<StarvedTime>,
-    /// Faults of the plan; `None` for a history without its plan.
+    /// The number of faults in the plan, or `None` if the history has no plan.
     pub planned_faults: Option<u32>,
-    /// What the plan leaves untried though it was asked for, in words; `None` if nothing.
+    /// A message about the requested faults that the plan does not inject, if there are any.
     pub untried: Option<String>,
-    /// Whether there are operations in histories of their own ([`crate::judge_objects`]).
+    /// Whether some workloads record their operations in object histories ([`crate::judge_objects`]).
     pub has_objects: bool,
-    pub ending_faults: EndingFaults,
-    /// What the faults do to the cluster, by name. Of others, and of an operator's steps, it is not known.
+    pub terminating_faults: EndingFaults,
+    /// The effect of each fault on the cluster, by name. The effect of a fault or step that is not listed is unknown.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
-    /// When nodes had wrong clocks, and by how much.
+    /// The periods in which nodes had wrong clocks, with the offsets.
     pub wrong_clocks: Vec<WrongClock>,
-    /// The number of members at the beginning; `None` for a history without its plan. Service is asked for during
-    /// faults only where it is known.
+    /// The initial number of members, or `None` if the history has no plan. Availability during faults is only
+    /// checked if it is known.
     pub members: Option<u16>,
-    /// What steps of the plan do to the membership if they are accepted, by their position in it.
+    /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
-    /// Which node led, oldest first; empty if that was not recorded.
+    /// The leaders, oldest first. Empty if they were not recorded.
     pub leaders: Vec<Leadership>,
-    /// When the Raft groups had different leaders, oldest first.
+    /// The periods in which the Raft groups had different leaders, oldest first.
     pub leaders_apart: Vec<TimeApart>,
     /// The stored facts of the history's events.
     pub facts: Facts,
-    /// Whether the other nodes refuse changes by design.
+    /// Whether followers reject writes by design.
     pub changes_at_leader_only: bool,
-    /// Whether a former leader may answer reads with older values, until it hears of the next one.
+    /// Whether a former leader may serve stale reads until it learns of the new leader.
     pub former_leaders_answer: bool,
     pub key_groups: KeyGroups,
 }
 
-/// The Raft group of the keys with each remainder; empty for a cluster of one group.
+/// The Raft group of each key, indexed by the key modulo the length. Empty if the cluster has a single group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyGroups(pub Vec<u16>);
 
@@ -70,7 +69,7 @@ impl KeyGroups {
         self.0[(key % self.0.len() as Key) as usize]
     }
 
-    /// The groups that have keys, if there are several.
+    /// Returns the groups that own keys, or `None` if there are fewer than two.
     pub(crate) fn several(&self) -> Option<Vec<u16>> {
         let mut groups = self.0.clone();
         groups.sort_unstable();
@@ -79,24 +78,24 @@ impl KeyGroups {
     }
 }
 
-/// A time in which a fault changed the clocks of nodes, with their greatest errors in that time.
+/// A period in which a fault skewed the clocks of nodes, with the largest offsets in that period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongClock {
-    /// When it began, in nanoseconds since the run began.
+    /// The start of the period, in nanoseconds since the start of the run.
     pub from_ns: u64,
     pub until_ns: u64,
     pub ahead_ns: u64,
     pub behind_ns: u64,
 }
 
-/// What a fault does to the cluster while it lasts.
+/// The effect of an active fault on the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEffect {
-    /// Its nodes are gone for the others, which elect a leader among themselves.
+    /// Its nodes are unreachable for the others, which elect a leader among themselves.
     TakesAway,
-    /// Its nodes are slow, fail or come and go, and may still lead.
+    /// Its nodes are slow, return errors or are only intermittently reachable. One of them may still be the leader.
     Hampers,
-    /// It cuts links, which its facts list.
+    /// It cuts the links that are listed in its facts.
     CutsLinks,
     /// Its nodes have wrong clocks, and otherwise run normally.
     SkewsClocks,
@@ -106,32 +105,32 @@ pub enum FaultEffect {
     Task,
 }
 
-/// What a step does to a node's membership.
+/// The effect of a step on a node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberChange {
     pub node: u16,
-    /// Whether the node has a vote afterwards.
+    /// Whether the node is a voter afterwards.
     pub votes: bool,
 }
 
-/// The faults that end nodes, by name. Once one of them is healed, its nodes have to serve again.
+/// The names of the faults that terminate nodes. After such a fault is healed, its nodes must serve again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EndingFaults {
-    /// Those that always end their nodes.
+    /// The faults that always terminate their nodes.
     pub always: Vec<&'static str>,
     pub sometimes: Vec<&'static str>,
 }
 
 impl EndingFaults {
-    /// Whether a fault of this kind may stop its nodes.
-    pub(crate) fn may_end(&self, kind: &str) -> bool {
+    /// Returns whether a fault of this kind may terminate its nodes.
+    pub(crate) fn may_terminate(&self, kind: &str) -> bool {
         self.always.contains(&kind) || self.sometimes.contains(&kind)
     }
 }
 
 impl Expectations {
-    /// Bounds that are sane for runs of half a minute and more.
-    pub fn new(ending_faults: EndingFaults) -> Self {
+    /// Returns default thresholds, which suit runs of 30 seconds or more.
+    pub fn new(terminating_faults: EndingFaults) -> Self {
         Expectations {
             min_ok_per_workload: 100,
             min_contended_per_workload: 1,
@@ -145,7 +144,7 @@ impl Expectations {
             planned_faults: None,
             untried: None,
             has_objects: false,
-            ending_faults,
+            terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),
             members: None,

@@ -1,8 +1,8 @@
-//! Lifetimes of expiring elements, widened by the errors of the nodes' clocks.
+//! Widens the lifetimes of expiring elements by the clock skew between nodes.
 //!
-//! One node's clock sets an element's deadline, and another one's tells whether that has passed. So the element may go
-//! early or stay long by as much as the two clocks differ, and within that window it may be there on one node and not
-//! on another. Before the window it must be there, and after the window it must be gone.
+//! One node's clock sets an element's deadline, and another node's clock decides whether the deadline has passed. The
+//! element may therefore expire early or late by the difference between the two clocks. Within that window, it may be
+//! present on one node and absent on another. It must be present before the window, and absent after it.
 
 use std::collections::HashMap;
 use std::io;
@@ -14,29 +14,29 @@ use serde_json::Value;
 
 use crate::expectations::WrongClock;
 
-/// An element that expires, by its key and value.
+/// An expiring element, identified by its key and value.
 type Element = (Option<Key>, u64);
 
-/// The times of an element under right clocks, in nanoseconds since the run began.
+/// The lifetime of an element with correct clocks, in nanoseconds since the start of the run.
 #[derive(Clone, Copy)]
 struct Lifetime {
     added_ns: u64,
     may_go_ns: u64,
-    /// `u64::MAX` if the element need not go.
+    /// `u64::MAX` if the element is not required to expire.
     must_go_ns: u64,
 }
 
-/// A client's read or removal of one element, by its lines, with its times.
+/// A client's read or removal of one element, with its lines in the history and its times.
 struct OperationLines {
     element: Element,
     lines: [Option<u64>; 2],
-    begun_ns: u64,
+    started_ns: u64,
     ended_ns: u64,
 }
 
-/// The most by which two clocks can have differed between these times.
+/// Returns the largest possible difference between two clocks in this period.
 pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64 {
-    // A store may keep its time from going back. It then stays ahead after the fault, until the right time has caught up.
+    // A store may keep its time monotonic. It then stays ahead after the fault, until the real time catches up.
     let overlaps = |clock: &&WrongClock| {
         clock.from_ns <= until_ns && from_ns <= clock.until_ns.saturating_add(clock.ahead_ns)
     };
@@ -46,16 +46,16 @@ pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64
     ahead_ns.saturating_add(behind_ns)
 }
 
-/// Whether wrong clocks allow either answer to this operation.
+/// Returns whether clock skew makes both presence and absence a valid result of this operation.
 fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongClock]) -> bool {
     let skew_ns = skew_ns(clocks, lifetime.added_ns, operation.ended_ns);
     skew_ns > 0
         && operation.ended_ns >= lifetime.may_go_ns.saturating_sub(skew_ns)
-        && operation.begun_ns <= lifetime.must_go_ns.saturating_add(skew_ns)
+        && operation.started_ns <= lifetime.must_go_ns.saturating_add(skew_ns)
 }
 
-/// The history without the operations to which wrong clocks allow either answer, and their number; `None` if there are
-/// none. Their lines are empty, so that the others keep their numbers.
+/// Removes the operations whose result clock skew leaves open. Returns the remaining history and the number of
+/// removed operations, or `None` if there are none. Removed lines are left empty, so that line numbers don't change.
 pub(crate) fn without_skewed_expiry(
     history: &Path,
     clocks: &[WrongClock],
@@ -71,11 +71,11 @@ pub(crate) fn without_skewed_expiry(
     if operations.is_empty() {
         return Ok(None);
     }
-    let mut left_out = Vec::from_iter(operations.iter().flat_map(|one| one.lines).flatten());
-    left_out.sort_unstable();
+    let mut excluded = Vec::from_iter(operations.iter().flat_map(|one| one.lines).flatten());
+    excluded.sort_unstable();
     let text = std::fs::read_to_string(history)?;
     let lines = (0..).zip(text.split_inclusive('\n'));
-    let lines = lines.map(|(number, line)| match left_out.binary_search(&number) {
+    let lines = lines.map(|(number, line)| match excluded.binary_search(&number) {
         Ok(_) => "\n",
         Err(_) => line,
     });
@@ -83,7 +83,7 @@ pub(crate) fn without_skewed_expiry(
     Ok(Some((rest, operations.len())))
 }
 
-/// The reads and removals of single elements, and the lifetimes of the elements that expire.
+/// Returns the reads and removals of single elements, and the lifetimes of the expiring elements.
 fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lifetime>)> {
     let mut operations: Vec<OperationLines> = Vec::new();
     let mut open: HashMap<u32, usize> = HashMap::new();
@@ -92,9 +92,9 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
     for entry in object_entries(history)? {
         let entry: ObjectEntry = entry?;
         if entry.kind != Kind::Invoke {
-            if let Some(place) = open.remove(&entry.process) {
-                operations[place].lines[1] = Some(entry.index);
-                operations[place].ended_ns = entry.time_ns;
+            if let Some(position) = open.remove(&entry.process) {
+                operations[position].lines[1] = Some(entry.index);
+                operations[position].ended_ns = entry.time_ns;
             }
             continue;
         }
@@ -109,12 +109,12 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
                 operations.push(OperationLines {
                     element,
                     lines: [Some(entry.index), None],
-                    begun_ns: entry.time_ns,
+                    started_ns: entry.time_ns,
                     ended_ns: entry.time_ns,
                 });
             }
-            // Entries without a node mark the lifetime: a removal from which on the element may be gone, then a read
-            // from which on it must be.
+            // Entries without a node mark the lifetime. A removal marks when the element may expire, and a later read
+            // marks when it must have expired.
             (None, "remove") => {
                 let lifetime = Lifetime {
                     added_ns: added.get(&element).copied().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! What breaks an invariant, for a person and for a program, and where it was seen.
+//! A violation of an invariant and its location, in a form for both people and scripts.
 
 use std::fmt;
 use std::path::Path;
@@ -9,40 +9,41 @@ use keyquake_record::{FindingFacts, legacy};
 use serde::{Deserialize, Serialize};
 
 use crate::place::Place;
+use crate::wording::count;
 
-/// An anomaly that breaks an invariant.
+/// An anomaly that violates an invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its name in the field: `stale-read`, `lost-update`, `canary-in-the-clear`, …
+    /// The anomaly's name: `stale-read`, `lost-update`, `canary-in-the-clear`, …
     pub anomaly: String,
-    /// The client's key that it was seen on, where it is one key's.
+    /// The client's key, if the anomaly concerns a single key.
     pub key: Option<Key>,
-    /// The operations that show it, by the index of their invocations.
+    /// The invocation indices of the operations that demonstrate it.
     pub ops: Vec<u64>,
-    /// The history that these operations stand in, from the run's folder; `None`: `history.kqh`.
+    /// The history that contains these operations, relative to the run directory. `None` means `history.kqh`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     pub explanation: String,
     #[serde(flatten)]
     pub location: Location,
-    /// In how many places of the disks it was seen; `None` for what the history shows.
+    /// The number of occurrences, such as locations on the disks. `None` if they were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub places: Option<u64>,
-    /// The next of these places; of many only a few are kept.
+    /// The locations of further occurrences. Only the first few are kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<Location>,
-    /// When it was seen first, in nanoseconds since the run began; `None` where that is not known.
+    /// The time of the first occurrence, in nanoseconds since the start of the run, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ns: Option<u64>,
-    /// What the store's own log says of it.
+    /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
     /// A key that distinguishes it from other findings of the same anomaly: the call, the workload. It is part of
     /// finding IDs, and is never reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
-    /// A key for its cause, as far as the evidence shows it: for a crash, the first frame of the store's code. It can be
-    /// part of finding IDs too.
+    /// A key for its cause, as far as the evidence shows it, such as the first frame in the store's code for a crash.
+    /// It can be part of finding IDs too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
     /// Missing in verdicts of released versions; read it with [`Finding::circumstances`].
@@ -50,12 +51,12 @@ pub struct Finding {
     pub facts: Option<FindingFacts>,
 }
 
-/// Where something was seen, as far as that is known.
+/// The location of an occurrence. Unknown parts are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Location {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The file, or the folder of a database; from the run's folder.
+    /// The file or database directory, relative to the run directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,19 +66,19 @@ pub struct Location {
     pub log_index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_id: Option<u32>,
-    /// On a disk: what kind of place it is.
+    /// The kind of location on the disk.
     #[serde(skip)]
     pub place: Option<Place>,
-    /// The client's key to which the value there belongs.
+    /// The client's key that the stored value belongs to.
     #[serde(skip)]
     pub key: Option<Key>,
-    /// The operation that wrote this value, by the index of its invocation.
+    /// The invocation index of the operation that wrote this value.
     #[serde(skip)]
     pub op: Option<u64>,
 }
 
 impl Location {
-    /// A file, or a database's folder, of a node.
+    /// Returns the location of a file or database directory on a node.
     pub fn new(node: &str, place: Place, path: &Path) -> Location {
         let path = path.display().to_string();
         Location {
@@ -97,13 +98,13 @@ impl Location {
         Location { key_id, ..self }
     }
 
-    /// The same, of the entry or row at a log index.
+    /// Returns this location with the log index of an entry or row.
     pub fn index(self, index: u64) -> Location {
         let log_index = Some(index);
         Location { log_index, ..self }
     }
 
-    /// A node, by its position in the history.
+    /// Returns the location of a node, given its number in the history.
     pub(crate) fn of_node(node: u16) -> Location {
         Location {
             node: Some(words::node(node).to_string()),
@@ -136,30 +137,30 @@ impl fmt::Display for Finding {
 }
 
 impl Finding {
-    /// Returns its facts, also if a released version stored it.
+    /// Returns the finding's facts, and reconstructs them if a released version stored the finding.
     pub fn circumstances(&self) -> Option<FindingFacts> {
         let recovered = || legacy::finding(self.about.as_deref()?);
         self.facts.clone().or_else(recovered)
     }
 
-    /// Whether the anomaly is one of these.
+    /// Returns whether the finding has one of these anomalies.
     pub fn is_any(&self, anomalies: &[Anomaly]) -> bool {
         Anomaly::is_among(&self.anomaly, anomalies)
     }
 
-    /// The first place on the disks, in words, and how many more there are.
+    /// Describes the first two locations on the disks, and the total number of locations.
     pub fn whereabouts(&self) -> String {
         let first = &self.location;
         match (self.places, self.also.first()) {
             (None | Some(..=1), _) | (_, None) => first.to_string(),
-            (Some(2), Some(next)) => format!("{first}; and {next}"),
+            (Some(2), Some(next)) => format!("{first}; also {next}"),
             (Some(all), Some(next)) => {
-                format!("{first}; in {all} places in all, the next is {next}")
+                format!("{first}; also {next}; {} in total", count(all, "location"))
             }
         }
     }
 
-    /// A finding about a node, or about the cluster, rather than about operations.
+    /// Returns a finding about a node or the cluster, rather than about operations.
     pub(crate) fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Finding {
         Finding {
             anomaly: anomaly.into(),

@@ -1,8 +1,7 @@
-//! Reads that a former leader may answer with an older value. Some stores say that it may, until it hears of the next
-//! leader.
+//! Supports stores that allow a former leader to serve stale reads until it learns of the new leader.
 //!
-//! If a history has reads of older values, it is judged again as if no read during a fault had been answered. What was
-//! written still has to be there for all later reads.
+//! If a history has stale reads, it is checked again without the reads that completed during faults. Writes must
+//! still be visible to all later reads.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,17 +15,17 @@ use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 
-/// Added to verdicts without such reads.
-const LEFT_OUT: &str =
-    "reads during faults are left out, as a former leader may answer them with older values";
+/// The note for verdicts that were reached without these reads.
+const EXCLUDED_NOTE: &str =
+    "reads during faults were not checked, because a former leader may serve stale values";
 
-/// The times in which there may be a former leader.
+/// The periods in which a former leader may exist.
 pub(crate) struct FaultTimes {
     /// How long the store may take to recover from a fault.
     recovery_ns: u64,
-    /// By the fault's number: from when, and until when.
+    /// The start and end of the period, by fault number.
     times: BTreeMap<u32, (u64, u64)>,
-    /// When all faults were over.
+    /// Whether the final phase has started, in which all faults are over.
     is_over: bool,
 }
 
@@ -65,8 +64,8 @@ impl FaultTimes {
         times.any(|(from, until)| (*from..*until).contains(&time_ns))
     }
 
-    /// The event as it is judged: the answer to such a read becomes none.
-    fn unanswered<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
+    /// Returns the event to check. A successful read during a fault is turned into a failed read.
+    fn discard_responses<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
         match event {
             Event::Op(op) if op.kind == Kind::Ok && reads(&op.action) && self.has(op.time_ns) => {
                 Cow::Owned(Event::Op(Op {
@@ -79,7 +78,7 @@ impl FaultTimes {
     }
 }
 
-/// Whether an operation tells only what was there.
+/// Returns whether an operation only observed values, and wrote none.
 fn reads(action: &Action) -> bool {
     match action {
         Action::Read { .. } => true,
@@ -89,7 +88,7 @@ fn reads(action: &Action) -> bool {
     }
 }
 
-/// Whether a violation may come from reads of older values alone.
+/// Returns whether stale reads alone could explain a violation.
 pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
     let is_order = |one: &Finding| {
         let name = one.anomaly.as_str();
@@ -100,15 +99,15 @@ pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
     verdict.verdict == Verdict::Violated && verdict.findings.iter().all(is_order)
 }
 
-/// The second verdict, which was reached without these reads.
+/// Adds a note to the verdict of the second check, which excluded the reads during faults.
 pub(crate) fn without_late_reads(again: InvariantVerdict) -> InvariantVerdict {
     InvariantVerdict {
-        reason: format!("{}; {LEFT_OUT}", again.reason),
+        reason: format!("{}; {EXCLUDED_NOTE}", again.reason),
         ..again
     }
 }
 
-/// A history without the answers to these reads.
+/// A view of a history in which the reads during faults have failed.
 pub(crate) struct WithoutLateReads<'a, H: ?Sized> {
     history: &'a H,
     times: FaultTimes,
@@ -127,12 +126,12 @@ impl<H: Recorded + ?Sized> Recorded for WithoutLateReads<'_, H> {
 
     fn each(&self, mut take: impl FnMut(&Event)) -> Result<Option<TornTail>, H::Error> {
         self.history
-            .each(|event| take(&self.times.unanswered(event)))
+            .each(|event| take(&self.times.discard_responses(event)))
     }
 }
 
-/// Judges registers and transactions again, if reads of older values may be all that is wrong with them.
-pub(crate) fn judge_again<E>(
+/// Checks registers and transactions again if stale reads could explain all of their findings.
+pub(crate) fn check_again<E>(
     judged: &mut Judged,
     again: impl FnOnce() -> Result<Judged, E>,
 ) -> Result<(), E> {
@@ -147,7 +146,7 @@ pub(crate) fn judge_again<E>(
             *one = without_late_reads(second.clone());
             let mut certified = judged.certified.iter_mut();
             if let Some(certified) = certified.find(|certified| certified.invariant == one.id) {
-                certified.certificate = Err(LEFT_OUT.to_owned());
+                certified.certificate = Err(EXCLUDED_NOTE.to_owned());
             }
         }
     }
@@ -162,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_grace_is_the_recovery_time_or_the_length_of_the_fault() {
+    fn grace_period_is_the_longer_of_recovery_time_and_fault_duration() {
         for (healed_ns, end_ns) in [(12, 17), (30, 50)] {
             let mut times = FaultTimes::new(5);
             for (time_ns, step) in [(10, FaultStep::Armed), (healed_ns, FaultStep::Healed)] {

@@ -1,8 +1,9 @@
-//! GROUP-ATOMIC and GROUP-ORDER: transactions over several Raft groups.
+//! GROUP-ATOMIC and GROUP-ORDER: transactions that span several Raft groups.
 //!
-//! A history that is strict serializable as a whole holds both. Otherwise each group's part of the transactions is judged
-//! alone. If those parts are right, the anomaly lies between the groups: it breaks atomicity if a snapshot would have
-//! prevented it, or if it involves a write to several groups that was never answered. Else it breaks only the order.
+//! A history that is strict serializable satisfies both invariants. Otherwise, each group's part of the transactions
+//! is checked separately. If all parts are correct, the anomaly is between the groups. It violates atomicity if
+//! snapshot isolation would have prevented it, or if it involves an indeterminate write to several groups. Any other
+//! anomaly only violates the order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +13,21 @@ use keyquake_invariants::{Anomaly, Invariant};
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, valid};
 
-/// Anomalies that snapshot isolation forbids although every transaction is seen whole.
+/// The anomalies that snapshot isolation forbids even though every transaction is observed atomically.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
-/// The transactions that write to several groups and have no answer. One of them may have taken effect in part without
-/// any read that shows both parts, and its groups can't tell.
+/// The indeterminate transactions that write to several groups. Such a transaction may have been applied partially
+/// even if no single read covers both parts, and the checks of individual groups can't detect that.
 #[derive(Default)]
 pub(crate) struct OpenWrites {
-    /// By the index of the invocation.
+    /// The invocation indices of the transactions.
     all: BTreeSet<u64>,
     by_process: BTreeMap<u32, u64>,
 }
 
 impl OpenWrites {
-    /// Takes the next event of a history, with the groups that its operation writes to.
-    pub(crate) fn see(&mut self, (index, process, kind): (u64, u32, Kind), written: BTreeSet<u16>) {
+    /// Processes the next event of a history. `written` is the set of groups that its operation writes to.
+    pub(crate) fn add(&mut self, (index, process, kind): (u64, u32, Kind), written: BTreeSet<u16>) {
         if kind == Kind::Invoke && written.len() > 1 {
             self.all.insert(index);
             self.by_process.insert(process, index);
@@ -41,15 +42,18 @@ impl OpenWrites {
 /// A second check of a history that is not strict serializable.
 #[derive(Clone, Copy)]
 pub(crate) enum Recheck {
-    /// The steps on this group's keys, for strict serializability.
+    /// Checks only the steps on this group's keys, for strict serializability.
     Group(u16),
-    /// All of it, for snapshot isolation.
+    /// Checks the complete history, for snapshot isolation.
     Snapshots,
 }
 
-/// Leaves in `whole`, the verdict on a workload's transactions, what happened within a group, and gives the verdicts on
-/// what happened between them. `recheck` gives `None` where the model has no parts: accounts have only their total.
-pub(crate) fn tell_apart<E>(
+/// Splits `whole`, the verdict on a workload's transactions. Afterwards `whole` only covers anomalies within a group,
+/// and the returned verdicts cover those between groups.
+///
+/// `recheck` returns `None` if the model can't be split by group, as for bank accounts, where only the total is
+/// checked.
+pub(crate) fn split_verdict<E>(
     whole: &mut InvariantVerdict,
     workload: &str,
     groups: &[u16],
@@ -62,7 +66,7 @@ pub(crate) fn tell_apart<E>(
     };
     match whole.verdict {
         Verdict::Valid => {
-            let reason = format!("strict serializable over {} groups", groups.len());
+            let reason = format!("Strict serializable across {} groups", groups.len());
             return both(valid, &reason);
         }
         Verdict::Inconclusive => return both(inconclusive, &whole.reason),
@@ -78,15 +82,15 @@ pub(crate) fn tell_apart<E>(
     let reasons = parts
         .iter()
         .filter(|(_, part)| part.verdict == whole.verdict);
-    let reasons = reasons.map(|(group, part)| format!("within group {group}: {}", part.reason));
+    let reasons = reasons.map(|(group, part)| format!("Within group {group}: {}", part.reason));
     whole.reason = match worst {
         Some(_) => Vec::from_iter(reasons).join("; "),
-        None => format!("judged by {}", Invariant::GroupAtomic),
+        None => format!("See {}", Invariant::GroupAtomic),
     };
     whole.findings = Vec::from_iter(parts.into_iter().flat_map(|(_, part)| part.findings));
     if whole.verdict == Verdict::Violated {
         let reason =
-            "transactions are wrong within a group, so what lies between the groups can't be told";
+            "Cross-group consistency cannot be checked, because there are violations within a group";
         return both(inconclusive, reason);
     }
     let as_of = |invariant: Invariant, verdict: InvariantVerdict| InvariantVerdict {
@@ -107,7 +111,7 @@ pub(crate) fn tell_apart<E>(
     if atomic.verdict != Verdict::Inconclusive {
         atomic = valid(
             Invariant::GroupAtomic,
-            "no transaction was seen in part".to_owned(),
+            "No partially applied transaction was observed".to_owned(),
         );
     }
     Ok(vec![

@@ -1,23 +1,24 @@
-//! Transactions over several Raft groups that have stayed half done: one group has their appends, and at the end another
-//! one has none of them.
+//! Finds cross-group transactions that remain partially applied. At the end of the run, one Raft group has their
+//! appends and another group has none of them.
 
-use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value, words};
+use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value};
 use keyquake_invariants::Anomaly;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::expectations::KeyGroups;
 use crate::finding::Finding;
 use crate::recorded::Recorded;
+use crate::run::seconds;
 
-/// The most half transactions that are reported.
+/// The maximum number of partially applied transactions that are reported.
 const FINDINGS_MAX: usize = 10;
 
-/// What the acknowledged reads of a history show.
+/// The results of the acknowledged reads in a history.
 #[derive(Default)]
 struct Reads {
-    /// The completion of the first read with each element.
+    /// For each element, the completion index of the first read that contained it.
     first_seen: FxHashMap<(Key, Value), u64>,
-    /// By key: the invocation of its last final read, and the elements in that.
+    /// For each key, the invocation index of its last final read, and the elements that the read returned.
     last: FxHashMap<Key, (u64, FxHashSet<Value>)>,
 }
 
@@ -59,7 +60,8 @@ impl Reads {
         Ok(reads)
     }
 
-    /// An append that has stayed, and one of a group in which none was ever seen, although its keys were read later.
+    /// Returns an append that persisted, and an append to a group where none of the transaction's appends was ever
+    /// observed, even though the keys were read later.
     fn halves(&self, appends: &[(Key, Value)], groups: &KeyGroups) -> Option<[(Key, Value); 2]> {
         let has_stayed = |(key, value): &&(Key, Value)| {
             let last = self.last.get(key);
@@ -100,10 +102,11 @@ pub(crate) fn find<H: Recorded + ?Sized>(
                 anomaly: Anomaly::HalfTransaction.into(),
                 ops: vec![op.index],
                 explanation: format!(
-                    "the transaction that process {} began at {} has appended {kept} to key {key} in group {}, and \
-                     nothing in group {}: no read of key {other} has its {lost}, not even the last one",
+                    "the transaction that process {} started at {} was partially applied: it appended {kept} to \
+                     key {key} in group {}, but nothing in group {}. No read of key {other} contains {lost}, \
+                     including the final read",
                     op.process,
-                    words::time(op.time_ns),
+                    seconds(op.time_ns),
                     groups.of(key),
                     groups.of(other),
                 ),

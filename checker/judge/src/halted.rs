@@ -1,4 +1,4 @@
-//! The times in which single nodes are down by design: an operator's step has halted them, or they were refused at their
+//! The periods in which individual nodes are down by design, because an operator step halted them or they refused to
 //! start.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use keyquake_rollout::Outcome;
 
 #[derive(Default)]
 pub(crate) struct HaltedTimes {
-    /// By node, in their order. The last one may go on for ever.
+    /// The periods of each node, oldest first. The last period may be open-ended.
     by_node: BTreeMap<u16, Vec<Range<u64>>>,
 }
 
@@ -33,7 +33,7 @@ impl HaltedTimes {
         times
     }
 
-    /// Whether a node is down at this time.
+    /// Returns whether a node is down by design at this time.
     pub fn contain(&self, node: u16, time_ns: u64) -> bool {
         let of_node = self.by_node.get(&node);
         of_node.is_some_and(|times| times.iter().any(|time| time.contains(&time_ns)))

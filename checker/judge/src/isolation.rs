@@ -9,14 +9,15 @@ use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::groups::{self, OpenWrites, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::last_tries::reopened;
+use crate::last_attempts::reopened;
 use crate::recorded::Recorded;
-use crate::run::{Judge, Run, Workload, anomalies, inconclusive, valid, violated};
-use crate::{half_transactions, no_value};
+use crate::run::{Checker, Run, Workload, anomalies, inconclusive, valid, violated};
+use crate::wording::{count, grouped};
+use crate::{half_transactions, invalid_values};
 
 const ID: Invariant = Invariant::Sser;
 
-/// All transactions, in the compact form of their checker.
+/// All transactions, in the compact form that the checker uses.
 #[derive(Default)]
 pub(crate) struct Transactions {
     store: FromEvents,
@@ -24,17 +25,17 @@ pub(crate) struct Transactions {
 }
 
 impl Transactions {
-    /// The transactions, or the verdict on a history that is malformed.
+    /// Returns the transactions, or an inconclusive verdict if the history is malformed.
     fn finish(self) -> Result<Store, InvariantVerdict> {
         let store = match self.malformed {
             None => self.store.finish(),
             Some(error) => Err(error),
         };
-        store.map_err(|error| inconclusive(ID, format!("the history is malformed: {error}")))
+        store.map_err(|error| inconclusive(ID, format!("The history is malformed: {error}")))
     }
 }
 
-impl Judge for Transactions {
+impl Checker for Transactions {
     fn event(&mut self, event: &Event) {
         if self.malformed.is_none() {
             self.malformed = self.store.event(event).err();
@@ -50,7 +51,7 @@ impl Judge for Transactions {
         if !run.has(Workload::Append) {
             return None;
         }
-        // What can't be paired is no history of transactions either.
+        // Transactions can't be checked if invocations and completions can't be paired.
         let store = match run.malformed(ID) {
             None => self.finish(),
             Some(verdict) => Err(verdict),
@@ -75,8 +76,8 @@ impl Judge for Transactions {
     }
 }
 
-/// With several Raft groups, leaves to SSER what happened within one, and adds the verdicts on all of them together.
-pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
+/// With several Raft groups, restricts SSER to anomalies within a group, and adds the cross-group verdicts.
+pub(crate) fn split_by_group<H: Recorded + ?Sized>(
     history: &H,
     expectations: &Expectations,
     invariants: &mut Vec<InvariantVerdict>,
@@ -122,7 +123,7 @@ pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
             if let Event::Op(op) = &*reopened(event)
                 && let Action::Txn { steps } = &op.action
             {
-                open.see(
+                open.add(
                     (op.index, op.process, op.kind),
                     steps.iter().filter_map(group).collect(),
                 );
@@ -132,18 +133,19 @@ pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
     };
     let whole = &mut invariants[position];
     let was_violated = whole.verdict == Verdict::Violated;
-    let mut across = groups::tell_apart(whole, "append", &groups, recheck, open_writes)?;
+    let mut across = groups::split_verdict(whole, "append", &groups, recheck, open_writes)?;
     if was_violated {
-        // The group that lacks an acknowledged half is wrong by itself too, so the checker can't tell these apart.
+        // If an acknowledged transaction is missing from one group, that group is inconsistent on its own. The checks
+        // above then blame the group, so partially applied transactions need a separate search.
         let halves = half_transactions::find(history, key_groups)?;
         if !halves.is_empty() {
-            let reason = "append: transactions have stayed half done".to_owned();
+            let reason = "append: Transactions remain partially applied".to_owned();
             across = vec![violated(Invariant::GroupAtomic, reason, halves)];
         }
     }
     if was_violated && whole.verdict != Verdict::Violated {
         for one in certified.iter_mut().filter(|one| one.invariant == ID) {
-            one.certificate = Err("each Raft group was judged by itself".to_owned());
+            one.certificate = Err("each Raft group was checked separately".to_owned());
         }
     }
     invariants.splice(position + 1..position + 1, across);
@@ -153,34 +155,33 @@ pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
 fn verdict(outcome: &Outcome) -> InvariantVerdict {
     let counts = outcome.counts;
     if counts.committed == 0 {
-        return inconclusive(ID, "no transaction was acknowledged".to_owned());
+        return inconclusive(ID, "No transaction was acknowledged".to_owned());
     }
-    let rests_on = format!(
-        "{} transactions on {} keys, {} reads and {} appends ({} of them never read), and {} \
-         pending transactions ({} of them seen)",
-        counts.committed,
-        counts.keys,
-        counts.reads,
-        counts.appends,
-        counts.unread,
-        counts.indeterminate,
-        counts.seen,
+    let summary = format!(
+        "{} on {} ({}; {}, {} never read), {} indeterminate ({} observed)",
+        count(counts.committed, "transaction"),
+        count(counts.keys, "key"),
+        count(counts.reads, "read"),
+        count(counts.appends, "append"),
+        grouped(counts.unread),
+        grouped(counts.indeterminate),
+        grouped(counts.seen),
     );
     match &outcome.decision {
         Decision::Valid => valid(
             ID,
-            format!("one order in real time explains all; it rests on {rests_on}"),
+            format!("Strict serializable: {summary}"),
         ),
         Decision::Undecided { reason } => {
-            inconclusive(ID, format!("undecided: {reason}; looked at {rests_on}"))
+            inconclusive(ID, format!("Undecided: {reason}; checked {summary}"))
         }
         Decision::Violated { findings } => {
             let reason = format!(
-                "not strict serializable ({}); looked at {rests_on}",
+                "Not strict serializable ({}); checked {summary}",
                 anomalies(findings)
             );
             let findings = findings.iter().cloned();
-            let named = findings.map(|one| no_value::name_as("what is no value", one));
+            let named = findings.map(invalid_values::without_sentinel);
             violated(ID, reason, named.collect::<Vec<_>>())
         }
     }

@@ -1,4 +1,4 @@
-//! The verdict as data: what `verdict.json` holds, and what reports are made from.
+//! The contents of `verdict.json`, from which reports are generated.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,16 +13,16 @@ use crate::finding::Finding;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// There was enough to look at, and it holds.
+    /// The invariant holds, and there was enough data to check it.
     Valid,
-    /// The invariant could not be decided, or too little happened.
+    /// The invariant could not be decided, or there was too little data.
     Inconclusive,
-    /// The invariant is broken; findings say where.
+    /// The invariant is violated. The findings have the details.
     Violated,
 }
 
 impl Verdict {
-    /// The exit code of a program that ends with this verdict.
+    /// Returns the process exit code for this verdict.
     pub fn exit_code(self) -> u8 {
         match self {
             Verdict::Valid => 0,
@@ -31,7 +31,7 @@ impl Verdict {
         }
     }
 
-    /// The word for it, as in JSON.
+    /// Returns the verdict's name, as it is spelled in JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Verdict::Valid => "valid",
@@ -49,34 +49,34 @@ impl fmt::Display for Verdict {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Judgement {
-    /// Violated if any invariant is, else inconclusive if any is, else valid.
+    /// The worst verdict of any invariant.
     pub verdict: Verdict,
     pub invariants: Vec<InvariantVerdict>,
-    /// The causes of all findings, first cause first; empty until all of a run is judged.
+    /// The root causes of all findings, earliest first. Empty until the whole run has been checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<RootCause>,
-    /// The run in numbers.
+    /// Statistics of the run.
     pub stats: Stats,
 }
 
 impl Judgement {
-    /// The verdict on one invariant, if it was judged.
+    /// Returns the verdict on an invariant, if it was checked.
     pub fn invariant(&self, id: impl AsRef<str>) -> Option<&InvariantVerdict> {
         let id = id.as_ref();
         self.invariants.iter().find(|invariant| invariant.id == id)
     }
 
-    /// Adds a verdict. If the invariant has one already, the worse one holds.
+    /// Adds a verdict from the audit of the disks. If the invariant already has a verdict, the worse one wins.
     pub fn merge(&mut self, new: InvariantVerdict) {
-        self.merge_behind("on the disks: ", new);
+        self.merge_with_prefix("on the disks: ", new);
     }
 
-    /// The same for a verdict on another history of the run.
+    /// Like [`Judgement::merge`], for a verdict on another history of the run.
     pub fn merge_history(&mut self, new: InvariantVerdict) {
-        self.merge_behind("", new);
+        self.merge_with_prefix("", new);
     }
 
-    fn merge_behind(&mut self, source: &str, new: InvariantVerdict) {
+    fn merge_with_prefix(&mut self, source: &str, new: InvariantVerdict) {
         let all = &mut self.invariants;
         if let Some(old) = all.iter_mut().find(|old| old.id == new.id) {
             match new.verdict.cmp(&old.verdict) {
@@ -95,14 +95,14 @@ impl Judgement {
         self.total();
     }
 
-    /// Makes the verdict that of the worst invariant.
+    /// Sets the overall verdict to the worst verdict of any invariant.
     pub(crate) fn total(&mut self) {
         let verdicts = self.invariants.iter().map(|one| one.verdict);
         self.verdict = verdicts.max().unwrap_or(Verdict::Inconclusive);
     }
 }
 
-/// One line per invariant, then the total.
+/// Formats one line per invariant, followed by the overall verdict.
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for invariant in &self.invariants {
@@ -114,41 +114,41 @@ impl fmt::Display for Judgement {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvariantVerdict {
-    /// The invariant: `LIN`, `SSER`, `DUR`, …
+    /// The invariant's ID: `LIN`, `SSER`, `DUR`, …
     pub id: String,
     pub verdict: Verdict,
     pub reason: String,
-    /// The findings; empty unless violated.
+    /// The findings. Empty unless the invariant is violated.
     pub findings: Vec<Finding>,
 }
 
-/// One line for a person.
+/// Formats the verdict as one line.
 impl fmt::Display for InvariantVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:<13} {:<12} {}", self.id, self.verdict, self.reason)
     }
 }
 
-/// What most likely broke some invariants.
+/// The most likely cause of one or more violations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCause {
-    /// The finding that stands for it: the invariant, the anomaly, and what is wrong in words.
+    /// The invariant of the finding that represents the cause. The next two fields come from the same finding.
     pub invariant: String,
-    /// Its name in the field.
+    /// The anomaly's name.
     pub anomaly: String,
     pub explanation: String,
-    /// In how many places, or on how many keys, it was found.
+    /// The number of locations or keys in which it was found.
     pub count: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// When it was seen first, in nanoseconds since the run began.
+    /// The time of the first occurrence, in nanoseconds since the start of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ns: Option<u64>,
-    /// What the store's own log says of it.
+    /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// What tells it from others of the same anomaly, and is the same in every run: the call, the workload, the
-    /// kind of file.
+    /// A key that distinguishes it from other causes with the same anomaly, and is the same in every run: the call,
+    /// the workload or the kind of file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
     /// Findings that the cause may explain.
@@ -160,20 +160,20 @@ pub struct RootCause {
 pub struct Consequence {
     pub invariant: String,
     pub anomaly: String,
-    /// In how many places, or on how many keys, it was found.
+    /// The number of locations or keys in which it was found.
     pub count: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stats {
     pub events: u64,
-    /// From the beginning of the run to its last event, in nanoseconds.
+    /// The time from the start of the run to its last event, in nanoseconds.
     pub duration_ns: u64,
-    /// Whether the history has its end (`Phase::End`) and was not torn.
+    /// Whether the history has its end marker (`Phase::End`) and is not truncated.
     pub complete: bool,
-    /// The bytes that were cut from the end of the file.
+    /// The partial record that was discarded at the end of the file.
     pub torn: Option<TornTail>,
-    /// By workload: `register`, `append`.
+    /// The statistics of each workload, such as `register` or `append`.
     pub workloads: BTreeMap<String, WorkloadStats>,
     pub faults: FaultStats,
 }
@@ -185,28 +185,28 @@ pub struct WorkloadStats {
     pub fail: u64,
     pub info: u64,
     pub open: u64,
-    /// Of the successful ones: those that observed something.
+    /// The number of successful operations that read a value.
     pub ok_reads: u64,
-    /// Of the successful ones: those that changed something.
+    /// The number of successful operations that wrote a value.
     pub ok_writes: u64,
     pub keys: u64,
-    /// The most operations that were open at once.
+    /// The maximum number of concurrent operations.
     pub concurrency: u64,
-    /// Operations begun while another one on the same key was open.
+    /// The number of operations that started while another operation on the same key was in flight.
     pub contended: u64,
 }
 
-/// What the nemesis did, in numbers of faults.
+/// The number of faults in each state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultStats {
-    /// Faults of the plan; `None` for a history without one.
+    /// The faults in the plan, or `None` if the history has no plan.
     pub planned: Option<u32>,
     pub armed: u32,
-    /// Faults that were seen in force to the end of their hold.
+    /// The faults that were observed to be in effect until the end of their hold time.
     pub effective: u32,
-    /// Faults that had no sign of effect, or lost it while they were held.
+    /// The faults that had no observable effect, or lost it during their hold time.
     pub ineffective: u32,
     pub healed: u32,
-    /// Faults that could not be undone.
+    /// The faults that could not be healed.
     pub heal_failed: u32,
 }

@@ -1,25 +1,25 @@
-//! Reads that may be late: each sees a value that was written, and none that was replaced long ago.
+//! Checks eventually consistent reads. Each read must return a value that was written, and that was not overwritten
+//! too long ago.
 //!
-//! This is what stores promise of eventually consistent reads. How late they may be is said by the recovery
-//! bound; time in which something was broken does not count.
+//! The recovery bound limits how stale a read may be. Time during which a fault was active does not count.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
-use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
 use serde::Deserialize;
 
-use crate::calm::Calm;
+use crate::fault_free::FaultFreePeriod;
 use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
-use crate::run::{count, inconclusive, valid, violated};
+use crate::run::{inconclusive, seconds, valid, violated};
+use crate::wording::count;
 
 /// The name of this model in workloads.
 pub(crate) const MODEL: &str = "late-reads";
-/// A finding names at most this many operations.
+/// The maximum number of operations that a finding lists.
 const SHOWN: usize = 4;
 
 #[derive(Deserialize)]
@@ -36,22 +36,22 @@ struct Line {
 }
 
 struct Write {
-    begun_ns: u64,
-    ended: Ended,
+    started_ns: u64,
+    ended: WriteOutcome,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Ended {
+enum WriteOutcome {
     At(u64),
-    /// The write took no effect.
-    Refused,
+    /// The write had no effect.
+    Failed,
     /// The write may take effect at any time.
     Unknown,
 }
 
 struct Read {
     index: u64,
-    begun_ns: u64,
+    started_ns: u64,
     ended_ns: u64,
     value: Option<u64>,
     node: Option<String>,
@@ -63,17 +63,17 @@ struct Register {
     reads: Vec<Read>,
 }
 
-/// Judges such a history, for the invariant of this id.
-pub(crate) fn judge(
+/// Checks the history at `path`, and returns the verdict under the invariant `id`.
+pub(crate) fn check(
     id: Invariant,
     path: &Path,
-    calms: &[Calm],
+    fault_free: &[FaultFreePeriod],
     bound_ns: u64,
 ) -> io::Result<InvariantVerdict> {
     let mut registers: BTreeMap<u64, Register> = BTreeMap::new();
-    let mut asked: HashMap<u32, Line> = HashMap::new();
+    let mut open: HashMap<u32, Line> = HashMap::new();
     for line in BufReader::new(File::open(path)?).lines() {
-        // A last line that was cut off completes nothing.
+        // Skip a truncated last line.
         let Ok(line) = serde_json::from_str::<Line>(&line?) else {
             continue;
         };
@@ -81,30 +81,30 @@ pub(crate) fn judge(
         if line.r#type == "invoke" {
             if let ("write", Some(value)) = (&*line.f, line.value) {
                 let write = Write {
-                    begun_ns: line.time,
-                    ended: Ended::Unknown,
+                    started_ns: line.time,
+                    ended: WriteOutcome::Unknown,
                 };
                 register.writes.insert(value, write);
             }
-            asked.insert(line.process, line);
+            open.insert(line.process, line);
             continue;
         }
-        let Some(asked) = asked.remove(&line.process) else {
+        let Some(invocation) = open.remove(&line.process) else {
             continue;
         };
-        match (&*asked.f, asked.value) {
+        match (&*invocation.f, invocation.value) {
             ("write", Some(value)) => {
                 if let Some(write) = register.writes.get_mut(&value) {
                     write.ended = match &*line.r#type {
-                        "ok" => Ended::At(line.time),
-                        "fail" => Ended::Refused,
-                        _ => Ended::Unknown,
+                        "ok" => WriteOutcome::At(line.time),
+                        "fail" => WriteOutcome::Failed,
+                        _ => WriteOutcome::Unknown,
                     };
                 }
             }
             _ if line.r#type == "ok" => register.reads.push(Read {
-                index: asked.index,
-                begun_ns: asked.time,
+                index: invocation.index,
+                started_ns: invocation.time,
                 ended_ns: line.time,
                 value: line.value,
                 node: line.node,
@@ -112,42 +112,42 @@ pub(crate) fn judge(
             _ => {}
         }
     }
-    Ok(conclude(id, &registers, calms, bound_ns))
+    Ok(conclude(id, &registers, fault_free, bound_ns))
 }
 
 fn conclude(
     id: Invariant,
     registers: &BTreeMap<u64, Register>,
-    calms: &[Calm],
+    fault_free: &[FaultFreePeriod],
     bound_ns: u64,
 ) -> InvariantVerdict {
     let mut findings: BTreeMap<(Anomaly, Option<String>), Finding> = BTreeMap::new();
-    let (mut reads, mut latest_ns) = (0, 0);
+    let (mut reads, mut latest_ns) = (0_usize, 0);
     for (key, register) in registers {
         let replaced = Replacements::of(register);
         for read in &register.reads {
             reads += 1;
-            let (anomaly, explanation) = match replaced.by_then(register, read) {
+            let (anomaly, explanation) = match replaced.overwritten_since(register, read) {
                 Err(anomaly) => {
                     let value = read.value.unwrap_or_default();
                     (
                         anomaly,
-                        format!("a read of key {key} gave {value}, {}", why(anomaly)),
+                        format!("a read of key {key} returned {value}, {}", why(anomaly)),
                     )
                 }
                 Ok(None) => continue,
                 Ok(Some(since_ns)) => {
-                    let late_ns = calm_between(calms, since_ns, read.begun_ns);
+                    let late_ns = fault_free_between(fault_free, since_ns, read.started_ns);
                     latest_ns = latest_ns.max(late_ns);
                     if late_ns <= bound_ns {
                         continue;
                     }
-                    let late = words::time(late_ns);
+                    let late = seconds(late_ns);
                     let value = read
                         .value
-                        .map_or("nothing".to_owned(), |one| one.to_string());
+                        .map_or("nil".to_owned(), |one| one.to_string());
                     let text = format!(
-                        "a read of key {key} gave {value}, which had been replaced for {late} without a fault"
+                        "a read of key {key} returned {value}, which had been stale for {late} of fault-free time"
                     );
                     (Anomaly::StaleRead, text)
                 }
@@ -171,30 +171,30 @@ fn conclude(
             }
         }
     }
-    let bound = words::time(bound_ns);
-    let looked_at = format!(
-        "{} that may be late; the latest was {} behind, the bound is {bound}",
-        count(reads, "read"),
-        words::time(latest_ns)
+    let bound = seconds(bound_ns);
+    let summary = format!(
+        "{}; maximum staleness {}, limit {bound}",
+        count(reads, "eventually consistent read"),
+        seconds(latest_ns)
     );
     match (findings.is_empty(), reads) {
-        (false, _) => violated(id, looked_at, findings.into_values().collect()),
-        (true, 0) => inconclusive(id, "no read succeeded".to_owned()),
-        (true, _) => valid(id, looked_at),
+        (false, _) => violated(id, summary, findings.into_values().collect()),
+        (true, 0) => inconclusive(id, "No read succeeded".to_owned()),
+        (true, _) => valid(id, summary),
     }
 }
 
 fn why(anomaly: Anomaly) -> &'static str {
     match anomaly {
-        Anomaly::DirtyRead => "whose write was refused",
-        _ => "which was never written until then",
+        Anomaly::DirtyRead => "although its write had failed",
+        _ => "which had not been written at that time",
     }
 }
 
-/// When values were replaced.
+/// An index for finding when a value was overwritten.
 struct Replacements {
-    /// Of acknowledged writes, by their beginning: when this one or one that began later was acknowledged
-    /// first.
+    /// One entry per acknowledged write, sorted by start time. It holds the start time, and the earliest
+    /// acknowledgement of this write or of any write that started later.
     first_ended: Vec<(u64, u64)>,
 }
 
@@ -204,7 +204,7 @@ impl Replacements {
             .writes
             .values()
             .filter_map(|write| match write.ended {
-                Ended::At(ended_ns) => Some((write.begun_ns, ended_ns)),
+                WriteOutcome::At(ended_ns) => Some((write.started_ns, ended_ns)),
                 _ => None,
             });
         let mut first_ended: Vec<_> = ended.collect();
@@ -217,36 +217,36 @@ impl Replacements {
         Replacements { first_ended }
     }
 
-    /// Since when the value that was read had certainly been replaced, if it had. The error: the anomaly of a
-    /// value that can't have been there.
-    fn by_then(&self, register: &Register, read: &Read) -> Result<Option<u64>, Anomaly> {
+    /// Returns the time by which the value that was read had certainly been overwritten, if that was before the read.
+    /// Returns an anomaly as the error if the register can't have held the value.
+    fn overwritten_since(&self, register: &Register, read: &Read) -> Result<Option<u64>, Anomaly> {
         let written_ns = match read.value.map(|value| register.writes.get(&value)) {
             None => None,
-            Some(Some(write)) if write.begun_ns < read.ended_ns => match write.ended {
-                Ended::At(ended_ns) => Some(ended_ns),
-                Ended::Refused => return Err(Anomaly::DirtyRead),
-                Ended::Unknown => return Ok(None),
+            Some(Some(write)) if write.started_ns < read.ended_ns => match write.ended {
+                WriteOutcome::At(ended_ns) => Some(ended_ns),
+                WriteOutcome::Failed => return Err(Anomaly::DirtyRead),
+                WriteOutcome::Unknown => return Ok(None),
             },
             Some(_) => return Err(Anomaly::ThinAir),
         };
         let next = |written_ns| {
             let later = self
                 .first_ended
-                .partition_point(|(begun_ns, _)| *begun_ns <= written_ns);
+                .partition_point(|(started_ns, _)| *started_ns <= written_ns);
             self.first_ended.get(later)
         };
         let next = written_ns.map_or(self.first_ended.first(), next);
         Ok(next
             .map(|(_, ended_ns)| *ended_ns)
-            .filter(|ended_ns| *ended_ns < read.begun_ns))
+            .filter(|ended_ns| *ended_ns < read.started_ns))
     }
 }
 
-/// How much of this time nothing was broken.
-fn calm_between(calms: &[Calm], from_ns: u64, to_ns: u64) -> u64 {
-    let overlap = |calm: &Calm| {
-        let until_ns = calm.until_ns.unwrap_or(u64::MAX).min(to_ns);
-        until_ns.saturating_sub(calm.since_ns.max(from_ns))
+/// Returns the fault-free time between two timestamps.
+fn fault_free_between(fault_free: &[FaultFreePeriod], from_ns: u64, to_ns: u64) -> u64 {
+    let overlap = |period: &FaultFreePeriod| {
+        let until_ns = period.until_ns.unwrap_or(u64::MAX).min(to_ns);
+        until_ns.saturating_sub(period.since_ns.max(from_ns))
     };
-    calms.iter().map(overlap).sum()
+    fault_free.iter().map(overlap).sum()
 }

@@ -1,4 +1,4 @@
-//! Makes one finding of the outages that come from different nodes leading the Raft groups.
+//! Merges the outages that occur while different nodes lead the Raft groups into one finding.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{RecordedOperation, RecordedRun, TimeApart};
@@ -6,13 +6,14 @@ use keyquake_record::{RecordedOperation, RecordedRun, TimeApart};
 use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::Judgement;
+use crate::wording::count;
 
-/// Parts of the errors that a store answers for that reason.
-const REFUSALS: [&str; 2] = ["not leader", "spans multiple shard leaders"];
+/// Substrings of the errors that a store returns in that situation.
+const REJECTIONS: [&str; 2] = ["not leader", "spans multiple shard leaders"];
 
-/// Replaces the outages that began with such refusals, if the leaders were apart for most of the recovery bound then.
-/// They hit every node and workload in their own way, and would be many findings.
-pub(crate) fn unite_outages(
+/// Replaces the outages that started with such errors by one finding, if the groups had different leaders for more
+/// than half of the recovery bound. Each node and workload would otherwise have its own finding.
+pub(crate) fn merge_outages(
     judgement: &mut Judgement,
     run: &RecordedRun,
     expectations: &Expectations,
@@ -32,21 +33,21 @@ pub(crate) fn unite_outages(
         };
         2 * apart.iter().map(overlap).sum::<u64>() > bound_ns
     };
-    let mut refusal = None;
+    let mut rejection = None;
     let is_caused = |finding: &mut Finding| {
         let may_be =
             finding.anomaly == Anomaly::Unavailable && finding.time_ns.is_some_and(is_apart);
-        let error = may_be.then(|| first_refusal(run, finding)).flatten();
-        error.map(|error| refusal.get_or_insert(error)).is_some()
+        let error = may_be.then(|| first_rejection(run, finding)).flatten();
+        error.map(|error| rejection.get_or_insert(error)).is_some()
     };
     let outages = Vec::from_iter(availability.findings.extract_if(.., is_caused));
-    if let (Some(first), Some(refusal)) = (outages.first(), refusal) {
+    if let (Some(first), Some(rejection)) = (outages.first(), rejection) {
         availability.findings.push(Finding {
             anomaly: Anomaly::LeadersApart.into(),
             explanation: format!(
-                "while different nodes led the Raft groups, the store refused operations ({refusal}); the first of \
-                 {} outages: {}",
-                outages.len(),
+                "the store rejected operations while different nodes led the Raft groups ({rejection}). This caused \
+                 {}, starting with: {}",
+                count(outages.len(), "outage"),
                 first.explanation
             ),
             ops: first.ops.clone(),
@@ -57,15 +58,15 @@ pub(crate) fn unite_outages(
     }
 }
 
-/// The first of these refusals among the operations of a finding.
-fn first_refusal(run: &RecordedRun, finding: &Finding) -> Option<String> {
-    let mut refusal = None;
+/// Returns the first such error among the operations of a finding.
+fn first_rejection(run: &RecordedRun, finding: &Finding) -> Option<String> {
+    let mut rejection = None;
     let visit = |operation: RecordedOperation| {
-        if refusal.is_none() && finding.ops.contains(&operation.index) {
-            let is_refusal = |error: &String| REFUSALS.iter().any(|part| error.contains(part));
-            refusal = operation.error.filter(is_refusal);
+        if rejection.is_none() && finding.ops.contains(&operation.index) {
+            let is_rejection = |error: &String| REJECTIONS.iter().any(|part| error.contains(part));
+            rejection = operation.error.filter(is_rejection);
         }
     };
     run.operations(finding.history.as_deref(), visit).ok()?;
-    refusal
+    rejection
 }

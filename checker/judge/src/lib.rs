@@ -1,20 +1,22 @@
-//! From the history of a run to one verdict per invariant.
+//! Checks the history of a run, and produces one verdict per invariant.
 //!
-//! [`check`] takes a whole run and gives a [`Judgement`]: for each invariant a verdict,
-//! what it rests on, and the findings that break it. Verdicts of the consistency checkers come
-//! [`Certified`]. One file per invariant; each takes the `run::Run` and answers for itself. A history
-//! that is longer than memory allows is read several times, and each time only the operations on some
-//! keys are held. An invariant about something the run did not do (a workload that was not in it, errors that no
-//! operation met) is left out; one that had too little to look at is inconclusive, never valid.
+//! [`check`] takes a complete run and returns a [`Judgement`], which has a verdict, a reason and the findings for
+//! each invariant. The verdicts of the consistency checkers are [`Certified`]. Each invariant has its own module,
+//! which checks a `run::Run` independently of the others.
+//!
+//! A history that does not fit into memory is read several times, and each pass keeps only the operations on some of
+//! the keys.
+//!
+//! An invariant that does not apply to the run is omitted, for example if its workload did not run or no operation
+//! failed. An invariant with too little data is inconclusive, never valid.
 
 #![allow(
     missing_docs,
-    reason = "an internal crate: a comment says more than a name, or is left out"
+    reason = "an internal crate: items are only documented where the name is not enough"
 )]
 
 mod availability;
 pub mod by_model;
-mod calm;
 mod cause;
 mod certified;
 mod consequences;
@@ -27,15 +29,18 @@ mod duplicates;
 mod durability;
 mod expectations;
 mod expiry;
+mod fault_free;
 mod finding;
 mod former_leader;
 mod groups;
 mod half_transactions;
 mod halted;
+mod invalid_values;
 mod isolation;
 mod judgement;
-mod last_tries;
+mod last_attempts;
 mod late_reads;
+mod latency;
 mod leaders_apart;
 mod lifetime;
 mod linearizability;
@@ -43,12 +48,10 @@ mod lost_elements;
 mod lost_writes;
 mod majority;
 mod malformed_responses;
-mod no_value;
 mod nonempty;
 mod objects;
 mod operations;
 mod outages;
-mod pace;
 mod pipeline;
 mod place;
 mod probed_service;
@@ -67,6 +70,7 @@ mod survey;
 mod unserved;
 mod unserved_majority;
 mod wellformed;
+mod wording;
 
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;

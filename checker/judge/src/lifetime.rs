@@ -1,33 +1,35 @@
-//! How long an element was in a collection that is deleted and made anew.
+//! Determines when an element was present in a collection that is deleted and recreated.
 //!
-//! An element is added once, and is there until a deletion removes it. The judgement of one element is exact: there
-//! is a contradiction if and only if no moments for its operations explain all answers about it. Moments are
-//! positions in the history.
+//! An element is added once, and is present until a deletion removes it. The check of a single element is exact: it
+//! reports a contradiction if and only if no linearization of the operations explains all responses about the
+//! element. Times are positions in the history.
 
-/// From the invocation to the answer of an operation.
+/// The interval from the invocation of an operation to its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The position of the invocation, by which findings name the operation.
+    /// The position of the invocation, which identifies the operation in findings.
     pub start: u64,
-    /// `u64::MAX` without an answer: the operation may take effect at any later moment.
+    /// The position of the response. `u64::MAX` if there is none, because the operation may take effect at any later
+    /// time.
     pub end: u64,
 }
 
-/// All that is known about one element.
+/// The operations that concern one element.
 #[derive(Clone, Debug)]
 pub struct Lifetime {
     pub added: Span,
     /// Whether the addition was acknowledged.
     pub is_certain: bool,
-    /// Reads that found the element.
+    /// The reads that found the element.
     pub found: Vec<Span>,
-    /// Reads that did not find it, and acknowledged deletions: none of them fits into its time.
+    /// The reads that did not find the element, and the acknowledged deletions. None of them may lie entirely within
+    /// the time in which it was present.
     pub missing: Vec<Span>,
-    /// Deletions that may have removed it.
+    /// The deletions that may have removed the element.
     pub deletions: Vec<Span>,
 }
 
-/// The moments between which the element was certainly there.
+/// The interval in which the element was certainly present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Presence {
     pub from: u64,
@@ -36,16 +38,16 @@ pub struct Presence {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contradiction {
-    /// Found by a read that had ended before the element was added.
+    /// A read found the element, but completed before the element was added.
     TooEarly(Span),
-    /// Missing although nothing had removed it.
+    /// The element was missing, although nothing had removed it.
     Lost(Span),
-    /// Found by the second operation after the first had shown that it was gone.
+    /// The second operation found the element after the first had shown that it was gone.
     Returned(Span, Span),
 }
 
 impl Lifetime {
-    /// The time in which the element was certainly there; `None` if it may never have been added.
+    /// Returns the interval in which the element was certainly present, or `None` if it may never have been added.
     pub fn presence(&self) -> Result<Option<Presence>, Contradiction> {
         let first = self.found.iter().min_by_key(|read| read.end);
         let last = self.found.iter().max_by_key(|read| read.start);
@@ -59,7 +61,7 @@ impl Lifetime {
         }
         let from = self.added.end.min(first.end);
         let seen = self.added.start.max(last.start);
-        // The earliest possible removal leaves the most room for all reads that miss the element.
+        // Assume the earliest possible removal, because it explains the most reads that did not find the element.
         let removals = self.deletions.iter().filter(|one| one.end > seen);
         let until = removals.map(|one| one.start.max(seen)).min();
         let until = until.unwrap_or(u64::MAX);
@@ -71,7 +73,7 @@ impl Lifetime {
         }
     }
 
-    /// Whether the element may have been there at some moment of this operation.
+    /// Returns whether the element may have been present at some point during this operation.
     pub fn may_be_there(&self, during: Span) -> bool {
         if during.end < self.added.start {
             return false;
@@ -83,7 +85,7 @@ impl Lifetime {
 }
 
 impl Presence {
-    /// Whether the element was there during the whole operation.
+    /// Returns whether the element was present throughout the operation.
     pub fn covers(&self, operation: Span) -> bool {
         operation.start > self.from && operation.end < self.until
     }
@@ -97,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// The operations on one element: what each does, and what it saw.
+    /// An operation on the element. A read records whether it found the element.
     #[derive(Clone, Copy, Debug, PartialEq)]
     enum Step {
         Add,
@@ -105,10 +107,10 @@ mod tests {
         Read(bool),
     }
 
-    /// Tries every order that real time allows. Operations without an answer need not happen.
+    /// Tries every order that is consistent with real time. Indeterminate operations may be omitted.
     fn has_order(open: &[(Span, Step)], there: bool) -> bool {
-        let is_unanswered = |(span, _): &(Span, Step)| span.end == u64::MAX;
-        open.iter().all(is_unanswered)
+        let is_indeterminate = |(span, _): &(Span, Step)| span.end == u64::MAX;
+        open.iter().all(is_indeterminate)
             || (0..open.len()).any(|next| {
                 let (span, step) = open[next];
                 if open.iter().any(|(other, _)| other.end < span.start) {
@@ -143,7 +145,7 @@ mod tests {
         }
     }
 
-    /// Up to seven operations, with their invocations and answers in a random order. The first adds.
+    /// Generates up to seven randomly interleaved operations. The first one adds the element.
     fn history(random: &mut StdRng) -> Vec<(Span, Step)> {
         let mut moments = Vec::from_iter(0..2 * random.random_range(1..8));
         moments.shuffle(random);
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn it_agrees_with_a_search_of_all_orders() {
+    fn agrees_with_an_exhaustive_search() {
         let mut random = StdRng::seed_from_u64(1);
         let mut contradictions = 0;
         for _ in 0..50_000 {

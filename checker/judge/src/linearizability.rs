@@ -12,22 +12,21 @@ use keyquake_record::Leadership;
 use crate::certified::{Certified, OPERATIONS_MAX};
 use crate::expectations::Expectations;
 use crate::judgement::{InvariantVerdict, Stats};
-use crate::no_value;
-use crate::run::{
-    Judge, Run, Workload, anomalies, count, first_few, inconclusive, valid, violated,
-};
+use crate::invalid_values;
+use crate::run::{Checker, Run, Workload, anomalies, first_few, inconclusive, valid, violated};
 use crate::stale_read::{self, StaleRead};
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::Lin;
 
-/// The results of all registers so far.
+/// The results of all registers that have been checked so far.
 #[derive(Default)]
 pub(crate) struct Registers {
     keys: usize,
     operations: u64,
     pending: u64,
     refused: u64,
-    broken: Vec<(Key, Finding)>,
+    violations: Vec<(Key, Finding)>,
     /// The stale reads among the violations, by key.
     stale_reads: BTreeMap<Key, StaleRead>,
     undecided: Vec<(Key, String)>,
@@ -35,10 +34,10 @@ pub(crate) struct Registers {
     certified: BTreeMap<Key, CertifiedPart>,
 }
 
-impl Judge for Registers {
-    fn look(&mut self, run: &Run<'_>) {
-        let known = self.broken.len();
-        // A history that can't be paired is reported by SELF-HISTORY.
+impl Checker for Registers {
+    fn check_keys(&mut self, run: &Run<'_>) {
+        let known = self.violations.len();
+        // SELF-HISTORY reports a history whose events can't be paired.
         for register in check_run(run.events, Options::BUDGET).unwrap_or_default() {
             let (key, part) = (register.key, register.part);
             self.keys += 1;
@@ -52,13 +51,13 @@ impl Judge for Registers {
             match part.outcome {
                 Outcome::Valid { .. } => {}
                 Outcome::Violated { finding, .. } => {
-                    self.broken.push((key, no_value::name(run, finding)));
+                    self.violations.push((key, invalid_values::name(run, finding)));
                 }
                 Outcome::Undecided { reason } => self.undecided.push((key, reason)),
             }
         }
         self.stale_reads
-            .extend(stale_read::find(run, &mut self.broken[known..]));
+            .extend(stale_read::find(run, &mut self.violations[known..]));
         if self.operations > OPERATIONS_MAX {
             self.certified.retain(|_, part| part.proof.is_some());
         }
@@ -90,44 +89,46 @@ impl Judge for Registers {
 impl Registers {
     fn conclude(mut self, leaders: &[Leadership]) -> InvariantVerdict {
         if self.operations == self.pending {
-            return inconclusive(ID, "no register operation was acknowledged".to_owned());
+            return inconclusive(ID, "No register operation was acknowledged".to_owned());
         }
-        let rests_on = format!(
-            "{} operations on {}, {} of them pending and {} refused compare-and-sets",
-            self.operations,
+        let summary = format!(
+            "{} on {}, {} indeterminate, {}",
+            count(self.operations, "operation"),
             count(self.keys, "key"),
-            self.pending,
-            self.refused,
+            grouped(self.pending),
+            count(self.refused, "compare-and-set mismatch"),
         );
-        self.broken.sort_by_key(|&(key, _)| key);
+        self.violations.sort_by_key(|&(key, _)| key);
         self.undecided.sort_by_key(|&(key, _)| key);
-        let (broken, findings): (Vec<Key>, Vec<Finding>) = self.broken.into_iter().unzip();
+        let (violations, findings): (Vec<Key>, Vec<Finding>) = self.violations.into_iter().unzip();
         if !findings.is_empty() {
             let reason = format!(
-                "key {} not linearizable ({}); looked at {rests_on}",
-                first_few(&broken),
+                "Not linearizable on {} {} ({}); checked {summary}",
+                if violations.len() == 1 { "key" } else { "keys" },
+                first_few(&violations),
                 anomalies(&findings)
             );
-            let tell = |(key, finding): (&Key, Finding)| match self.stale_reads.get(key) {
+            let with_details = |(key, finding): (&Key, Finding)| match self.stale_reads.get(key) {
                 Some(read) if !leaders.is_empty() => read.add_to(finding.into(), leaders),
                 _ => finding.into(),
             };
-            let findings: Vec<crate::Finding> = broken.iter().zip(findings).map(tell).collect();
+            let findings: Vec<crate::Finding> = violations.iter().zip(findings).map(with_details).collect();
             return violated(ID, reason, findings);
         }
         if !self.undecided.is_empty() {
             let reasons: Vec<&str> = self.undecided.iter().map(|(_, reason)| &**reason).collect();
-            let reason = format!("undecided: {}; looked at {rests_on}", first_few(&reasons));
+            let reason = format!("Undecided: {}; checked {summary}", first_few(&reasons));
             return inconclusive(ID, reason);
         }
         valid(
             ID,
-            format!("an order explains each key; it rests on {rests_on}, all of them placed"),
+            format!("Linearizable: {summary}"),
         )
     }
 }
 
-/// The first violated register shows that the run is; an order of each that it is valid.
+/// Builds the certificate. A violation needs only the first violated register, and a valid verdict needs a witness
+/// for every register.
 fn certify(
     mut parts: BTreeMap<Key, CertifiedPart>,
     stats: &Stats,
@@ -140,8 +141,7 @@ fn certify(
         let register = stats.workloads.get(Workload::Register.name());
         if register.is_none_or(|seen| seen.ok_reads == 0 || seen.ok_writes == 0) {
             return Err(
-                "nothing was read, or nothing was written for certain, so any order would \
-                        explain as much"
+                "there was no successful read or no successful write, so a witness would prove nothing"
                     .to_owned(),
             );
         }

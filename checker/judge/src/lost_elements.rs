@@ -1,7 +1,7 @@
-//! Elements that were added for good, and that a node lacks at the end.
+//! Finds elements that were added and never removed, but are missing from a node at the end of the run.
 //!
-//! The model of sets only says that no order explains the answers. Where elements are added and read, and nothing
-//! else, the last read through each node tells which nodes have lost what.
+//! The set model only reports that the history is not linearizable. If a workload only adds and reads elements, the
+//! last read on each node shows which elements that node has lost.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -13,24 +13,24 @@ use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::finding::Finding;
-use crate::run::count;
+use crate::wording::count;
 
-/// An acknowledged addition, by the positions of its invocation and its answer.
+/// An acknowledged addition, with the positions of its invocation and completion.
 struct Addition {
     key: Key,
     element: u64,
-    begun: u64,
+    started: u64,
     ended: u64,
 }
 
-/// The last read of a set through one node.
+/// The last read of a set on one node.
 struct LastRead {
-    begun: u64,
+    started: u64,
     elements: BTreeSet<u64>,
 }
 
-/// A finding for each node that lacks elements. There is none if the history has other operations than `add` and
-/// `read`.
+/// Returns a finding for each node that is missing elements. Returns no findings if the history has operations other
+/// than `add` and `read`.
 pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
     let mut open: HashMap<u32, (ObjectEntry, Value)> = HashMap::new();
     let mut additions = Vec::new();
@@ -45,27 +45,27 @@ pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
             open.insert(entry.process, (entry, value));
             continue;
         }
-        let Some((asked, argument)) = open.remove(&entry.process) else {
+        let Some((invocation, argument)) = open.remove(&entry.process) else {
             continue;
         };
-        let (Some(key), Some(node), Kind::Ok) = (asked.key, asked.node, entry.kind) else {
+        let (Some(key), Some(node), Kind::Ok) = (invocation.key, invocation.node, entry.kind) else {
             continue;
         };
         if let Some(element) = argument.as_u64() {
             additions.push(Addition {
                 key,
                 element,
-                begun: asked.index,
+                started: invocation.index,
                 ended: entry.index,
             });
         } else if let Value::Array(elements) = entry.value() {
             let last = reads.entry(node).or_default().entry(key);
             let last = last.or_insert(LastRead {
-                begun: asked.index,
+                started: invocation.index,
                 elements: BTreeSet::new(),
             });
-            if last.begun <= asked.index {
-                last.begun = asked.index;
+            if last.started <= invocation.index {
+                last.started = invocation.index;
                 last.elements = elements.iter().filter_map(Value::as_u64).collect();
             }
         }
@@ -73,7 +73,7 @@ pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
     let findings = reads.iter().filter_map(|(node, reads)| {
         let lost = additions.iter().filter_map(|added| {
             let last = reads.get(&added.key)?;
-            let is_lost = last.begun > added.ended && !last.elements.contains(&added.element);
+            let is_lost = last.started > added.ended && !last.elements.contains(&added.element);
             is_lost.then_some((added, last))
         });
         finding(node, &lost.collect::<Vec<_>>())
@@ -87,13 +87,13 @@ fn finding(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Finding> {
     Some(Finding {
         anomaly: Anomaly::LostElement.into(),
         key: Some(*key),
-        ops: vec![added.begun, read.begun],
+        ops: vec![added.started, read.started],
         explanation: format!(
-            "{node} has lost {}, the first one {element} of set {key}: its addition (line {}) had completed before \
-             the last read through {node} (line {})",
+            "{node} lost {}, starting with element {element} of set {key}. It was added (line {}) before the last \
+             read on {node} (line {})",
             count(lost.len(), "element"),
-            added.begun + 1,
-            read.begun + 1,
+            added.started + 1,
+            read.started + 1,
         ),
         places: Some(lost.len() as u64),
         ..Finding::default()

@@ -1,22 +1,24 @@
-//! DUR: acknowledged writes that no disk has.
+//! DUR: acknowledged writes that are missing from every disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elle_rs::history::{Action, Event, Key, Kind, Value, words};
+use elle_rs::history::{Action, Event, Key, Kind, Value};
 use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Judgement, Verdict};
+use crate::run::seconds;
+use crate::wording::{count, grouped};
 
-/// An acknowledged write that no disk has.
+/// An acknowledged write that is missing from every disk.
 struct LostWrite {
     index: u64,
     value: Value,
     acknowledged_ns: u64,
 }
 
-/// Adds acknowledged writes that are on no disk, for keys that the history shows to be broken.
-/// Alone they prove nothing: of two writes at the same time a store may keep only the last.
+/// Reports the acknowledged writes that are missing from every disk, but only for keys that are not linearizable. A
+/// missing write alone proves nothing, because a store may keep only the last of two concurrent writes.
 pub(crate) fn add(judgement: &mut Judgement, never_stored: &[(Key, Value)], events: &[Event]) {
     let broken = judgement
         .invariants
@@ -25,8 +27,8 @@ pub(crate) fn add(judgement: &mut Judgement, never_stored: &[(Key, Value)], even
     let findings = broken.flat_map(|one| &one.findings);
     let keys: BTreeSet<Key> = findings.filter_map(|finding| finding.key).collect();
     let never_stored: BTreeSet<_> = never_stored.iter().copied().collect();
-    // By process, the operation under way; by key, the number of acknowledged writes and those that
-    // are lost.
+    // `invoked` has the current operation of each process. `writes` has, for each key, the number of acknowledged
+    // writes and the lost ones.
     let mut invoked = BTreeMap::new();
     let mut writes: BTreeMap<Key, (u64, Vec<LostWrite>)> = BTreeMap::new();
     for event in events {
@@ -53,34 +55,35 @@ pub(crate) fn add(judgement: &mut Judgement, never_stored: &[(Key, Value)], even
     if writes.is_empty() {
         return;
     }
-    let count: usize = writes.values().map(|(_, lost)| lost.len()).sum();
+    let total: usize = writes.values().map(|(_, lost)| lost.len()).sum();
     let findings = writes
         .iter()
         .map(|(key, (all, lost))| lost_write(*key, *all, lost));
     judgement.merge(InvariantVerdict {
         id: Invariant::Dur.into(),
         verdict: Verdict::Violated,
-        reason: format!("{count} acknowledged writes are lost: no disk ever had them"),
+        reason: format!("{} never reached any disk", count(total, "acknowledged write")),
         findings: findings.collect(),
     });
 }
 
 fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
     const SHOWN: usize = 5;
-    let shown = |one: &LostWrite| format!("{} at {}", one.value, words::time(one.acknowledged_ns));
+    let shown = |one: &LostWrite| format!("{} at {}", one.value, seconds(one.acknowledged_ns));
     let shown: Vec<_> = lost.iter().take(SHOWN).map(shown).collect();
     let more = match lost.len().saturating_sub(SHOWN) {
         0 => String::new(),
-        more => format!(" and {more} more"),
+        more => format!(" and {} more", grouped(more)),
     };
     Finding {
         anomaly: Anomaly::LostWrite.into(),
         key: Some(key),
         ops: lost.iter().map(|one| one.index).collect(),
         explanation: format!(
-            "{} of {all} acknowledged writes of key {key} are lost: the store keeps every version of a row, \
-             and no disk has one of these (value, acknowledged): {}{more}",
-            lost.len(),
+            "key {key} lost {} of {}. The store keeps every version of a row, but no disk has these values \
+             (with the time of their acknowledgement): {}{more}",
+            grouped(lost.len()),
+            count(all, "acknowledged write"),
             shown.join(", "),
         ),
         ..Finding::default()
@@ -103,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_no_disk_had_are_lost_where_a_key_is_broken() {
+    fn reports_unstored_writes_only_for_nonlinearizable_keys() {
         let op = |index, kind, key, value| {
             Event::Op(Op {
                 index,
@@ -145,12 +148,12 @@ mod tests {
         let findings = &durable.findings;
         assert_eq!((findings.len(), &*findings[0].ops), (1, &[2][..]));
         let explanation = &findings[0].explanation;
-        let expected = "1 of 2 acknowledged writes of key 4 are lost";
+        let expected = "key 4 lost 1 of 2 acknowledged writes";
         assert!(explanation.starts_with(expected), "{explanation}");
     }
 
     #[test]
-    fn the_worse_verdict_holds_and_the_suite_s_own_come_last() {
+    fn merge_keeps_the_worse_verdict_and_lists_self_checks_last() {
         let mut judgement = Judgement {
             verdict: Verdict::Valid,
             invariants: vec![

@@ -18,8 +18,8 @@ use crate::run::Run;
 pub(crate) struct MajorityTime {
     pub since_ns: u64,
     pub until_ns: u64,
-    /// The members that make up a majority and reach each other, and when each had to be ready to serve at
-    /// the earliest: when a fault last hit the leader, the majority or the member itself.
+    /// The members that form a connected majority. Each maps to the earliest time at which it had to be ready to
+    /// serve, which is the last time that a fault hit the leader, the majority or the member itself.
     pub members: BTreeMap<u16, u64>,
     /// The number of voters in the cluster.
     voters: usize,
@@ -28,7 +28,7 @@ pub(crate) struct MajorityTime {
 }
 
 impl MajorityTime {
-    /// When a fault last hit the leader or the majority.
+    /// Returns the last time that a fault hit the leader or the majority.
     pub fn hit_ns(&self) -> u64 {
         self.members.values().copied().min().unwrap_or_default()
     }
@@ -40,8 +40,8 @@ impl MajorityTime {
         ready.get(self.voters / 2).copied().unwrap_or(u64::MAX)
     }
 
-    /// The part of it behind a moment at which nothing was ready.
-    fn behind(&self, time_ns: u64) -> MajorityTime {
+    /// Returns the part of the period after `time_ns`, with no member ready before that time.
+    fn after(&self, time_ns: u64) -> MajorityTime {
         let members = self.members.iter();
         MajorityTime {
             since_ns: self.since_ns.max(time_ns),
@@ -54,15 +54,15 @@ impl MajorityTime {
     }
 }
 
-/// What disturbs the cluster at a moment.
+/// The effect of an active fault or step.
 enum Disturbance {
-    /// The nodes are gone for the others.
-    Away(Vec<u16>),
-    /// The nodes go on badly, and may still lead.
-    Hampered(Vec<u16>),
-    /// These links carry nothing, from one node to the other.
+    /// The nodes are unreachable for the others.
+    Unreachable(Vec<u16>),
+    /// The nodes are degraded, and one of them may still be the leader.
+    Degraded(Vec<u16>),
+    /// These directed links drop all traffic.
     Cut(Vec<(u16, u16)>),
-    /// It may hit any node.
+    /// Any node may be affected.
     Anywhere,
     /// Clocks are wrong, which does not excuse any node.
     WrongClocks,
@@ -79,7 +79,7 @@ enum Transition {
     Recovered(u32),
 }
 
-/// Finds these times, event by event.
+/// Finds the periods with an intact majority, one event at a time.
 #[derive(Default)]
 pub(crate) struct Majorities {
     pub found: Vec<MajorityTime>,
@@ -93,7 +93,7 @@ pub(crate) struct Majorities {
     stall_recovery_ns: u64,
     /// The faults that always restart their nodes.
     restarting_faults: Vec<&'static str>,
-    /// `None` where the members are not known.
+    /// The voting members, or `None` if they are unknown.
     members: Option<BTreeSet<u16>>,
     facts: Facts,
     effects: BTreeMap<&'static str, FaultEffect>,
@@ -104,12 +104,12 @@ pub(crate) struct Majorities {
     active: BTreeMap<u32, Disturbance>,
     is_out_by_design: bool,
     is_over: bool,
-    /// Nodes that ended by themselves, and have not served since.
-    ended: BTreeSet<u16>,
-    /// Nodes that a step has halted, or that were refused at their start.
+    /// The nodes that exited unexpectedly, and have not served since.
+    exited: BTreeSet<u16>,
+    /// The nodes that a step has halted, or that refused to start.
     halted: BTreeSet<u16>,
     outages: NodeOutages,
-    /// The members that must serve by the last event, as in [`MajorityTime::members`].
+    /// The members that must serve as of the last event, in the form of [`MajorityTime::members`].
     now: BTreeMap<u16, u64>,
 }
 
@@ -124,7 +124,7 @@ impl Majorities {
             bound_ns: expectations.recovery_bound_ns,
             outages: NodeOutages::new(expectations.max_backoff_ns),
             stall_recovery_ns: expectations.stall_recovery_ns,
-            restarting_faults: expectations.ending_faults.always.clone(),
+            restarting_faults: expectations.terminating_faults.always.clone(),
             ..Majorities::default()
         }
     }
@@ -173,18 +173,18 @@ impl Majorities {
         {
             self.change_leaders(time_ns);
             self.apply(transition, time_ns);
-            self.look(time_ns);
+            self.update(time_ns);
         }
         self.change_leaders(now_ns);
         match event {
             Event::Op(op) => {
-                let serves = op.kind == Kind::Ok && !self.ended.is_empty();
-                if !serves || !op.node.is_some_and(|node| self.ended.remove(&node)) {
+                let serves = op.kind == Kind::Ok && !self.exited.is_empty();
+                if !serves || !op.node.is_some_and(|node| self.exited.remove(&node)) {
                     return;
                 }
             }
             Event::Exit(exit) => {
-                self.ended.insert(exit.node);
+                self.exited.insert(exit.node);
             }
             Event::Outcome(outcome) => {
                 let observed = outcome.observed.parse::<Outcome>();
@@ -202,14 +202,14 @@ impl Majorities {
             Event::Phase(phase) => self.is_over |= phase.phase != Phase::Main,
             Event::Fault(fault) => self.fault(fault),
         }
-        self.look(now_ns);
+        self.update(now_ns);
     }
 
     /// Applies the changes of leader up to this time.
     fn change_leaders(&mut self, now_ns: u64) {
         while let Some(next) = self.leaders.pop_front_if(|next| next.since_ns <= now_ns) {
             self.leader = Some(next.node);
-            self.look(next.since_ns);
+            self.update(next.since_ns);
         }
     }
 
@@ -221,7 +221,7 @@ impl Majorities {
             }
             Transition::Up(node) => {
                 self.down.remove(&node);
-                self.ended.remove(&node);
+                self.exited.remove(&node);
                 self.outages.extend(&[node], now_ns);
             }
             Transition::Recovered(fault) => {
@@ -247,7 +247,7 @@ impl Majorities {
             self.active.remove(&fault.fault);
             if stalls {
                 self.active
-                    .insert(fault.fault, Disturbance::Hampered(fault.nodes.clone()));
+                    .insert(fault.fault, Disturbance::Degraded(fault.nodes.clone()));
                 let recovered_ns = fault.time_ns.saturating_add(self.stall_recovery_ns);
                 self.transitions
                     .insert((recovered_ns, Transition::Recovered(fault.fault)));
@@ -261,14 +261,14 @@ impl Majorities {
                 Disturbance::Step(self.changes.get(&fault.fault).map(|change| change.node))
             }
             Some(FaultEffect::Task) if self.is_for_probe => {
-                Disturbance::Hampered(fault.nodes.clone())
+                Disturbance::Degraded(fault.nodes.clone())
             }
             Some(FaultEffect::SkewsClocks) if self.is_for_probe && !stalls => {
                 Disturbance::WrongClocks
             }
-            Some(FaultEffect::TakesAway) => Disturbance::Away(fault.nodes.clone()),
+            Some(FaultEffect::TakesAway) => Disturbance::Unreachable(fault.nodes.clone()),
             Some(FaultEffect::Hampers | FaultEffect::SkewsClocks) => {
-                Disturbance::Hampered(fault.nodes.clone())
+                Disturbance::Degraded(fault.nodes.clone())
             }
             Some(FaultEffect::CutsLinks)
                 if fault.step == FaultStep::Effective && !cuts.is_empty() =>
@@ -280,7 +280,7 @@ impl Majorities {
         self.active.insert(fault.fault, disturbance);
     }
 
-    /// Takes note of the outcome of a step that changes the members.
+    /// Applies the outcome of a step that changes the membership.
     fn change_members(&mut self, step: u32, observed: Option<Outcome>) {
         let Some(change) = self.changes.get(&step) else {
             return;
@@ -297,8 +297,8 @@ impl Majorities {
         }
     }
 
-    /// Finds the members that must serve from this moment on.
-    fn look(&mut self, now_ns: u64) {
+    /// Recomputes the members that must serve from `now_ns` on, and starts a new period if anything has changed.
+    fn update(&mut self, now_ns: u64) {
         let majority = self.majority();
         let stays = |leader: &u16| {
             let next = self.leaders.front();
@@ -356,8 +356,8 @@ impl Majorities {
         Some(voters)
     }
 
-    /// The members that make up a majority and reach each other; none if there is no such majority, or if it can't be
-    /// told.
+    /// Returns the members that form a connected majority. The set is empty if there is no such majority, or if it
+    /// can't be determined.
     fn majority(&self) -> BTreeSet<u16> {
         let is_anywhere = |one: &Disturbance| matches!(one, Disturbance::Anywhere);
         let Some(all) = self.voters().filter(|_| !self.is_out_by_design) else {
@@ -366,14 +366,14 @@ impl Majorities {
         if self.is_over || self.active.values().any(is_anywhere) {
             return BTreeSet::new();
         }
-        let mut up = &(&(&all - &self.ended) - &self.halted) - &self.down;
-        let (mut cut, mut is_hampered) = (Vec::new(), false);
+        let mut up = &(&(&all - &self.exited) - &self.halted) - &self.down;
+        let (mut cut, mut is_degraded) = (Vec::new(), false);
         for one in self.active.values() {
             match one {
-                Disturbance::Away(nodes) => up.retain(|node| !nodes.contains(node)),
-                Disturbance::Hampered(nodes) => {
+                Disturbance::Unreachable(nodes) => up.retain(|node| !nodes.contains(node)),
+                Disturbance::Degraded(nodes) => {
                     up.retain(|node| !nodes.contains(node));
-                    is_hampered = true;
+                    is_degraded = true;
                 }
                 Disturbance::Cut(links) => cut.extend(links),
                 Disturbance::Step(changing) => up.retain(|node| Some(*node) != *changing),
@@ -389,13 +389,13 @@ impl Majorities {
                 .collect::<BTreeSet<_>>()
         };
         let is_majority = |nodes: &BTreeSet<u16>| 2 * nodes.len() > all.len();
-        // A hampered node may go on to lead, and where links are cut in part only some nodes reach the leader: then
-        // it has to be known.
+        // A degraded node may remain the leader, and in a partial partition only some nodes can reach the leader. In
+        // both cases, the majority can only be determined if the leader is known.
         let leader = self.leader.filter(|leader| up.contains(leader));
         let by_leader = leader.map(reached_by).filter(is_majority);
         let mut groups = up.iter().map(|node| reached_by(*node)).filter(is_majority);
         let is_whole = |group: &BTreeSet<u16>| group.iter().all(|node| reached_by(*node) == *group);
-        let whole = groups.find(is_whole).filter(|_| !is_hampered);
+        let whole = groups.find(is_whole).filter(|_| !is_degraded);
         whole.or(by_leader).unwrap_or_default()
     }
 }
@@ -406,12 +406,12 @@ pub fn without(periods: &[MajorityTime], starved: &[StarvedTime]) -> Vec<Majorit
     for one in periods {
         let next = starved.partition_point(|time| time.until_ns <= one.since_ns);
         let before = next.checked_sub(1).map_or(0, |last| starved[last].until_ns);
-        let mut rest = one.behind(before);
+        let mut rest = one.after(before);
         let within = starved[next..].iter();
         for time in within.take_while(|time| time.from_ns < one.until_ns) {
-            let behind = rest.behind(time.until_ns);
+            let after = rest.after(time.until_ns);
             rest.until_ns = time.from_ns;
-            left.push(std::mem::replace(&mut rest, behind));
+            left.push(std::mem::replace(&mut rest, after));
         }
         left.push(rest);
     }

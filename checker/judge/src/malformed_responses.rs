@@ -8,7 +8,8 @@ use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
-use crate::run::{count, violated};
+use crate::run::violated;
+use crate::wording::count;
 
 /// The class of client errors for such responses, including the separator.
 const CLASS: &str = "malformed: ";

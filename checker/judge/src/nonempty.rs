@@ -1,5 +1,5 @@
-//! SELF-NONEMPTY: enough happened for a verdict to mean anything: operations of every kind
-//! succeeded, some of them met on a key, and every planned fault took effect and was healed.
+//! SELF-NONEMPTY: the run did enough for its verdict to be meaningful. Operations of every kind succeeded, some of
+//! them contended for a key, and every planned fault took effect and was healed.
 
 use std::collections::BTreeMap;
 
@@ -9,73 +9,78 @@ use keyquake_invariants::Invariant;
 use crate::expectations::Expectations;
 use crate::judgement::{InvariantVerdict, WorkloadStats};
 use crate::run::{Run, first_few, inconclusive, valid};
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::SelfNonempty;
 
-pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> InvariantVerdict {
-    let mut lacks = Vec::new();
+pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> InvariantVerdict {
+    let mut problems = Vec::new();
     if run.stats.workloads.is_empty() && !expectations.has_objects {
-        lacks.push("there is no operation in the history".to_owned());
+        problems.push("The history has no operations".to_owned());
     }
-    operations(&run.stats.workloads, expectations, &mut lacks);
-    faults(run, expectations, &mut lacks);
-    if !lacks.is_empty() {
-        return inconclusive(ID, lacks.join("; "));
+    operations(&run.stats.workloads, expectations, &mut problems);
+    faults(run, expectations, &mut problems);
+    if !problems.is_empty() {
+        return inconclusive(ID, problems.join("; "));
     }
-    let mut said: Vec<String> = run
+    let mut parts: Vec<String> = run
         .stats
         .workloads
         .iter()
         .map(|(name, workload)| {
             format!(
-                "{name}: {} of {} operations succeeded, {} met another on their key",
-                workload.ok, workload.invoked, workload.contended
+                "{name}: {} of {} succeeded, {} contended",
+                grouped(workload.ok),
+                count(workload.invoked, "operation"),
+                grouped(workload.contended)
             )
         })
         .collect();
-    said.push(match run.stats.faults.effective {
-        0 => "no fault was tried".to_owned(),
+    parts.push(match run.stats.faults.effective {
+        0 => "no fault was injected".to_owned(),
+        1 => "1 fault took effect and was healed".to_owned(),
         faults => format!("{faults} faults took effect and were healed"),
     });
-    valid(ID, said.join("; "))
+    valid(ID, parts.join("; "))
 }
 
-/// Says of workloads with histories of their own that they did too little.
+/// Returns an inconclusive verdict if a workload with an object history had too few operations.
 pub(crate) fn too_few(
     workloads: &BTreeMap<String, WorkloadStats>,
     expectations: &Expectations,
 ) -> Option<InvariantVerdict> {
-    let mut lacks = Vec::new();
-    operations(workloads, expectations, &mut lacks);
-    (!lacks.is_empty()).then(|| inconclusive(ID, lacks.join("; ")))
+    let mut problems = Vec::new();
+    operations(workloads, expectations, &mut problems);
+    (!problems.is_empty()).then(|| inconclusive(ID, problems.join("; ")))
 }
 
 fn operations(
     workloads: &BTreeMap<String, WorkloadStats>,
     expectations: &Expectations,
-    lacks: &mut Vec<String>,
+    problems: &mut Vec<String>,
 ) {
     for (name, workload) in workloads {
         let wanted = expectations.min_ok_per_workload;
         let of_kind = wanted.div_ceil(10);
         let mut want = |had: u64, wanted: u64, what: &str| {
             if had < wanted {
-                lacks.push(format!("{name}: {had} {what}, of at least {wanted}"));
+                let (had, wanted) = (count(had, what), grouped(wanted));
+                problems.push(format!("{name}: {had} (minimum {wanted})"));
             }
         };
-        want(workload.ok, wanted, "operations succeeded");
-        want(workload.ok_reads, of_kind, "reads succeeded");
-        want(workload.ok_writes, of_kind, "writes succeeded");
+        want(workload.ok, wanted, "successful operation");
+        want(workload.ok_reads, of_kind, "successful read");
+        want(workload.ok_writes, of_kind, "successful write");
         let contended = expectations.min_contended_per_workload;
         want(
             workload.contended,
             contended,
-            "operations met another on their key",
+            "contended operation",
         );
     }
 }
 
-fn faults(run: &Run<'_>, expectations: &Expectations, lacks: &mut Vec<String>) {
+fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>) {
     let mut faults: BTreeMap<u32, (&str, Vec<FaultStep>)> = BTreeMap::new();
     for event in run.events {
         if let Event::Fault(fault) = event {
@@ -92,27 +97,29 @@ fn faults(run: &Run<'_>, expectations: &Expectations, lacks: &mut Vec<String>) {
             .map(|(number, (name, _))| format!("{number} ({name})"))
             .collect();
         if !names.is_empty() {
-            lacks.push(format!("fault {} {what}", first_few(&names)));
+            let noun = if names.len() == 1 { "Fault" } else { "Faults" };
+            problems.push(format!("{noun} {} {what}", first_few(&names)));
         }
     };
     let (effective, lost) = (FaultStep::Effective, FaultStep::Ineffective);
     let not_effective = |taken: &[FaultStep]| !taken.contains(&effective);
-    blame(&not_effective, "was not seen to take effect");
-    // Effective first, and then no longer, or not as long as it had to be.
+    blame(&not_effective, "had no observable effect");
+    // The fault took effect, but the effect ended or did not last long enough.
     let was_lost = |taken: &[FaultStep]| taken.contains(&effective) && taken.contains(&lost);
-    blame(&was_lost, "lost its effect, or was held for too short");
+    blame(&was_lost, "did not stay in effect long enough");
     blame(
         &|taken| !taken.contains(&FaultStep::Healed),
-        "was not healed",
+        "did not heal",
     );
-    lacks.extend(expectations.untried.clone());
+    problems.extend(expectations.untried.clone());
     if let Some(planned) = expectations.planned_faults {
         let missing: Vec<u32> = (0..planned)
             .filter(|fault| !faults.contains_key(fault))
             .collect();
         if !missing.is_empty() {
-            lacks.push(format!(
-                "planned fault {} never came, as the run ended before; let it run to its end",
+            problems.push(format!(
+                "The run ended before planned {} {}; let the run finish",
+                if missing.len() == 1 { "fault" } else { "faults" },
                 first_few(&missing)
             ));
         }

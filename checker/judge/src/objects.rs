@@ -1,6 +1,6 @@
-//! OBJ: counters, collections, accounts and the like do what the checker's model of each says.
+//! OBJ: counters, collections, accounts and other objects behave as their models specify.
 //!
-//! Each such workload has a history of its own, in JSON lines.
+//! Each of these workloads records its own history, in JSON Lines format.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::context::CheckContext;
 use crate::due::DueTimes;
-use crate::duplicates::{Duplicates, unanswered};
+use crate::duplicates::{Duplicates, discard_responses};
 use crate::expectations::{Expectations, KeyGroups};
 use crate::expiry::without_skewed_expiry;
 use crate::finding::{Finding, Location};
@@ -27,33 +27,34 @@ use crate::groups::{self, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
 use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
-use crate::run::{Run, count, inconclusive};
+use crate::run::{Run, inconclusive};
 use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
+use crate::wording::count;
 use crate::{availability, by_model, deletions, late_reads, nonempty, queues, register_steps};
 
 const ID: Invariant = Invariant::Obj;
 
-/// The history of a workload on its own kind of objects.
+/// The history of a workload that uses its own object type.
 #[derive(Clone, Debug)]
 pub struct ObjectHistory {
     pub workload: &'static str,
     pub path: PathBuf,
-    /// The file, from the run's folder.
+    /// The path of the file, relative to the run directory.
     pub name: String,
     pub model: String,
-    /// The sum of all accounts of a bank.
+    /// The expected sum of all accounts, for the bank model.
     pub total: Option<i64>,
 }
 
 impl Finding {
-    /// Which of these histories its operations stand in; `None`: in the run's own, `history.kqh`.
+    /// Returns the index of the history that contains the finding's operations, or `None` for `history.kqh`.
     pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
         let is_named = |one: &ObjectHistory| match &self.history {
             Some(name) => *name == one.name,
-            // Verdicts that were stored without that field say it by the file, or in words.
+            // Verdicts that were stored without this field identify the history by the file, or in the explanation.
             None => {
                 self.location.file.as_ref() == Some(&one.name)
                     || legacy::names_workload(&self.explanation, one.workload)
@@ -63,15 +64,15 @@ impl Finding {
     }
 }
 
-/// The verdicts and numbers of such histories.
+/// The verdicts and statistics of the object histories.
 #[derive(Clone, Debug, Default)]
 pub struct JudgedObjects {
-    /// The verdicts; some are on invariants of the whole run too.
+    /// The verdicts. Some of them are on invariants that the main history is checked for too.
     pub invariants: Vec<InvariantVerdict>,
     pub stats: BTreeMap<String, WorkloadStats>,
 }
 
-/// Why a model could not be asked.
+/// The reason why a history could not be checked.
 #[derive(Debug, thiserror::Error)]
 enum ObjectError {
     #[error(transparent)]
@@ -80,14 +81,14 @@ enum ObjectError {
     Operations(#[from] CheckError),
     #[error(transparent)]
     Transactions(#[from] TransactionsError),
-    #[error("there is no model {0:?}")]
+    #[error("unknown model {0:?}")]
     Model(String),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
 /// Checks the object histories of a run.
-pub(crate) fn judge(
+pub(crate) fn check(
     histories: &[ObjectHistory],
     context: &CheckContext,
     expectations: &Expectations,
@@ -97,8 +98,8 @@ pub(crate) fn judge(
     let mut all = Vec::new();
     for history in histories {
         let verdict = history
-            .judge(&run, due, expectations, &mut judged)
-            .unwrap_or_else(|error| inconclusive(ID, error.to_string()));
+            .check(&run, due, expectations, &mut judged)
+            .unwrap_or_else(|error| inconclusive(ID, format!("Not checked: {error}")));
         all.push((history, verdict));
     }
     let Some(verdict) = all.iter().map(|(_, one)| one.verdict).max() else {
@@ -119,7 +120,7 @@ pub(crate) fn judge(
 }
 
 impl ObjectHistory {
-    /// The verdict, with findings that name this history.
+    /// Adds this history's file and workload to the findings of a verdict.
     fn locate(&self, verdict: InvariantVerdict) -> InvariantVerdict {
         let findings = verdict.findings.into_iter().map(|finding| Finding {
             explanation: self.explain(&finding.explanation),
@@ -137,7 +138,7 @@ impl ObjectHistory {
         }
     }
 
-    /// What is wrong, with the workload, and with the file where lines are counted.
+    /// Prefixes an explanation with the workload, and adds the file name after the first line number.
     fn explain(&self, explanation: &str) -> String {
         let (workload, file) = (self.workload, &self.name);
         let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
@@ -154,19 +155,19 @@ impl ObjectHistory {
         }
     }
 
-    fn judge(
+    fn check(
         &self,
         run: &Run<'_>,
         [due, without_starved_times]: [DueTimes<'_>; 2],
         expectations: &Expectations,
         judged: &mut JudgedObjects,
     ) -> Result<InvariantVerdict, ObjectError> {
-        // It names the file where that is missing.
+        // Open the reader first, because its error names the file if it is missing.
         let reader = Reader::open(&self.path, None)?;
         let bound_ns = expectations.recovery_bound_ns;
         let survey = Survey::of(self, due, bound_ns)?;
         let not_served =
-            |stops: &[ServiceStop]| availability::not_served_elsewhere(run, stops, expectations);
+            |stops: &[ServiceStop]| availability::not_served_in_objects(run, stops, expectations);
         let mut unserved = availability::without_starved_times(
             not_served(&survey.stops),
             &expectations.starved,
@@ -189,22 +190,22 @@ impl ObjectHistory {
         judged.stats.extend(stats);
         let (mut verdict, is_own) = match &*self.model {
             late_reads::MODEL => {
-                let verdict = late_reads::judge(ID, &self.path, due.calms, bound_ns)?;
+                let verdict = late_reads::check(ID, &self.path, due.fault_free, bound_ns)?;
                 (verdict, true)
             }
             queues::MODEL => {
-                let verdict = queues::judge(ID, &self.path, &expectations.wrong_clocks)?;
+                let verdict = queues::check(ID, &self.path, &expectations.wrong_clocks)?;
                 (verdict, true)
             }
-            deletions::MODEL => (deletions::judge(ID, &self.path)?, true),
+            deletions::MODEL => (deletions::check(ID, &self.path)?, true),
             _ => {
                 let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
-                    Some((rest, left_out)) => {
+                    Some((rest, excluded)) => {
                         let rest = Reader::from_read(Cursor::new(rest), &self.path, None)?;
                         let mut verdict = self.by_model(rest)?;
-                        let left_out = count(left_out, "operation");
+                        let excluded = count(excluded, "operation");
                         verdict.reason += &format!(
-                            " ({left_out} not judged: closer to an expiry than the clocks were wrong)"
+                            " ({excluded} not checked: within the clock skew of an expiry)"
                         );
                         verdict
                     }
@@ -226,7 +227,7 @@ impl ObjectHistory {
                 reads.contains(&value["f"])
                     && value["time"].as_u64().is_some_and(|at| faults.has(at))
             };
-            let lines = Cursor::new(unanswered(&self.path, is_late)?);
+            let lines = Cursor::new(discard_responses(&self.path, is_late)?);
             let again = self.by_model(Reader::from_read(lines, &self.path, None)?)?;
             verdict = without_late_reads(again);
         }
@@ -240,7 +241,7 @@ impl ObjectHistory {
                     &expectations.key_groups,
                 )?)
             };
-            let across = groups::tell_apart(&mut verdict, self.workload, &groups, recheck, open)?;
+            let across = groups::split_verdict(&mut verdict, self.workload, &groups, recheck, open)?;
             let across = across.into_iter().map(|one| self.locate(one));
             judged.invariants.extend(across);
         }
@@ -256,8 +257,8 @@ impl ObjectHistory {
             verdict.verdict = Verdict::Violated;
             verdict.reason = if verdict.findings.is_empty() {
                 format!(
-                    "{} that no operations explain",
-                    count(wrong.len(), "answer")
+                    "{} with corrupt or duplicate values",
+                    count(wrong.len(), "response")
                 )
             } else {
                 verdict.reason
@@ -316,11 +317,11 @@ impl ObjectHistory {
 #[derive(Default)]
 struct Survey {
     stats: WorkloadStats,
-    /// Answers that hold what was never written.
+    /// The responses with a value that was never written.
     corrupt: Vec<Finding>,
     duplicates: Duplicates,
     malformed: MalformedResponses,
-    /// Times without service.
+    /// The outages.
     stops: Vec<ServiceStop>,
 }
 
@@ -335,11 +336,11 @@ impl Survey {
         let mut under_faults = UnservedMajority::new(due.majorities, bound_ns);
         let mut by_command: BTreeMap<String, UnservedTime<'_>> = BTreeMap::new();
         let mut counting = Counting::default();
-        // By process: the index of the invocation.
+        // The invocation index of each process's current operation.
         let mut open: BTreeMap<u32, u64> = BTreeMap::new();
         for line in object_entries(&history.path)? {
             let line: ObjectEntry = line?;
-            // An entry without a node is an expiry, which no client asked for.
+            // An entry without a node marks an expiry, and is not a client request.
             let Some(node) = &line.node else { continue };
             let reads = matches!(
                 &*line.function,
@@ -363,8 +364,8 @@ impl Survey {
                 let of_command = of_command.or_insert_with(|| UnservedTime::new(due, bound_ns));
                 of_command.entry(&entry);
             }
-            let asked = || vec![line.key];
-            counting.entry((line.process, line.kind), asked, (reads, writes));
+            let keys = || vec![line.key];
+            counting.entry((line.process, line.kind), keys, (reads, writes));
             if line.kind == Kind::Invoke {
                 open.insert(line.process, line.index);
                 continue;

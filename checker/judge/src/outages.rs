@@ -1,17 +1,17 @@
-//! How long nodes may take to connect to each other again after an outage.
+//! Estimates how long nodes may take to reconnect after an outage.
 //!
-//! A node that can't reach another waits longer from try to try, so that it may try again only long after the other is
-//! back. It waits no longer than it has tried for, up to a limit of the store.
+//! A node that can't reach a peer backs off between attempts, so its next attempt may come long after the peer is
+//! back. The backoff is at most as long as the outage so far, and never exceeds the store's limit.
 
 use std::collections::BTreeMap;
 
-/// A time in which faults kept a node from others.
+/// A period in which faults made a node unreachable.
 struct NodeOutage {
     from_ns: u64,
     until_ns: u64,
 }
 
-/// The last outage of each node. Times are nanoseconds since the run began.
+/// The last outage of each node. Times are in nanoseconds since the start of the run.
 #[derive(Default)]
 pub struct NodeOutages {
     by_node: BTreeMap<u16, NodeOutage>,
@@ -19,7 +19,7 @@ pub struct NodeOutages {
 }
 
 impl NodeOutages {
-    /// No outage yet. `max_backoff_ns` is the longest that a node of the store waits before it tries to connect again.
+    /// Creates an empty record. `max_backoff_ns` is the store's maximum reconnect backoff.
     pub fn new(max_backoff_ns: u64) -> NodeOutages {
         NodeOutages {
             max_backoff_ns,
@@ -27,8 +27,8 @@ impl NodeOutages {
         }
     }
 
-    /// Notes that a fault on these nodes begins. If the others may not have connected since the fault before it, both are
-    /// one outage to them.
+    /// Records the start of a fault on these nodes. If their peers may not have reconnected since the previous fault,
+    /// both faults count as one outage.
     pub fn begin(&mut self, nodes: &[u16], now_ns: u64) {
         for &node in nodes {
             let known = self.by_node.get(&node);
@@ -41,7 +41,7 @@ impl NodeOutages {
         }
     }
 
-    /// Notes that a fault on these nodes went on until now.
+    /// Records that a fault on these nodes has lasted until `now_ns`.
     pub fn extend(&mut self, nodes: &[u16], now_ns: u64) {
         for node in nodes {
             if let Some(outage) = self.by_node.get_mut(node) {
@@ -50,7 +50,7 @@ impl NodeOutages {
         }
     }
 
-    /// When all nodes have tried again to connect to each other; 0 if there was no outage.
+    /// Returns the time by which all nodes have retried their connections, or 0 if there was no outage.
     pub fn reconnected_ns(&self) -> u64 {
         let all = self.by_node.values();
         let all = all.map(|outage| outage.reconnected_ns(self.max_backoff_ns));
@@ -70,13 +70,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_wait_as_long_as_the_outage_was_and_short_breaks_do_not_end_it() {
+    fn backoff_grows_with_the_outage_and_spans_short_breaks() {
         let mut outages = NodeOutages::new(100);
         assert_eq!(outages.reconnected_ns(), 0);
         outages.begin(&[1, 2], 10);
         outages.extend(&[1, 2], 30);
         assert_eq!(outages.reconnected_ns(), 50);
-        // Node 1 fails again before the others must have connected to it, node 2 after that.
+        // Node 1 fails again before its peers must have reconnected. Node 2 fails again after that time.
         outages.begin(&[1], 45);
         outages.extend(&[1], 60);
         assert_eq!(outages.reconnected_ns(), 110);
@@ -84,7 +84,7 @@ mod tests {
         outages.extend(&[2], 65);
         assert_eq!(outages.reconnected_ns(), 110);
         outages.extend(&[1], 500);
-        assert_eq!(outages.reconnected_ns(), 600, "the limit");
+        assert_eq!(outages.reconnected_ns(), 600, "the backoff is capped");
         let mut at_once = NodeOutages::new(0);
         at_once.begin(&[1], 10);
         at_once.extend(&[1], 30);

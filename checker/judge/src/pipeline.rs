@@ -1,4 +1,4 @@
-//! The order of all checks: from the histories and the audit of a run to its verdict.
+//! Runs all checks in order, and combines the histories and the audit of a run into its verdict.
 
 use std::path::Path;
 
@@ -17,11 +17,11 @@ use crate::probed_service::{self, is_outage};
 use crate::recorded::{InMemory, Recorded};
 use crate::{leaders_apart, lost_writes, operations};
 
-/// What the audit of the disks contributes to a verdict.
+/// The results of the disk audit that contribute to a verdict.
 #[derive(Clone, Debug, Default)]
 pub struct DiskResults {
     pub invariants: Vec<InvariantVerdict>,
-    /// Values that would be on a disk if they had been written.
+    /// The values that no disk has, although a write would have left them there.
     pub never_stored: Vec<(Key, Value)>,
     pub written_twice: Vec<WrittenTwice>,
 }
@@ -41,7 +41,7 @@ pub fn check(
         histories(&*run.path, objects, expectations, EVENT_BYTES_MAX)?
     };
     let judgement = &mut judged.judgement;
-    leaders_apart::unite_outages(judgement, run, expectations);
+    leaders_apart::merge_outages(judgement, run, expectations);
     for verdict in disks.invariants {
         judgement.merge(verdict);
     }
@@ -73,7 +73,7 @@ pub fn judge_objects(
     expectations: &Expectations,
 ) -> JudgedObjects {
     let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, expectations);
-    objects::judge(histories, &context, expectations)
+    objects::check(histories, &context, expectations)
 }
 
 fn histories<H: Recorded + ?Sized>(
@@ -83,20 +83,20 @@ fn histories<H: Recorded + ?Sized>(
     held: u64,
 ) -> Result<Judged, H::Error> {
     let context = CheckContext::of(history, expectations)?;
-    let mut judged = operations::judge(history, &context, expectations, held)?;
+    let mut judged = operations::check(history, &context, expectations, held)?;
     if expectations.former_leaders_answer {
-        former_leader::judge_again(&mut judged, || {
+        former_leader::check_again(&mut judged, || {
             let history = WithoutLateReads::new(history, expectations.recovery_bound_ns)?;
             let context = CheckContext::of(&history, expectations)?;
-            operations::judge(&history, &context, expectations, held)
+            operations::check(&history, &context, expectations, held)
         })?;
     }
-    let objects = objects::judge(objects, &context, expectations);
+    let objects = objects::check(objects, &context, expectations);
     let judgement = &mut judged.judgement;
     add_verdicts(judgement, objects.invariants);
     judgement.stats.workloads.extend(objects.stats);
     add_verdicts(judgement, context.survey.malformed_responses.verdict(None));
-    add_verdicts(judgement, probed_service::judge(&context, expectations));
+    add_verdicts(judgement, probed_service::check(&context, expectations));
     Ok(judged)
 }
 

@@ -1,32 +1,32 @@
-//! Kinds of places on a node's disk.
+//! The kinds of location on a node's disk.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-/// A kind of place on a disk.
+/// A kind of location on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
-    /// The state's tables, and their journals where the engine reads both.
+    /// The tables of the state machine, including their journals if the engine reads both together.
     Tables,
-    /// The journals of tables, where they are read on their own.
+    /// The journals of the tables, if they are read separately.
     TableLogs,
     Log,
     Snapshots,
-    /// Rows and entries that a journal still holds, though they were deleted or replaced by newer ones.
+    /// Rows and entries that were deleted or overwritten, but are still in a journal.
     Deleted,
-    /// A sidecar, and the other files in its folder.
+    /// A sidecar, and the other files in its directory.
     Sidecar,
     /// The output of a node.
     ProcessLog,
-    /// A node's answer to a question of the administration.
+    /// A node's response to an admin request.
     Answer,
     /// Anything else under a data directory.
     Other,
 }
 
 impl Place {
-    /// The kinds that a registry of nonces names.
+    /// The kinds that a nonce registry can refer to.
     pub const ALL: [Place; 7] = [
         Place::Tables,
         Place::Log,

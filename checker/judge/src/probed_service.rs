@@ -17,13 +17,14 @@ use crate::expectations::Expectations;
 use crate::finding::{Finding, Location};
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::majority::{Majorities, MajorityTime, without};
-use crate::run::{Run, count, seconds, valid, violated};
+use crate::run::{Run, seconds, valid, violated};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::Avail;
 const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::Read];
 
 /// Returns the verdict on the probe's results, or `None` if the run had no probe or does not record its members.
-pub(crate) fn judge(
+pub(crate) fn check(
     context: &CheckContext,
     expectations: &Expectations,
 ) -> Option<InvariantVerdict> {
@@ -234,7 +235,7 @@ fn finding(
         seconds(bound_ns),
     );
     if let Some(cause) = cause::between(run, time.start, time.end) {
-        explanation += &format!(". It started when {}", cause.words);
+        explanation += &format!(". It started when {}", cause.description);
     }
     let is_affected = |gap: &&ProbeGap| {
         gap.operation == *operation

@@ -6,26 +6,27 @@ use std::path::Path;
 use elle_rs::history::file::{ReadError, Reader, TornTail};
 use elle_rs::history::{Event, Op};
 
-use crate::last_tries::reopened;
+use crate::last_attempts::reopened;
 
 pub(crate) trait Recorded {
     type Error;
 
-    /// Reads all events as they were recorded, and gives what was lost at the end.
+    /// Passes all events to `take` as they were recorded. Returns the partial record at the end, if there is one.
     fn each(&self, take: impl FnMut(&Event)) -> Result<Option<TornTail>, Self::Error>;
 
-    /// All events, if they are in memory.
-    fn whole(&self) -> Option<&[Event]> {
+    /// Returns all events if they are in memory.
+    fn in_memory(&self) -> Option<&[Event]> {
         None
     }
 
-    /// All that is no operation, and the events of these operations, as they are judged.
-    fn about(&self, mut is_asked: impl FnMut(&Op) -> bool) -> Result<Vec<Event>, Self::Error> {
+    /// Returns the events of the selected operations, and all events that are not operations. Failures that may have
+    /// taken effect are reclassified as indeterminate.
+    fn select(&self, mut is_wanted: impl FnMut(&Op) -> bool) -> Result<Vec<Event>, Self::Error> {
         let mut events = Vec::new();
         self.each(|event| {
             let event = reopened(event);
-            let is_left_out = matches!(&*event, Event::Op(op) if !is_asked(op));
-            events.extend((!is_left_out).then(|| event.into_owned()));
+            let is_excluded = matches!(&*event, Event::Op(op) if !is_wanted(op));
+            events.extend((!is_excluded).then(|| event.into_owned()));
         })?;
         Ok(events)
     }
@@ -44,7 +45,7 @@ impl Recorded for InMemory<'_> {
         Ok(self.torn)
     }
 
-    fn whole(&self) -> Option<&[Event]> {
+    fn in_memory(&self) -> Option<&[Event]> {
         Some(self.events)
     }
 }

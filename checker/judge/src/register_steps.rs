@@ -1,4 +1,4 @@
-//! The steps in a history of transactions on registers, by Raft group. A step is `["r", key, value]` or `["w", …]`.
+//! Splits a history of register transactions by Raft group. A step is `["r", key, value]` or `["w", …]`.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -14,7 +14,7 @@ fn group_of(step: &Value, groups: &KeyGroups) -> Option<u16> {
     step[1].as_u64().map(|key| groups.of(key))
 }
 
-/// The history with only the steps on one group's keys. Every line keeps its number.
+/// Returns the history with only the steps on one group's keys. Line numbers don't change.
 pub(crate) fn of_group(history: &Path, groups: &KeyGroups, group: u16) -> io::Result<Vec<u8>> {
     let mut lines = Vec::new();
     for line in BufReader::new(File::open(history)?).lines() {
@@ -44,7 +44,7 @@ pub(crate) fn open_writes(history: &Path, groups: &KeyGroups) -> io::Result<Open
         let written = steps.filter(|step| step[0] == "w");
         let written = written.filter_map(|step| group_of(step, groups));
         let process = entry["process"].as_u64().unwrap_or_default() as u32;
-        open.see((index, process, kind), written.collect());
+        open.add((index, process, kind), written.collect());
     }
     Ok(open)
 }

@@ -1,5 +1,5 @@
-//! ROL-RESTART: nodes stay up unless a fault ends them, and a killed node, started again with
-//! the same flags, serves.
+//! ROL-RESTART: nodes stay up unless a fault terminates them, and a killed node serves again after a restart with the
+//! same flags.
 
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
@@ -10,18 +10,19 @@ use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::rollout::Tally;
-use crate::run::{Run, count, inconclusive, valid, violated};
+use crate::run::{Run, inconclusive, seconds, valid, violated};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::RolRestart;
 
-pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<InvariantVerdict> {
-    let ending_faults = &expectations.ending_faults;
+pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<InvariantVerdict> {
+    let terminating_faults = &expectations.terminating_faults;
     if run.events.is_empty() {
         return None;
     }
     let started = Tally::of(run, ID.as_str());
     let mut findings = started.findings;
-    let mut restarts = started.met;
+    let mut restarts = started.allowed;
     let timeline = run.timeline;
     let (lost, exits): (Vec<_>, Vec<_>) = timeline
         .exits
@@ -38,7 +39,7 @@ pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
                 && outcome.is_halt_or_rejection()
         };
         if fault.at(FaultStep::Healed).is_some()
-            && ending_faults.always.contains(&kind)
+            && terminating_faults.always.contains(&kind)
             && !timeline.outcomes.iter().any(stays_down)
         {
             // A power loss may stop all nodes.
@@ -46,7 +47,7 @@ pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         }
         let failed = fault
             .at(FaultStep::HealFailed)
-            .filter(|_| ending_faults.may_end(kind));
+            .filter(|_| terminating_faults.may_terminate(kind));
         failures.extend(failed.map(failed_restart));
     }
     let hidden = expectations
@@ -61,7 +62,7 @@ pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         0 if started.unknown > 0 => inconclusive(
             ID,
             format!(
-                "the outcome of {} is unknown",
+                "The outcome of {} is unknown",
                 count(started.unknown, "restart")
             ),
         ),
@@ -75,24 +76,24 @@ pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         0 if lost > 0 => inconclusive(
             ID,
             format!(
-                "{} ended in an unknown way: the exit status was lost, as it is when another program removes \
-                 a node's container; let keyquake alone end the nodes, and run it again",
+                "The exit status of {} was lost. This happens if another program removes a node's container; \
+                 repeat the run, and let only keyquake stop the nodes",
                 count(lost, "node")
             ),
         ),
         0 => valid(
             ID,
             format!(
-                "no node ended by itself; {} served",
-                count(restarts, "restart")
+                "No unexpected exits; {}",
+                count(restarts, "successful restart")
             ),
         ),
         n => violated(
             ID,
             format!(
-                "{}, beside {} that served",
+                "{}, {}",
                 count(n, "failure"),
-                count(restarts, "restart")
+                count(restarts, "successful restart")
             ),
             findings,
         ),
@@ -150,7 +151,7 @@ fn exited_during_step(process: &FailedProcess) -> Finding {
         "{} exited with code {} at {}, while a step changed its membership",
         words::node(process.node),
         process.code,
-        words::time(process.exited_ns)
+        seconds(process.exited_ns)
     );
     Finding {
         time_ns: Some(process.exited_ns),
@@ -160,14 +161,14 @@ fn exited_during_step(process: &FailedProcess) -> Finding {
 
 fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
     let reason = match &facts.log_line {
-        Some(line) => format!(". Its log says: {line}"),
-        None => "; its log gives no reason".to_owned(),
+        Some(line) => format!(". Log: {line}"),
+        None => ". Its log does not show why".to_owned(),
     };
     let explanation = format!(
-        "{} {} at {}, and no fault had ended it{reason}",
+        "{} {} at {}, although no fault had terminated it{reason}",
         words::node(exit.node),
         facts.description,
-        words::time(exit.time_ns)
+        seconds(exit.time_ns)
     );
     Finding {
         time_ns: Some(exit.time_ns),
@@ -178,10 +179,10 @@ fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
 
 fn failed_restart(event: &FaultEvent) -> Finding {
     let explanation = format!(
-        "after {} (fault {}) the node did not come back by {}: {}",
+        "after {} (fault {}), the node had not recovered by {}: {}",
         event.name,
         event.fault,
-        words::time(event.time_ns),
+        seconds(event.time_ns),
         event.evidence
     );
     let node = event.nodes.first().filter(|_| event.nodes.len() == 1);

@@ -1,17 +1,17 @@
-//! ROL-*: whether the operator's steps came to what they must (`docs/encryption.md`).
+//! ROL-*: each operator step has one of its allowed outcomes (`docs/encryption.md`).
 //!
-//! The history has the allowed and the observed outcome of each step. They are compared again here.
+//! The history records the allowed outcomes and the observed outcome of each step. This module compares them again.
 
-use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, StepOutcome};
 
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
-use crate::run::{Run, count, inconclusive, valid, violated};
+use crate::run::{Run, inconclusive, seconds, valid, violated};
+use crate::wording::count;
 
-/// One verdict per invariant that some step was about, in the order they came.
-pub(crate) fn judge(run: &Run<'_>) -> Vec<InvariantVerdict> {
+/// Returns one verdict for each invariant that a step tested, in order of first appearance.
+pub(crate) fn check(run: &Run<'_>) -> Vec<InvariantVerdict> {
     let mut ids: Vec<&str> = Vec::new();
     for outcome in &run.timeline.outcomes {
         let id = outcome.event.invariant.as_str();
@@ -25,27 +25,27 @@ pub(crate) fn judge(run: &Run<'_>) -> Vec<InvariantVerdict> {
 
 fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
     let tally = Tally::of(run, id);
-    let outcomes = count(tally.met + tally.unknown + tally.findings.len(), "outcome");
+    let outcomes = count(tally.allowed + tally.unknown + tally.findings.len(), "outcome");
     match (tally.findings.len(), tally.unknown) {
         (0, 0) => valid(
             id,
-            format!("{outcomes}, each one that may be: {}", tally.describe()),
+            format!("{outcomes} as expected: {}", tally.describe()),
         ),
         (0, unknown) => inconclusive(
             id,
-            format!("of {outcomes}, {unknown} are unknown; see the faults"),
+            format!("Could not determine {unknown} of {outcomes}; see the list of faults"),
         ),
         (unmet, _) => {
-            let reason = format!("{unmet} of {outcomes} other than they must be");
+            let reason = format!("{unmet} of {outcomes} differed from the expected result");
             violated(id, reason, tally.findings)
         }
     }
 }
 
-/// The outcomes that one invariant is about.
+/// The outcomes that belong to one invariant.
 #[derive(Default)]
 pub(crate) struct Tally {
-    pub met: usize,
+    pub allowed: usize,
     pub unknown: usize,
     pub findings: Vec<Finding>,
     seen: Vec<(String, usize)>,
@@ -58,7 +58,7 @@ impl Tally {
         for outcome in outcomes.filter(|outcome| outcome.event.invariant == id) {
             match outcome.is_allowed() {
                 Some(true) => {
-                    tally.met += 1;
+                    tally.allowed += 1;
                     tally.count(&outcome.event.observed);
                 }
                 Some(false) => tally.findings.push(unexpected(outcome)),
@@ -75,7 +75,7 @@ impl Tally {
         }
     }
 
-    /// "3 serves, 1 refused ErrKEKMismatch".
+    /// Formats the counts, as in "3 serves, 1 refused ErrKEKMismatch".
     fn describe(&self) -> String {
         let word = |(word, times): &(String, usize)| format!("{times} {word}");
         self.seen.iter().map(word).collect::<Vec<_>>().join(", ")
@@ -89,13 +89,13 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
         observed,
     });
     let explanation = format!(
-        "at {}, step {} of the plan, {}: {}, and must be {} ({}); {}",
-        words::time(event.time_ns),
-        event.fault,
+        "{} (step {} of the plan, at {}): expected {} ({}), but observed {}; {}",
         event.subject,
-        event.observed,
+        event.fault,
+        seconds(event.time_ns),
         alternatives(&event.expected),
         event.because,
+        event.observed,
         event.evidence
     );
     Finding {
@@ -107,7 +107,8 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
     }
 }
 
-/// What a step may come to: what it is for stands first, and what circumstances allow is only counted.
+/// Formats the allowed outcomes of a step. The intended outcome comes first. In a long list, most of the outcomes
+/// that only circumstances allow are counted instead of listed.
 fn alternatives(expected: &[String]) -> String {
     match expected {
         [first, second, others @ ..] if others.len() > 1 => {

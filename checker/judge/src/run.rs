@@ -1,4 +1,4 @@
-//! A history as the invariants look at it.
+//! The view of a history that the checkers use, and helpers for building their verdicts.
 
 use elle_rs::Finding;
 use elle_rs::history::pairs::{Malformed, Outcome, Pair, pair};
@@ -39,28 +39,29 @@ impl Workload {
     }
 }
 
-/// The part of a history that invariants look at.
+/// The part of a history that is being checked.
 pub(crate) struct Run<'a> {
     pub events: &'a [Event],
     pub stats: &'a Stats,
     pub timeline: &'a Timeline,
-    /// The operations, if the history can be read as such.
+    /// The invocations paired with their completions, or an error if the history is malformed.
     pub pairs: Result<Vec<Pair>, Malformed>,
-    /// Position of the event that began the final phase.
+    /// The position of the event that started the final phase.
     pub final_phase: Option<u32>,
-    /// The keys with all of their operations here; `None`: every key.
+    /// The keys whose operations are all in `events`. `None` means every key.
     pub keys: Option<&'a FxHashSet<Key>>,
 }
 
-/// Judges an invariant about operations, of a history that may be longer than memory allows.
-pub(crate) trait Judge {
+/// Checks an invariant on operations. The history may be too large to fit into memory.
+pub(crate) trait Checker {
+    /// Processes the next event of the complete history.
     fn event(&mut self, _: &Event) {}
 
-    /// Looks at all that was done to some keys.
-    fn look(&mut self, _: &Run<'_>) {}
+    /// Checks all operations on a subset of the keys.
+    fn check_keys(&mut self, _: &Run<'_>) {}
 
-    /// The verdict; `None` if the run was not about this invariant. `run` has no operations. What shows the verdict goes
-    /// into `certified`.
+    /// Returns the verdict, or `None` if the invariant does not apply to the run. `run` has no operations. The
+    /// verdict's certificate is added to `certified`.
     fn verdict(
         self: Box<Self>,
         run: &Run<'_>,
@@ -73,15 +74,15 @@ pub(crate) trait Judge {
 #[derive(Clone, Copy)]
 pub(crate) struct Operation<'a> {
     pub pair: Pair,
-    pub asked: &'a Op,
+    pub invocation: &'a Op,
     /// Its completion, if it was acknowledged.
-    pub answer: Option<&'a Op>,
+    pub response: Option<&'a Op>,
 }
 
 impl<'a> Operation<'a> {
-    /// The request, with the answer if it was acknowledged.
+    /// Returns the request, including its result if it was acknowledged.
     pub fn action(&self) -> &'a Action {
-        &self.answer.unwrap_or(self.asked).action
+        &self.response.unwrap_or(self.invocation).action
     }
 }
 
@@ -100,7 +101,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether all that was done to a key is there to look at.
+    /// Returns whether this view has all operations on a key.
     pub fn covers(&self, key: Key) -> bool {
         self.keys.is_none_or(|keys| keys.contains(&key))
     }
@@ -109,41 +110,41 @@ impl<'a> Run<'a> {
         self.stats.workloads.contains_key(workload.name())
     }
 
-    /// The operations in the order of invocation; none if the history cannot be read as such.
+    /// Returns the operations in the order of invocation. There are none if the history is malformed.
     pub fn operations(&self) -> impl Iterator<Item = Operation<'a>> + '_ {
         let op = |position: u32| match self.events.get(position as usize) {
             Some(Event::Op(op)) => Some(op),
             _ => None,
         };
         self.pairs.iter().flatten().filter_map(move |&pair| {
-            let answer = match pair.outcome {
+            let response = match pair.outcome {
                 Outcome::Ok => pair.complete.and_then(op),
                 Outcome::Fail | Outcome::Pending => None,
             };
             Some(Operation {
                 pair,
-                asked: op(pair.invoke)?,
-                answer,
+                invocation: op(pair.invoke)?,
+                response,
             })
         })
     }
 
-    /// "write of 17 by process 3 on n2".
+    /// Describes an operation, as in "write of 17 by process 3 on n2".
     pub fn describe(&self, pair: &Pair) -> String {
         words::operation(self.events, pair.invoke, pair.complete)
     }
 
-    /// Nanoseconds since the run began.
+    /// Returns the time of an event, in nanoseconds since the start of the run.
     pub fn time_at(&self, position: u32) -> u64 {
         self.events.get(position as usize).map_or(0, Event::time_ns)
     }
 
-    /// Inconclusive, where operations cannot be paired at all.
+    /// Returns an inconclusive verdict if invocations and completions can't be paired.
     pub fn malformed(&self, id: Invariant) -> Option<InvariantVerdict> {
         let error = self.pairs.as_ref().err()?;
         Some(inconclusive(
             id,
-            format!("the history is malformed (see SELF-HISTORY): {error}"),
+            format!("The history is malformed (see SELF-HISTORY): {error}"),
         ))
     }
 }
@@ -179,7 +180,7 @@ fn verdict(
     }
 }
 
-/// The different anomalies of some findings, in their order: for a reason in one line.
+/// Lists the distinct anomalies of some findings, in order of first appearance.
 pub(crate) fn anomalies(findings: &[Finding]) -> String {
     let mut names: Vec<&str> = Vec::new();
     for finding in findings {
@@ -200,13 +201,7 @@ pub(crate) fn seconds(ns: u64) -> String {
     }
 }
 
-/// "1 key", "2 keys".
-pub(crate) fn count(number: usize, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{plural}")
-}
-
-/// The first items, and the number of the others.
+/// Lists the first few items, followed by the number of the remaining ones.
 pub(crate) fn first_few<T: ToString>(items: &[T]) -> String {
     const SHOWN: usize = 6;
     let mut words: Vec<String> = items.iter().take(SHOWN).map(T::to_string).collect();

@@ -1,7 +1,7 @@
-//! AVAIL, once things run: service goes on as long as nothing is broken.
+//! AVAIL, after recovery: the store keeps serving while no fault is active.
 //!
-//! Two things end it in the middle of a calm: no operation of a workload succeeds any more, or a
-//! node that has ended or come to a standstill by itself does not serve, while the others go on.
+//! This module detects two kinds of outage in the middle of a fault-free period. Either no operation of a workload
+//! succeeds any longer, or a node that exited or halted unexpectedly does not serve while the others do.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -10,26 +10,26 @@ use std::slice;
 use elle_rs::history::{Event, Kind, Op};
 use keyquake_record::{Leadership, StarvedTime};
 
-use crate::calm::Calm;
 use crate::due::DueTimes;
+use crate::fault_free::FaultFreePeriod;
 use crate::finding::Finding;
-use crate::pace::{Pace, Slowdown};
+use crate::latency::{LatencyTracker, Slowdown};
 use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceStop, TRIED_MIN, Tried};
 use crate::stalls::Stalls;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
 
-/// Operations that are tried, and do not succeed.
+/// The operations that were attempted since the last success.
 #[derive(Default)]
 struct FailedAttempts {
-    /// The last success, or the start of the node; `None` before either.
+    /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
-    /// When the first one had failed since. From then on it counts: where the whole machine stood still,
-    /// failures come at once, and successes right behind them.
+    /// The time of the first failure since then, at which the bound starts. If the whole host was paused, many
+    /// requests fail together and the next ones succeed, which must not count as an outage.
     failed_ns: Option<u64>,
     tried: Tried,
-    told: bool,
+    is_reported: bool,
 }
 
 impl FailedAttempts {
@@ -47,18 +47,18 @@ impl FailedAttempts {
 
     fn succeeded(&mut self, now_ns: u64) {
         self.since_ns = Some(now_ns);
-        self.told = false;
+        self.is_reported = false;
         if self.tried.count > 0 {
             self.restart();
         }
     }
 
-    /// One has failed: gives the stop, if the bound has gone by.
+    /// Records a failure. Returns an outage if the bound has expired.
     fn failed(&mut self, scope: Scope, now_ns: u64, bound_ns: u64) -> Option<ServiceStop> {
-        let since_ns = self.since_ns.filter(|_| !self.told)?;
+        let since_ns = self.since_ns.filter(|_| !self.is_reported)?;
         let failed_ns = *self.failed_ns.get_or_insert(now_ns);
         let over = self.tried.count >= TRIED_MIN && now_ns.saturating_sub(failed_ns) > bound_ns;
-        self.told = over;
+        self.is_reported = over;
         over.then(|| ServiceStop {
             scope,
             since_ns,
@@ -70,85 +70,86 @@ impl FailedAttempts {
     }
 }
 
-/// What was wrong with the service.
+/// The availability problems of a run.
 pub(crate) struct Interruptions {
-    /// In the order in which their bounds had gone by; those that are added up over several calms last.
+    /// The outages, in the order in which their bounds expired. Those that are summed over several fault-free periods
+    /// come last.
     pub stops: Vec<ServiceStop>,
-    /// While faults lasted.
+    /// The outages of an intact majority during faults.
     pub under_faults: Vec<ServiceStop>,
-    /// The store, or a node, that stopped again and again.
+    /// Repeated stalls of the store or of a node.
     pub stalls: Option<Finding>,
     pub slowdown: Option<Slowdown>,
 }
 
-/// Finds them, event by event.
+/// Finds availability problems, one event at a time.
 pub(crate) struct Service<'a> {
     stops: Vec<ServiceStop>,
     unserved: UnservedTime<'a>,
     under_faults: UnservedMajority<'a>,
     stalls: Stalls<'a>,
-    pace: Pace,
+    latency: LatencyTracker,
     due: DueTimes<'a>,
-    calms: Peekable<slice::Iter<'a, Calm>>,
-    calm: Option<&'a Calm>,
+    fault_free: Peekable<slice::Iter<'a, FaultFreePeriod>>,
+    period: Option<&'a FaultFreePeriod>,
     workloads: [FailedAttempts; Workload::ALL.len()],
-    ended: BTreeMap<u16, FailedAttempts>,
+    exited: BTreeMap<u16, FailedAttempts>,
     bound_ns: u64,
 }
 
 impl<'a> Service<'a> {
-    /// Answers in `busy` times say nothing of how fast the store is.
+    /// Creates the check. Responses in the `busy` times are excluded from the latency comparison.
     pub fn new(due: DueTimes<'a>, busy: &[StarvedTime], bound_ns: u64) -> Self {
         Service {
             stops: Vec::new(),
             unserved: UnservedTime::new(due, bound_ns),
             under_faults: UnservedMajority::new(due.majorities, bound_ns),
             stalls: Stalls::new(due),
-            pace: Pace::without(busy),
+            latency: LatencyTracker::without(busy),
             due,
-            calms: due.calms.iter().peekable(),
-            calm: None,
+            fault_free: due.fault_free.iter().peekable(),
+            period: None,
             workloads: Default::default(),
-            ended: BTreeMap::new(),
+            exited: BTreeMap::new(),
             bound_ns,
         }
     }
 
     pub fn event(&mut self, event: &Event) {
-        if let Some(next) = self.calms.next_if(|next| next.from <= event.index()) {
-            self.calm = Some(next);
-            // Whether a workload comes back at all is told of each calm by itself.
+        if let Some(next) = self.fault_free.next_if(|next| next.from <= event.index()) {
+            self.period = Some(next);
+            // `availability` checks separately for each period whether a workload recovers at all.
             self.workloads = Default::default();
-            self.ended.values_mut().for_each(FailedAttempts::restart);
+            self.exited.values_mut().for_each(FailedAttempts::restart);
         }
         match event {
             Event::Op(op) => self.operation(op),
             Event::Exit(exit) => {
-                self.ended
+                self.exited
                     .insert(exit.node, FailedAttempts::due(exit.time_ns));
             }
-            // From here on it is that step's matter.
-            Event::Fault(fault) => self.ended.retain(|node, _| !fault.nodes.contains(node)),
-            Event::Outcome(outcome) => self.ended.retain(|node, _| outcome.node != Some(*node)),
+            // From now on, the fault or step is responsible for the node.
+            Event::Fault(fault) => self.exited.retain(|node, _| !fault.nodes.contains(node)),
+            Event::Outcome(outcome) => self.exited.retain(|node, _| outcome.node != Some(*node)),
             Event::Phase(phase) => {
-                self.pace.phase(phase.phase);
+                self.latency.phase(phase.phase);
                 self.stalls.phase(phase.phase);
                 self.workloads.iter_mut().for_each(FailedAttempts::restart);
-                self.ended.values_mut().for_each(FailedAttempts::restart);
+                self.exited.values_mut().for_each(FailedAttempts::restart);
             }
             Event::Outage(_) => {}
         }
     }
 
     pub fn finish(mut self, leaders: &[Leadership]) -> Interruptions {
-        let changed = self.due.calms.iter().filter(|calm| calm.fault.is_some());
-        let changes: Vec<u64> = changed.map(|calm| calm.since_ns).collect();
+        let changed = self.due.fault_free.iter().filter(|period| period.fault.is_some());
+        let changes: Vec<u64> = changed.map(|period| period.since_ns).collect();
         self.stops.extend(self.unserved.stops);
         Interruptions {
             stops: self.stops,
             under_faults: self.under_faults.stops,
             stalls: self.stalls.finding(),
-            slowdown: self.pace.slowdown(&changes, leaders),
+            slowdown: self.latency.slowdown(&changes, leaders),
         }
     }
 
@@ -157,10 +158,10 @@ impl<'a> Service<'a> {
         self.unserved.entry(&entry);
         self.under_faults.entry(&entry);
         self.stalls.operation(op);
-        self.pace.operation(op, self.calm);
+        self.latency.operation(op, self.period);
         let now_ns = op.time_ns;
-        let is_over = |calm: &Calm| calm.until_ns.is_some_and(|until| now_ns > until);
-        if self.calm.is_none_or(is_over) {
+        let is_over = |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| now_ns > until);
+        if self.period.is_none_or(is_over) {
             return;
         }
         let workload = Workload::of(&op.action);
@@ -175,12 +176,12 @@ impl<'a> Service<'a> {
             }
         }
         let Some(node) = op.node else { return };
-        let Some(attempts) = self.ended.get_mut(&node) else {
+        let Some(attempts) = self.exited.get_mut(&node) else {
             return;
         };
         match op.kind {
             Kind::Ok => {
-                self.ended.remove(&node);
+                self.exited.remove(&node);
             }
             Kind::Invoke => attempts.tried.add(op),
             Kind::Fail | Kind::Info => {

@@ -1,4 +1,4 @@
-//! A time without service, and what had none.
+//! The description of an outage: its time, its scope and the failed attempts.
 
 use std::fmt;
 
@@ -6,12 +6,12 @@ use elle_rs::history::{Op, words};
 
 use crate::run::Workload;
 
-/// Fewer failed operations are not reported.
+/// The minimum number of attempts for an outage to be reported.
 pub(crate) const TRIED_MIN: u64 = 3;
-/// A finding names this many of the failed operations.
+/// The maximum number of failed operations that a finding lists.
 pub(crate) const SHOWN: usize = 4;
 
-/// The part of the cluster without service.
+/// The part of the service that an outage affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     Workload(Workload),
@@ -19,22 +19,23 @@ pub(crate) enum Scope {
     Kind(ServiceKind),
 }
 
-/// A time without service in a calm, longer than the recovery bound.
+/// An outage that lasted longer than the recovery bound.
 pub(crate) struct ServiceStop {
     pub scope: Scope,
-    /// When an operation succeeded last; of a node, when it ended.
+    /// The time of the last success. For the outage of a node, the time at which the node exited.
     pub since_ns: u64,
-    /// When the bound had gone by.
+    /// The time at which the bound had expired.
     pub until_ns: u64,
     pub tried: Tried,
-    /// The one command that is not served, where others of its kind are.
+    /// The affected command, if other commands of the same type were served.
     pub command: Option<String>,
-    /// The members that had to serve while a fault lasted; none where all had to, as there was no fault.
+    /// The members that had to serve during a fault. Empty if no fault was active, in which case all members had to
+    /// serve.
     pub majority: Vec<u16>,
 }
 
 impl ServiceStop {
-    /// Whether it says of all commands what `other` says of one.
+    /// Returns whether this outage affects all commands, and its scope includes that of `other`.
     pub fn covers(&self, other: &ServiceStop) -> bool {
         let anywhere = |scope| match scope {
             Scope::Kind(kind) => Scope::Kind(ServiceKind { node: None, ..kind }),
@@ -44,10 +45,10 @@ impl ServiceStop {
     }
 }
 
-/// Operations that were tried in vain.
+/// The operations that were attempted without success.
 #[derive(Clone, Default)]
 pub(crate) struct Tried {
-    /// The invocations of the first few.
+    /// The invocation indices of the first few attempts.
     pub first: Vec<u64>,
     pub count: u64,
 }
@@ -57,7 +58,7 @@ impl Tried {
         self.add_index(op.index);
     }
 
-    /// Adds the operation that was invoked at this place.
+    /// Adds the operation with this invocation index.
     pub fn add_index(&mut self, index: u64) {
         self.count += 1;
         if self.first.len() < SHOWN {
@@ -65,14 +66,14 @@ impl Tried {
         }
     }
 
-    /// Keeps its memory: this is done at nearly every operation.
+    /// Resets the attempts but keeps the allocation, because this is called for nearly every operation.
     pub fn clear(&mut self) {
         self.count = 0;
         self.first.clear();
     }
 }
 
-/// Operations of a workload that read, or that change something; at one node, or anywhere.
+/// A type of operation: the reads or the writes of a workload, either on one node or on any node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServiceKind {
     pub node: Option<u16>,
@@ -82,10 +83,10 @@ pub(crate) struct ServiceKind {
 
 impl fmt::Display for ServiceKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let does = if self.changes { "change" } else { "read" };
+        let does = if self.changes { "write" } else { "read" };
         write!(f, "{does} of the {} workload", self.workload)?;
         match self.node {
-            Some(node) => write!(f, " at {}", words::node(node)),
+            Some(node) => write!(f, " on {}", words::node(node)),
             None => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! What answered a stale read, and by how much it was behind.
+//! Determines which node served a stale read, and how stale the value was.
 
 use std::collections::BTreeMap;
 
@@ -7,42 +7,43 @@ use keyquake_invariants::Anomaly;
 use keyquake_record::{FindingFacts, Leadership, ReaderRole, changes};
 
 use crate::finding::{Finding, Location};
-use crate::run::{Operation, Run, count};
+use crate::run::{Operation, Run, seconds};
+use crate::wording::count;
 
-/// A leader is new for so long, and a fault just healed.
+/// For how long a leader counts as newly elected, and a fault as recently healed.
 const NEW_NS: u64 = 2_000_000_000;
-/// A replica that follows the others is at most so far behind.
+/// The maximum lag of a healthy follower.
 const LAG_NS: u64 = 50_000_000;
 const LAG_WRITES: usize = 2;
 /// The name that `elle-rs` gives to two updates that replace the same value.
 const LOST_UPDATE: &str = "lost-update";
-/// The mechanism of a stale read that a replica with such a lag answered.
+/// The mechanism of a stale read that is within this lag.
 pub const REPLICA_LAG: &str = "replica lag";
 
-/// A read of a value that had been replaced before it began.
+/// A read of a value that had been overwritten before the read started.
 pub(crate) struct StaleRead {
     node: u16,
-    answered_ns: u64,
-    /// For how long the value had been replaced, at least.
+    responded_ns: u64,
+    /// A lower bound on the time since the value was overwritten.
     behind_ns: u64,
-    /// Acknowledged writes that the read did not see, at least.
+    /// A lower bound on the number of acknowledged writes that the read missed.
     writes: usize,
-    /// The names of the faults that were in force when it was answered, or shortly before.
+    /// The names of the faults that were active at the time of the response, or shortly before.
     faults: Vec<String>,
 }
 
 /// Returns the stale reads among findings on registers, by key. Renames those that are lost updates.
 pub(crate) fn find(
     run: &Run<'_>,
-    broken: &mut [(Key, elle_rs::Finding)],
+    violations: &mut [(Key, elle_rs::Finding)],
 ) -> BTreeMap<Key, StaleRead> {
-    let stale = broken
+    let stale = violations
         .iter()
         .filter(|(_, one)| one.anomaly == Anomaly::StaleRead);
     let stale: BTreeMap<Key, Vec<u64>> = stale.map(|(key, one)| (*key, one.ops.clone())).collect();
     let mut of_keys: BTreeMap<Key, Vec<Operation<'_>>> = BTreeMap::new();
     if !stale.is_empty() {
-        for operation in run.operations().filter(|one| one.answer.is_some()) {
+        for operation in run.operations().filter(|one| one.response.is_some()) {
             let key = operation
                 .action()
                 .key()
@@ -52,7 +53,7 @@ pub(crate) fn find(
             }
         }
     }
-    for (key, finding) in broken {
+    for (key, finding) in violations {
         if of_keys
             .get(key)
             .is_some_and(|operations| is_lost_update(operations, &finding.ops))
@@ -65,18 +66,18 @@ pub(crate) fn find(
     }
     let found = of_keys.iter().filter_map(|(key, operations)| {
         let read = StaleRead::among(operations, stale.get(key)?)?;
-        let faults = in_force(run.events, read.answered_ns);
+        let faults = active_faults(run.events, read.responded_ns);
         Some((*key, StaleRead { faults, ..read }))
     });
     found.collect()
 }
 
-/// Whether an update found the old value too. Updates go through the log, so no lagging replica explains that.
+/// Returns whether an update also found the old value. Updates go through the log, so replica lag can't explain that.
 fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     let named = operations
         .iter()
-        .filter(|one| named.contains(&one.asked.index));
-    let Some(last) = named.max_by_key(|one| one.asked.index) else {
+        .filter(|one| named.contains(&one.invocation.index));
+    let Some(last) = named.max_by_key(|one| one.invocation.index) else {
         return false;
     };
     let old = match last.action() {
@@ -86,11 +87,12 @@ fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     old.is_some()
         && operations
             .iter()
-            .any(|one| one.asked.index >= last.asked.index && replaced(one.action()) == old)
+            .any(|one| one.invocation.index >= last.invocation.index && replaced(one.action()) == old)
 }
 
-/// The names of the faults that were in force at this time or shortly before, in the order in which they began.
-fn in_force(events: &[Event], time_ns: u64) -> Vec<String> {
+/// Returns the names of the faults that were active at this time or shortly before, in the order in which they
+/// started.
+fn active_faults(events: &[Event], time_ns: u64) -> Vec<String> {
     let mut faults: BTreeMap<u32, &str> = BTreeMap::new();
     for event in events.iter().take_while(|event| event.time_ns() <= time_ns) {
         let Event::Fault(fault) = event else { continue };
@@ -105,7 +107,7 @@ fn in_force(events: &[Event], time_ns: u64) -> Vec<String> {
     faults.into_values().map(str::to_owned).collect()
 }
 
-/// A value that the register held during an operation; `None` if the operation does not show one.
+/// Returns a value that the register held during an operation, or `None` if the operation does not reveal one.
 fn held(action: &Action) -> Option<Option<Value>> {
     match action {
         Action::Read { value, .. } => Some(*value),
@@ -115,7 +117,7 @@ fn held(action: &Action) -> Option<Option<Value>> {
     }
 }
 
-/// The value that an operation is known to have replaced.
+/// Returns the value that an operation is known to have overwritten.
 fn replaced(action: &Action) -> Option<Option<Value>> {
     match action {
         Action::Swap { old, .. } => Some(*old),
@@ -127,56 +129,55 @@ fn replaced(action: &Action) -> Option<Option<Value>> {
 }
 
 impl StaleRead {
-    /// The last read among those that a finding names, compared with the acknowledged operations on
-    /// its key.
+    /// Measures the staleness of the last read of a finding against the acknowledged operations on its key.
     fn among(operations: &[Operation<'_>], named: &[u64]) -> Option<StaleRead> {
         let is_read = |one: &&Operation<'_>| {
-            named.contains(&one.asked.index) && matches!(one.action(), Action::Read { .. })
+            named.contains(&one.invocation.index) && matches!(one.action(), Action::Read { .. })
         };
         let read = operations.iter().filter(is_read);
-        let read = read.max_by_key(|one| one.asked.time_ns)?;
+        let read = read.max_by_key(|one| one.invocation.time_ns)?;
         let stale = held(read.action());
-        let answered = |one: &Operation<'_>| one.answer.map(|answer| answer.time_ns);
-        // From here on the value was there, so what began later came after it.
+        let responded = |one: &Operation<'_>| one.response.map(|response| response.time_ns);
+        // The stale value was present by this time, so any write that started later is newer.
         let known_ns = match stale? {
             None => Some(0),
             Some(_) => {
                 let same = operations.iter().filter(|one| held(one.action()) == stale);
-                same.filter_map(answered).min()
+                same.filter_map(responded).min()
             }
         }?;
         let is_newer = |one: &&Operation<'_>| {
             changes(one.action())
                 && held(one.action()).is_some()
-                && (one.asked.time_ns >= known_ns || replaced(one.action()) == stale)
+                && (one.invocation.time_ns >= known_ns || replaced(one.action()) == stale)
                 && one
-                    .answer
-                    .is_some_and(|answer| answer.index < read.asked.index)
+                    .response
+                    .is_some_and(|response| response.index < read.invocation.index)
         };
         let newer: Vec<u64> = operations
             .iter()
             .filter(is_newer)
-            .filter_map(answered)
+            .filter_map(responded)
             .collect();
         Some(StaleRead {
-            node: read.asked.node?,
-            answered_ns: answered(read)?,
-            behind_ns: read.asked.time_ns - newer.iter().min()?,
+            node: read.invocation.node?,
+            responded_ns: responded(read)?,
+            behind_ns: read.invocation.time_ns - newer.iter().min()?,
             writes: newer.len(),
             faults: Vec::new(),
         })
     }
 
-    /// Whether the answer lacks only what was written a moment before, as that of a replica that follows the others.
+    /// Returns whether the read only missed very recent writes, as a healthy follower might.
     fn is_lag(&self) -> bool {
         self.writes <= LAG_WRITES && self.behind_ns <= LAG_NS
     }
 
-    /// Adds it to the finding on its key; `leaders` is not empty.
+    /// Adds these details to the finding for the key. `leaders` must not be empty.
     pub fn add_to(&self, finding: Finding, leaders: &[Leadership]) -> Finding {
         let node = words::node(self.node);
         let writes = count(self.writes, "write");
-        // Times are told to the microsecond.
+        // Times are printed in microseconds, so a shorter lag would appear as zero.
         let behind = match self.behind_ns {
             ..1000 => writes,
             ns => format!("{} and {writes}", words::time(ns)),
@@ -185,7 +186,7 @@ impl StaleRead {
         let during_fault = !self.faults.is_empty();
         let faults = if during_fault {
             format!(
-                ". In force then, or shortly before: {}",
+                ". Faults active at that time or shortly before: {}",
                 self.faults.join(", ")
             )
         } else {
@@ -194,11 +195,11 @@ impl StaleRead {
         let facts = FindingFacts::StaleRead { role, during_fault };
         Finding {
             explanation: format!(
-                "{}. {node} answered, {description}, at least {behind} behind{faults}",
+                "{}. The read was served by {node}, {description}, and was at least {behind} behind{faults}",
                 finding.explanation
             ),
             location: Location::of_node(self.node),
-            time_ns: Some(self.answered_ns),
+            time_ns: Some(self.responded_ns),
             about: Some(facts.key()),
             facts: Some(facts),
             mechanism: self.is_lag().then(|| REPLICA_LAG.to_owned()),
@@ -208,20 +209,20 @@ impl StaleRead {
 
     /// Returns the role of the node when it responded, according to the recorded leaders, and a description of it.
     fn role(&self, leaders: &[Leadership]) -> (ReaderRole, String) {
-        let known = leaders.partition_point(|one| one.since_ns <= self.answered_ns);
+        let known = leaders.partition_point(|one| one.since_ns <= self.responded_ns);
         let Some((leader, before)) = leaders[..known].split_last() else {
             return (
                 ReaderRole::Unknown,
-                "before any leader was known".to_owned(),
+                "whose role is unknown".to_owned(),
             );
         };
-        let led_ns = self.answered_ns - leader.since_ns;
+        let led_ns = self.responded_ns - leader.since_ns;
         let elected = if led_ns < NEW_NS {
-            format!(" (elected {} before)", words::time(led_ns))
+            format!(" (elected {} earlier)", seconds(led_ns))
         } else {
             String::new()
         };
-        // One that is cut off may not know that another node leads.
+        // An isolated leader may not know that another node has taken over.
         let has_led = before.last().is_some_and(|one| one.node == self.node);
         let name = words::node(leader.node);
         if leader.node == self.node {

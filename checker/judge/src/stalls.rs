@@ -1,7 +1,7 @@
-//! AVAIL: the store does not stop again and again.
+//! AVAIL: the store does not stall repeatedly.
 //!
-//! While it has stopped, operations wait and none succeeds. A busy machine delays each of them, and hardly ever all
-//! at once for so long.
+//! During a stall, operations are in flight and none succeeds. A busy host delays individual operations, but rarely
+//! all of them together for this long.
 
 use std::collections::BTreeMap;
 
@@ -11,47 +11,49 @@ use rustc_hash::FxHashMap;
 
 use crate::due::{DueCursor, DueTime, DueTimes};
 use crate::finding::{Finding, Location};
+use crate::run::seconds;
 
-/// Shorter stops are not counted.
-const STOP_NS: u64 = 500_000_000;
-/// A stop is this many times as long as most operations take: where each of them is slow, none succeeds for a while.
+/// The minimum duration of a stall.
+const STALL_NS: u64 = 500_000_000;
+/// A stall must also last this many times the median latency. If all operations are slow, long gaps between successes
+/// are normal.
 const TIMES: u64 = 2;
-/// So many stops within this time are no accident.
-const STOPS_MIN: usize = 4;
+/// Stalls are reported if at least `STALLS_MIN` of them start within `WITHIN_NS`.
+const STALLS_MIN: usize = 4;
 const WITHIN_NS: u64 = 40_000_000_000;
-/// Behind a fault, operations that it held up are answered first.
+/// The time that is skipped after a fault, because the requests that it delayed complete first.
 const SETTLED_NS: u64 = 1_000_000_000;
-/// Clients that begin nothing for longer than this, after all have failed, have paused.
+/// If all requests have failed and clients send none for longer than this, the clients have paused.
 const PAUSE_NS: u64 = 250_000_000;
-/// More stops are not kept.
+/// The maximum number of stalls that are kept.
 const KEPT_MAX: usize = 1_000;
 
-/// A time in which operations waited and none succeeded.
-struct Stop {
+/// A period in which operations were in flight and none succeeded.
+struct Stall {
     since_ns: u64,
     lasted_ns: u64,
 }
 
-/// The stops of the cluster, or of a node.
+/// Collects the stalls of the cluster or of one node.
 #[derive(Default)]
-struct Stops {
-    found: Vec<Stop>,
-    /// Processes that wait for an answer, and since when.
+struct StallTracker {
+    found: Vec<Stall>,
+    /// The invocation time of each process that is waiting for a response.
     open: FxHashMap<u32, u64>,
-    /// How many successes took how long, by the binary digits of the nanoseconds.
+    /// A histogram of the latencies of successful operations, keyed by their bit length in nanoseconds.
     took: BTreeMap<u32, u64>,
-    /// Since when some have waited without a success.
+    /// The time since which operations have been in flight without a success.
     waiting_ns: Option<u64>,
-    /// When the last one failed, so that none was open.
+    /// The time of the failure that left no operation in flight.
     failed_ns: Option<u64>,
-    /// When the time began in which service is due.
+    /// The start of the current period in which service is due.
     due_since_ns: Option<u64>,
-    /// When such a time began last in which there was a success, and the first one in it.
+    /// The start of the last such period that had a success, and the time of its first success.
     served: Option<(u64, u64)>,
 }
 
-impl Stops {
-    /// When the time began in which service is due, once it has settled.
+impl StallTracker {
+    /// Returns the start of the period in which service is due, or `None` until the store has settled in it.
     fn settled(&mut self, op: &Op, due: DueTime<'_>) -> Option<u64> {
         let DueTime {
             since_ns,
@@ -92,10 +94,10 @@ impl Stops {
         *self.took.entry(digits).or_default() += 1;
         let since_ns = self.waiting_ns.take().filter(|_| due_since_ns.is_some());
         let lasted_ns = since_ns.map_or(0, |since_ns| now_ns - since_ns);
-        if let Some(since_ns) = since_ns.filter(|_| lasted_ns >= STOP_NS)
+        if let Some(since_ns) = since_ns.filter(|_| lasted_ns >= STALL_NS)
             && self.found.len() < KEPT_MAX
         {
-            self.found.push(Stop {
+            self.found.push(Stall {
                 since_ns,
                 lasted_ns,
             });
@@ -103,7 +105,7 @@ impl Stops {
         self.waiting_ns = (!self.open.is_empty()).then_some(now_ns);
     }
 
-    /// What most operations take at the most.
+    /// Returns an upper bound on the median latency.
     fn usual_ns(&self) -> u64 {
         let all: u64 = self.took.values().sum();
         let mut faster = 0;
@@ -118,12 +120,12 @@ impl Stops {
     fn finding(&self, node: Option<u16>) -> Option<Finding> {
         let least_ns = TIMES * self.usual_ns();
         let stops = self.found.iter().filter(|stop| stop.lasted_ns >= least_ns);
-        let stops: Vec<&Stop> = stops.collect();
-        let is_close = |stops: &[&Stop]| match stops {
+        let stops: Vec<&Stall> = stops.collect();
+        let is_close = |stops: &[&Stall]| match stops {
             [first, .., last] => last.since_ns - first.since_ns <= WITHIN_NS,
             _ => false,
         };
-        if !stops.windows(STOPS_MIN).any(is_close) {
+        if !stops.windows(STALLS_MIN).any(is_close) {
             return None;
         }
         let (first, last) = (stops.first()?, stops.last()?);
@@ -133,14 +135,14 @@ impl Stops {
             .map(|two| two[1].since_ns - two[0].since_ns);
         let what = node.map_or("the store".to_owned(), |node| words::node(node).to_string());
         let explanation = format!(
-            "{what} stopped {} times between {} and {}: operations waited, and none succeeded for {} each time, {} at \
-             the longest. A stop began every {}, and no fault explains it",
+            "{what} stalled {} times between {} and {}. Each time, no pending operation succeeded for about {} (at \
+             most {}). A stall started about every {}, and no fault explains them",
             stops.len(),
-            words::time(first.since_ns),
-            words::time(last.since_ns + last.lasted_ns),
-            words::time(median(lasted.clone())),
-            words::time(lasted.max().unwrap_or_default()),
-            words::time(median(gaps)),
+            seconds(first.since_ns),
+            seconds(last.since_ns + last.lasted_ns),
+            seconds(median(lasted.clone())),
+            seconds(lasted.max().unwrap_or_default()),
+            seconds(median(gaps)),
         );
         Some(Finding {
             anomaly: Anomaly::Stalls.into(),
@@ -158,12 +160,12 @@ fn median(values: impl Iterator<Item = u64>) -> u64 {
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
-/// Finds stops, operation by operation.
+/// Finds stalls, one operation at a time.
 pub(crate) struct Stalls<'a> {
     due: DueCursor<'a>,
     is_over: bool,
-    all: Stops,
-    nodes: BTreeMap<u16, Stops>,
+    all: StallTracker,
+    nodes: BTreeMap<u16, StallTracker>,
 }
 
 impl<'a> Stalls<'a> {
@@ -171,12 +173,12 @@ impl<'a> Stalls<'a> {
         Stalls {
             due: due.cursor(),
             is_over: false,
-            all: Stops::default(),
+            all: StallTracker::default(),
             nodes: BTreeMap::new(),
         }
     }
 
-    /// The final reads are no load to compare.
+    /// Stops collecting after the main phase, because the load of the final reads is not comparable.
     pub fn phase(&mut self, phase: Phase) {
         self.is_over |= phase != Phase::Main;
     }
@@ -197,7 +199,7 @@ impl<'a> Stalls<'a> {
         }
     }
 
-    /// The store, or else the first of its nodes that stops again and again.
+    /// Returns a finding if the store stalls repeatedly, or else for the first node that does.
     pub fn finding(&self) -> Option<Finding> {
         let mut nodes = self.nodes.iter();
         let of_node = || nodes.find_map(|(node, stops)| stops.finding(Some(*node)));

@@ -1,4 +1,4 @@
-//! A run in numbers, in one pass over its history.
+//! Computes the statistics of a run in one pass over its history.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -61,7 +61,7 @@ impl Counter {
         let workloads = Workload::ALL
             .into_iter()
             .zip(self.counting)
-            .filter(|(_, counting)| counting.met)
+            .filter(|(_, counting)| counting.has_events)
             .map(|(workload, counting)| (workload.name().to_owned(), counting.finish()))
             .collect();
         Stats {
@@ -75,26 +75,28 @@ impl Counter {
     }
 }
 
-/// Counts the operations of one workload, whatever its keys are.
+/// Counts the operations of one workload, for any key type.
 #[derive(Default)]
 pub(crate) struct Counting<K> {
     stats: WorkloadStats,
-    /// Whether there was any event of this workload.
-    met: bool,
-    /// Open operations by process, with their keys; and how many are open on each key.
+    /// Whether the history has any event of this workload.
+    has_events: bool,
+    /// `open` has the keys of each process's current operation. `open_on` counts the operations in flight on each
+    /// key.
     open: FxHashMap<u32, Vec<K>>,
     open_on: FxHashMap<K, u64>,
 }
 
 impl<K: Copy + Eq + Hash> Counting<K> {
-    /// Takes an invocation with its keys, or a completion. `observed` and `changed` are asked of a successful one.
+    /// Processes an invocation with its keys, or a completion. `observed` and `changed` only matter for a successful
+    /// completion.
     pub fn entry(
         &mut self,
         (process, kind): (u32, Kind),
         keys: impl FnOnce() -> Vec<K>,
         (observed, changed): (bool, bool),
     ) {
-        self.met = true;
+        self.has_events = true;
         match kind {
             Kind::Invoke => return self.invoke(process, keys()),
             Kind::Ok => {
@@ -132,7 +134,7 @@ impl<K: Copy + Eq + Hash> Counting<K> {
     }
 }
 
-/// The keys an action touches, each once.
+/// Returns the distinct keys that an action accesses.
 fn keys(action: &Action) -> Vec<Key> {
     match action {
         Action::Read { key, .. }
@@ -149,7 +151,7 @@ fn keys(action: &Action) -> Vec<Key> {
     }
 }
 
-/// Whether a successful action observed something, and whether it changed something.
+/// Returns whether a successful action read a value, and whether it wrote one.
 fn reads_and_writes(action: &Action) -> (bool, bool) {
     match action {
         Action::Read { .. } => (true, false),

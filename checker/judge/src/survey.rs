@@ -1,4 +1,5 @@
-//! What the first reading of a history tells: its numbers, calms and keys, and all that is no operation.
+//! The first pass over a history. It collects the statistics, the fault-free periods, the keys, and all events that
+//! are not operations.
 
 use std::borrow::Cow;
 
@@ -7,9 +8,9 @@ use elle_rs::history::{Action, Event, Key, Kind, Op, Step};
 use keyquake_record::{changes, size_of_event};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::calm::Calms;
 use crate::expectations::Expectations;
-use crate::last_tries::reopened;
+use crate::fault_free::FaultFreePeriods;
+use crate::last_attempts::reopened;
 use crate::majority::Majorities;
 use crate::malformed_responses::MalformedResponses;
 use crate::stats::Counter;
@@ -18,21 +19,21 @@ use crate::wellformed::Checks;
 #[derive(Default)]
 pub(crate) struct Survey {
     pub counter: Counter,
-    pub calms: Calms,
-    /// The calms without the times in which the machine had no time for the store.
-    pub without_starved_times: Calms,
-    /// The times in which a fault leaves a majority alone.
+    pub fault_free: FaultFreePeriods,
+    /// The fault-free periods, excluding the times in which the store was starved of CPU.
+    pub without_starved_times: FaultFreePeriods,
+    /// The periods in which a majority is intact despite a fault.
     pub majorities: Majorities,
-    /// Rules that the record itself breaks.
+    /// The well-formedness checks of the history itself.
     pub checks: Checks,
-    /// Whether an operation was recorded as failed that may have taken effect.
+    /// Whether an operation that may have taken effect was recorded as failed.
     pub is_reopened: bool,
     pairing: Pairing,
     pub malformed: Option<Malformed>,
-    /// All that is no operation, and the first operation.
+    /// All events that are not operations, and the first operation.
     pub frame: Vec<Event>,
     pub keys: Keys,
-    /// Operations by process that are about to change something, and the last one that did.
+    /// The invocation index of each process's current write. `last_change` is that of the last successful write.
     changing: FxHashMap<u32, u64>,
     pub last_change: Option<u64>,
     pub malformed_responses: MalformedResponses,
@@ -40,31 +41,31 @@ pub(crate) struct Survey {
     invocations: FxHashMap<u32, u64>,
 }
 
-/// The keys in the order in which they were first used, each with the bytes of its events.
+/// The keys in order of first use, each with the size of its events in bytes.
 #[derive(Default)]
 pub(crate) struct Keys {
-    places: FxHashMap<Key, usize>,
+    positions: FxHashMap<Key, usize>,
     bytes: Vec<(Key, u64)>,
 }
 
 impl Survey {
     pub fn new(expectations: &Expectations) -> Survey {
         Survey {
-            calms: Calms::new(expectations, &[]),
-            without_starved_times: Calms::new(expectations, &expectations.starved),
+            fault_free: FaultFreePeriods::new(expectations, &[]),
+            without_starved_times: FaultFreePeriods::new(expectations, &expectations.starved),
             majorities: Majorities::new(expectations),
             ..Survey::default()
         }
     }
 
-    /// Takes the next event, as it was recorded.
+    /// Processes the next event, as it was recorded.
     pub fn event(&mut self, recorded: &Event) {
         self.checks.event(recorded);
         let event = reopened(recorded);
         self.is_reopened |= matches!(event, Cow::Owned(_));
         let event = &*event;
         self.counter.event(event);
-        self.calms.event(event);
+        self.fault_free.event(event);
         self.without_starved_times.event(event);
         self.majorities.event(event);
         if self.malformed.is_none() {
@@ -99,22 +100,23 @@ impl Survey {
 }
 
 impl Keys {
-    /// A transaction counts for the first of its keys: those used at the same time are judged together.
+    /// Adds an operation's size to its key. A transaction counts toward its first key, because keys that are used at
+    /// the same time are checked together.
     fn add(&mut self, op: &Op, size: u64) {
         let mut first = None;
         for key in keys(&op.action) {
-            let place = *self.places.entry(key).or_insert_with(|| {
+            let position = *self.positions.entry(key).or_insert_with(|| {
                 self.bytes.push((key, 0));
                 self.bytes.len() - 1
             });
-            first.get_or_insert(place);
+            first.get_or_insert(position);
         }
         if let Some(first) = first {
             self.bytes[first].1 += size;
         }
     }
 
-    /// Keys to be judged together, with about `held` bytes of events each.
+    /// Partitions the keys into sets to check together, each with about `held` bytes of events.
     pub fn parts(&self, held: u64) -> Vec<FxHashSet<Key>> {
         let mut parts: Vec<FxHashSet<Key>> = Vec::new();
         let mut free = 0;
@@ -134,7 +136,7 @@ impl Keys {
     }
 }
 
-/// The keys that an action asks about.
+/// Returns the keys that an action accesses.
 pub(crate) fn keys(action: &Action) -> impl Iterator<Item = Key> {
     let steps = match action {
         Action::Txn { steps } => &steps[..],

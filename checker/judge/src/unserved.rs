@@ -1,24 +1,24 @@
-//! AVAIL, over several calms: each node serves each kind of operation.
+//! AVAIL, across fault-free periods: each node serves each type of operation.
 //!
-//! Faults may follow each other so closely that no calm between them is as long as the recovery bound.
-//! So the calm time that goes by without a success is added up: for each workload, for its reads and its
-//! changes, and for each node.
+//! Faults may follow each other so closely that no fault-free period is as long as the recovery bound. This module
+//! therefore sums the fault-free time without a success, separately for the reads and writes of each workload, and
+//! for each node.
 
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, Op};
 use keyquake_record::changes;
 
-use crate::calm::Calm;
 use crate::due::DueTimes;
+use crate::fault_free::FaultFreePeriod;
 use crate::halted::HaltedTimes;
 use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 
-/// More than this between two attempts is no time without service: there were no clients.
+/// The most that the gap between two failures adds to an outage. A longer gap means that no client was active.
 pub(crate) const GAP_MAX_NS: u64 = 1_500_000_000;
 
-/// An invocation or a completion, whatever history it stands in.
+/// An invocation or completion from any history.
 pub(crate) struct ServiceEntry {
     pub index: u64,
     pub time_ns: u64,
@@ -41,25 +41,25 @@ impl From<&Op> for ServiceEntry {
     }
 }
 
-/// Failed operations since the last success.
+/// The failed operations since the last success.
 #[derive(Default)]
 struct Attempts {
     last_ok_ns: Option<u64>,
-    /// Calm time from the first failure on.
+    /// The fault-free time since the first failure.
     unserved_ns: u64,
-    /// When the last one failed, in calm time.
+    /// The time of the last failure, counted in fault-free time.
     failed_at: Option<u64>,
     tried: Tried,
-    told: bool,
+    is_reported: bool,
 }
 
-/// Adds the calm time up, event by event.
+/// Sums the fault-free time without a success, one event at a time.
 pub(crate) struct UnservedTime<'a> {
     pub stops: Vec<ServiceStop>,
-    calms: &'a [Calm],
+    fault_free: &'a [FaultFreePeriod],
     halted: &'a HaltedTimes,
-    /// The number of calms that have begun, and the length of all but the last.
-    begun: usize,
+    /// The number of periods that have started. `before_ns` is the total length of all but the last of them.
+    started: usize,
     before_ns: u64,
     attempts: BTreeMap<ServiceKind, Attempts>,
     bound_ns: u64,
@@ -69,18 +69,18 @@ impl<'a> UnservedTime<'a> {
     pub fn new(due: DueTimes<'a>, bound_ns: u64) -> Self {
         UnservedTime {
             stops: Vec::new(),
-            calms: due.calms,
+            fault_free: due.fault_free,
             halted: due.halted,
-            begun: 0,
+            started: 0,
             before_ns: 0,
             attempts: BTreeMap::new(),
             bound_ns,
         }
     }
 
-    /// Takes the next invocation or completion.
+    /// Processes the next invocation or completion.
     pub fn entry(&mut self, entry: &ServiceEntry) {
-        let (calm_ns, is_calm) = self.calm_time(entry.time_ns);
+        let (fault_free_ns, is_fault_free) = self.fault_free_time(entry.time_ns);
         let at_node = entry.service;
         let anywhere = ServiceKind {
             node: None,
@@ -91,12 +91,12 @@ impl<'a> UnservedTime<'a> {
             let attempts = self.attempts.entry(service).or_default();
             let is_halted = |node| self.halted.contain(node, entry.time_ns);
             if service.node.is_some_and(is_halted) {
-                attempts.skip(calm_ns);
+                attempts.skip(fault_free_ns);
                 continue;
             }
-            let is_over = attempts.take(entry, calm_ns) > self.bound_ns;
-            if is_calm && is_over && attempts.tried.count >= TRIED_MIN && !attempts.told {
-                attempts.told = true;
+            let is_over = attempts.take(entry, fault_free_ns) > self.bound_ns;
+            if is_fault_free && is_over && attempts.tried.count >= TRIED_MIN && !attempts.is_reported {
+                attempts.is_reported = true;
                 self.stops.push(ServiceStop {
                     scope: Scope::Kind(service),
                     since_ns: attempts.last_ok_ns.unwrap_or_default(),
@@ -109,48 +109,48 @@ impl<'a> UnservedTime<'a> {
         }
     }
 
-    /// How much calm time there was until this operation, and whether it is in a calm.
-    fn calm_time(&mut self, now_ns: u64) -> (u64, bool) {
-        let length = |calm: &Calm, now_ns| calm.service_due_ns(now_ns, self.bound_ns);
+    /// Returns the total fault-free time up to `now_ns`, and whether `now_ns` is in a fault-free period.
+    fn fault_free_time(&mut self, now_ns: u64) -> (u64, bool) {
+        let length = |period: &FaultFreePeriod, now_ns| period.service_due_ns(now_ns, self.bound_ns);
         while let Some(next) = self
-            .calms
-            .get(self.begun)
+            .fault_free
+            .get(self.started)
             .filter(|next| next.since_ns <= now_ns)
         {
-            if let Some(last) = self.begun.checked_sub(1) {
-                self.before_ns += length(&self.calms[last], next.since_ns);
+            if let Some(last) = self.started.checked_sub(1) {
+                self.before_ns += length(&self.fault_free[last], next.since_ns);
             }
-            self.begun += 1;
+            self.started += 1;
         }
-        let Some(calm) = self.begun.checked_sub(1).map(|last| &self.calms[last]) else {
+        let Some(period) = self.started.checked_sub(1).map(|last| &self.fault_free[last]) else {
             return (0, false);
         };
-        let is_calm = calm.until_ns.is_none_or(|until| now_ns <= until);
-        (self.before_ns + length(calm, now_ns), is_calm)
+        let is_fault_free = period.until_ns.is_none_or(|until| now_ns <= until);
+        (self.before_ns + length(period, now_ns), is_fault_free)
     }
 }
 
 impl Attempts {
-    /// Leaves the calm time up to here out, as the node was down by design.
-    fn skip(&mut self, calm_ns: u64) {
-        self.failed_at = self.failed_at.map(|_| calm_ns);
+    /// Excludes the time since the last failure, because the node was down by design.
+    fn skip(&mut self, fault_free_ns: u64) {
+        self.failed_at = self.failed_at.map(|_| fault_free_ns);
     }
 
-    /// Takes an entry; gives the calm time without a success.
-    fn take(&mut self, entry: &ServiceEntry, calm_ns: u64) -> u64 {
+    /// Processes an entry, and returns the fault-free time without a success.
+    fn take(&mut self, entry: &ServiceEntry, fault_free_ns: u64) -> u64 {
         match entry.kind {
             Kind::Ok => {
                 self.last_ok_ns = Some(entry.time_ns);
                 self.unserved_ns = 0;
                 self.failed_at = None;
                 self.tried.clear();
-                self.told = false;
+                self.is_reported = false;
             }
             Kind::Invoke => self.tried.add_index(entry.index),
             Kind::Fail | Kind::Info => {
-                let gap_ns = calm_ns - self.failed_at.unwrap_or(calm_ns);
+                let gap_ns = fault_free_ns - self.failed_at.unwrap_or(fault_free_ns);
                 self.unserved_ns += gap_ns.min(GAP_MAX_NS);
-                self.failed_at = Some(calm_ns);
+                self.failed_at = Some(fault_free_ns);
             }
         }
         self.unserved_ns

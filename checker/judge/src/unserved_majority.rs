@@ -1,7 +1,7 @@
-//! AVAIL, while faults last: a majority that they leave alone serves its clients, by each kind of operation.
+//! AVAIL, during faults: an intact majority serves each type of operation.
 //!
-//! A fault may be over before the recovery bound is. So the time without a success is added up over the faults, and
-//! only a success while a fault lasts ends it.
+//! A fault may end before the recovery bound expires. The time without a success is therefore summed over several
+//! faults, and only a success during a fault resets it.
 
 use std::collections::BTreeMap;
 
@@ -11,30 +11,31 @@ use keyquake_invariants::Anomaly;
 use crate::cause;
 use crate::finding::{Finding, Location};
 use crate::majority::MajorityTime;
-use crate::run::Run;
+use crate::run::{Run, seconds};
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 use crate::unserved::{GAP_MAX_NS, ServiceEntry};
+use crate::wording::count;
 
-/// Failed operations since the last success while a fault lasted.
+/// The failed operations since the last success during a fault.
 #[derive(Default)]
 struct Attempts {
-    /// The last success at any time.
+    /// The time of the last success, with or without a fault.
     last_ok_ns: Option<u64>,
     unserved_ns: u64,
-    /// When the first one failed.
+    /// The time of the first failure.
     since_ns: Option<u64>,
-    /// When the last one failed, and in which of the times.
+    /// The number of the period in which the last failure occurred, and its time.
     failed: Option<(usize, u64)>,
     tried: Tried,
-    told: bool,
+    is_reported: bool,
 }
 
-/// Adds the time up, event by event.
+/// Sums the time without a success during faults, one event at a time.
 pub(crate) struct UnservedMajority<'a> {
     pub stops: Vec<ServiceStop>,
     times: &'a [MajorityTime],
-    /// The number of times that have begun.
-    begun: usize,
+    /// The number of periods that have started.
+    started: usize,
     attempts: BTreeMap<ServiceKind, Attempts>,
     bound_ns: u64,
 }
@@ -44,22 +45,22 @@ impl<'a> UnservedMajority<'a> {
         UnservedMajority {
             stops: Vec::new(),
             times,
-            begun: 0,
+            started: 0,
             attempts: BTreeMap::new(),
             bound_ns,
         }
     }
 
-    /// Takes the next invocation or completion.
+    /// Processes the next invocation or completion.
     pub fn entry(&mut self, entry: &ServiceEntry) {
         let Some(node) = entry.service.node.filter(|_| !self.times.is_empty()) else {
             return;
         };
-        let has_begun = |next: &MajorityTime| next.since_ns <= entry.time_ns;
-        while self.times.get(self.begun).is_some_and(has_begun) {
-            self.begun += 1;
+        let has_started = |next: &MajorityTime| next.since_ns <= entry.time_ns;
+        while self.times.get(self.started).is_some_and(has_started) {
+            self.started += 1;
         }
-        let last = self.begun.checked_sub(1).map(|last| &self.times[last]);
+        let last = self.started.checked_sub(1).map(|last| &self.times[last]);
         let time = last.filter(|last| entry.time_ns <= last.until_ns);
         let anywhere = ServiceKind {
             node: None,
@@ -82,10 +83,10 @@ impl<'a> UnservedMajority<'a> {
             };
             let has_recovered = entry.time_ns > hit_ns.saturating_add(self.bound_ns)
                 || attempts.last_ok_ns.is_some_and(|last| last > hit_ns);
-            attempts.take(entry, has_recovered.then_some(self.begun));
+            attempts.take(entry, has_recovered.then_some(self.started));
             let is_over = attempts.unserved_ns > self.bound_ns && attempts.tried.count >= TRIED_MIN;
-            if is_over && !attempts.told {
-                attempts.told = true;
+            if is_over && !attempts.is_reported {
+                attempts.is_reported = true;
                 self.stops.push(ServiceStop {
                     scope: Scope::Kind(service),
                     since_ns: attempts.since_ns.unwrap_or(entry.time_ns),
@@ -100,7 +101,8 @@ impl<'a> UnservedMajority<'a> {
 }
 
 impl Attempts {
-    /// Takes an entry while a fault lasts; `due_in` is the number of that time if the cluster has recovered.
+    /// Processes an entry during a fault. `due_in` is the number of the period, or `None` if the cluster may still be
+    /// recovering.
     fn take(&mut self, entry: &ServiceEntry, due_in: Option<usize>) {
         match entry.kind {
             Kind::Ok => {
@@ -124,15 +126,15 @@ impl Attempts {
     }
 }
 
-/// What clients of a majority met with while faults lasted. If it was so on all of its nodes, they are not told one
-/// by one.
+/// Returns the findings for the outages of a majority during faults. An outage of the whole majority is not also
+/// reported for each node.
 pub(crate) fn findings(run: &Run<'_>, stops: &[ServiceStop], bound_ns: u64) -> Vec<Finding> {
-    let is_told = |kind: ServiceKind| {
+    let is_covered = |kind: ServiceKind| {
         let anywhere = Scope::Kind(ServiceKind { node: None, ..kind });
         kind.node.is_some() && stops.iter().any(|stop| stop.scope == anywhere)
     };
     let findings = stops.iter().filter_map(|stop| match stop.scope {
-        Scope::Kind(kind) if !is_told(kind) => Some(finding(run, stop, kind, bound_ns)),
+        Scope::Kind(kind) if !is_covered(kind) => Some(finding(run, stop, kind, bound_ns)),
         _ => None,
     });
     findings.collect()
@@ -140,19 +142,19 @@ pub(crate) fn findings(run: &Run<'_>, stops: &[ServiceStop], bound_ns: u64) -> V
 
 fn finding(run: &Run<'_>, stop: &ServiceStop, kind: ServiceKind, bound_ns: u64) -> Finding {
     let cause = cause::between(run, stop.since_ns, stop.until_ns);
-    let cause = cause.map_or_else(String::new, |cause| format!(", when {}", cause.words));
+    let cause = cause.map_or_else(String::new, |cause| format!(", when {}", cause.description));
     let majority = stop
         .majority
         .iter()
         .map(|node| words::node(*node).to_string());
     let majority = majority.collect::<Vec<_>>().join(", ");
     let explanation = format!(
-        "no {kind} succeeded from {} on{cause}; until {} that was more than {} in which faults left a majority \
-         alone ({majority}), and {} were tried there",
-        words::time(stop.since_ns),
-        words::time(stop.until_ns),
-        words::time(bound_ns),
-        stop.tried.count
+        "no {kind} succeeded from {} on{cause}. By {}, the outage had lasted for more than {} while a majority \
+         ({majority}) was intact ({})",
+        seconds(stop.since_ns),
+        seconds(stop.until_ns),
+        seconds(bound_ns),
+        count(stop.tried.count, "attempt")
     );
     Finding {
         anomaly: Anomaly::MajorityUnserved.into(),

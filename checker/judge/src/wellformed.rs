@@ -1,7 +1,8 @@
-//! SELF-HISTORY: the history is one: every completion has its invocation, a process has one
-//! operation open at a time and none after an `info`, indices and times only grow, phases come
-//! in order, and the end is there. A history without its end can show that something is broken,
-//! and never that all is well.
+//! SELF-HISTORY: the history is well-formed.
+//!
+//! Every completion has an invocation. A process has at most one operation in flight, and starts none after an
+//! `info`. Indices increase, times never decrease, phases are in order, and the end marker is present. A history
+//! without its end marker can prove a violation, but can never be valid.
 
 use elle_rs::Finding;
 use elle_rs::history::{Event, Kind, Phase, words};
@@ -9,50 +10,51 @@ use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
 use crate::judgement::InvariantVerdict;
-use crate::run::{Run, anomalies, inconclusive, valid, violated};
+use crate::run::{Run, anomalies, inconclusive, seconds, valid, violated};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::SelfHistory;
 
-/// Findings told; a recorder that errs once errs a thousand times.
-const TOLD: usize = 10;
+/// The maximum number of findings, because a bug in the recorder tends to repeat thousands of times.
+const FINDINGS_MAX: usize = 10;
 
 impl Checks {
-    /// The verdict, once all events of the run were taken.
+    /// Returns the verdict. Call it after all events have been processed.
     pub fn conclude(mut self, run: &Run<'_>) -> InvariantVerdict {
-        // Pairing also refuses an answer that does not fit its request.
+        // Pairing also rejects a response that does not match its request.
         if let Err(error) = &run.pairs
             && self.findings.is_empty()
         {
             self.add(Anomaly::Malformed, Vec::new(), error.to_string());
         }
-        let events = run.stats.events;
+        let events = count(run.stats.events, "event");
         if !self.findings.is_empty() {
             let reason = format!(
-                "{} of {events} events are out of place ({})",
-                self.found,
+                "Malformed history: {} in {events} ({})",
+                count(self.found, "error"),
                 anomalies(&self.findings)
             );
             return violated(ID, reason, self.findings);
         }
         if let Some(torn) = run.stats.torn {
             let reason = format!(
-                "the file was torn: {} bytes from byte {} on were cut, so {events} events are not all; \
-             what they show is well-formed",
-                torn.bytes, torn.offset
+                "The history is truncated: discarded {} at offset {}; well-formed up to there ({events})",
+                count(torn.bytes, "byte"),
+                torn.offset
             );
             return inconclusive(ID, reason);
         }
         if !run.stats.complete {
-            let last = words::time(run.stats.duration_ns);
+            let last = seconds(run.stats.duration_ns);
             let reason = format!(
-                "the run was cut short: {events} events up to {last}, and no end; what they show is \
-             well-formed"
+                "The run was interrupted: the history stops at {last} without an end marker; well-formed up to \
+                 there ({events})"
             );
             return inconclusive(ID, reason);
         }
         valid(
             ID,
-            format!("{events} events are well-formed, from beginning to end"),
+            format!("Well-formed and complete: {events}"),
         )
     }
 }
@@ -61,7 +63,7 @@ impl Checks {
 pub(crate) struct Checks {
     findings: Vec<Finding>,
     found: usize,
-    /// Index and time of the event before.
+    /// The index and time of the previous event.
     last: Option<(u64, u64)>,
     phase: Option<Phase>,
     processes: FxHashMap<u32, Process>,
@@ -71,14 +73,14 @@ pub(crate) struct Checks {
 enum Process {
     Open(u64),
     Idle,
-    /// Its operation ended as `info` at this index.
+    /// The process's operation completed as `info` at this index.
     Crashed(u64),
 }
 
 impl Checks {
     fn add(&mut self, anomaly: Anomaly, ops: Vec<u64>, explanation: String) {
         self.found += 1;
-        if self.findings.len() < TOLD {
+        if self.findings.len() < FINDINGS_MAX {
             self.findings.push(Finding {
                 anomaly: anomaly.into(),
                 key: None,
@@ -92,12 +94,12 @@ impl Checks {
         let (index, time) = (event.index(), event.time_ns());
         if let Some((last_index, last_time)) = self.last {
             if index <= last_index {
-                let explanation = format!("event {index} stands after event {last_index}");
+                let explanation = format!("event {index} is out of order: it follows event {last_index}");
                 self.add(Anomaly::IndexOrder, Vec::new(), explanation);
             }
             if time < last_time {
                 let explanation = format!(
-                    "event {index} at {} stands after one at {}",
+                    "time goes backward: event {index} at {} follows an event at {}",
                     words::time(time),
                     words::time(last_time)
                 );
@@ -117,13 +119,13 @@ impl Checks {
         match self.processes.insert(process, Process::Open(index)) {
             Some(Process::Open(open)) => {
                 let explanation = format!(
-                    "process {process} began operation {index} while its operation {open} was open"
+                    "process {process} started operation {index} while its operation {open} was still in flight"
                 );
                 self.add(Anomaly::TwoOpen, vec![open, index], explanation);
             }
             Some(Process::Crashed(info)) => {
                 let explanation = format!(
-                    "process {process} began operation {index} after its `info` at event {info}"
+                    "process {process} started operation {index} after its `info` at event {info}"
                 );
                 self.add(Anomaly::ProcessAfterInfo, vec![index], explanation);
             }
@@ -140,7 +142,7 @@ impl Checks {
         let before = self.processes.insert(process, next);
         if !matches!(before, Some(Process::Open(_))) {
             let explanation = format!(
-                "event {index} completes an operation that process {process} has not begun"
+                "event {index} completes an operation that process {process} never invoked"
             );
             self.add(Anomaly::UnmatchedCompletion, Vec::new(), explanation);
         }
@@ -150,7 +152,7 @@ impl Checks {
         let order = |phase: Phase| phase as u8;
         if self.phase.is_some_and(|last| order(phase) <= order(last)) {
             let explanation = format!(
-                "event {index} begins phase {phase:?} after phase {:?}",
+                "event {index} starts phase {phase:?} after phase {:?}",
                 self.phase.unwrap_or(phase)
             );
             self.add(Anomaly::PhaseOrder, Vec::new(), explanation);

@@ -1,4 +1,4 @@
-//! Reads the history of the workload `queue`: what was done with each message.
+//! Reads the history of the `queue` workload, and groups its operations by message.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -8,12 +8,12 @@ use elle_rs::history::{Key, Kind};
 use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
-/// An operation by the position of its invocation, with its times and its outcome.
+/// An operation with its invocation index, its times and its outcome.
 #[derive(Clone, Copy)]
 pub(super) struct QueueOperation {
     pub index: u64,
-    pub begun_ns: u64,
-    /// When the client had the answer, or gave up.
+    pub started_ns: u64,
+    /// The time at which the client received the response or gave up.
     pub ended_ns: u64,
     pub kind: Kind,
 }
@@ -21,19 +21,20 @@ pub(super) struct QueueOperation {
 pub(super) struct ReceiveOperation {
     pub operation: QueueOperation,
     pub visibility_ns: u64,
-    /// The messages in their order, each with the store's id for it. A message that the store has doubled has two ids.
+    /// The delivered messages in order, each with the ID that the store assigned. A duplicated message has two IDs.
     pub delivered: Vec<(u64, String)>,
 }
 
 #[derive(Default)]
 pub(super) struct MessageHistory {
-    /// `None` in a standard queue.
+    /// The message group, or `None` in a standard queue.
     pub group: Option<u64>,
-    /// All sends that may have taken effect, by their beginning.
+    /// All sends that may have taken effect, sorted by start time.
     pub sends: Vec<QueueOperation>,
-    /// The receives that gave the message, by their places in [`QueueHistory::receives`], with its id.
+    /// The receives that delivered the message, as indices into [`QueueHistory::receives`], each with the message's
+    /// ID.
     pub deliveries: Vec<(usize, String)>,
-    /// All acknowledgements that may have taken effect, each with the place of the receive that gave its receipt.
+    /// All acknowledgements that may have taken effect, each with the index of the receive that issued its receipt.
     pub acknowledgements: Vec<(QueueOperation, usize)>,
 }
 
@@ -47,43 +48,44 @@ pub(super) struct QueueHistory {
 pub(super) fn read(path: &Path) -> io::Result<BTreeMap<Key, QueueHistory>> {
     let mut queues: BTreeMap<Key, QueueHistory> = BTreeMap::new();
     let mut open: BTreeMap<u32, ObjectEntry> = BTreeMap::new();
-    // A client acknowledges what its last receive gave it.
+    // A client acknowledges the messages from its last receive.
     let mut last_receive: HashMap<(u32, u64), usize> = HashMap::new();
     let mut last_ns = 0;
-    let mut take = |asked: &ObjectEntry, kind: Kind, ended_ns: u64, answer: Value| {
+    let mut take = |invocation: &ObjectEntry, kind: Kind, ended_ns: u64, response: Value| {
         let operation = QueueOperation {
-            index: asked.index,
-            begun_ns: asked.time_ns,
+            index: invocation.index,
+            started_ns: invocation.time_ns,
             ended_ns,
             kind,
         };
-        let queue = queues.entry(asked.key.unwrap_or_default()).or_default();
-        let value = asked.value();
+        let queue = queues.entry(invocation.key.unwrap_or_default()).or_default();
+        let value = invocation.value();
         let number = value["message"].as_u64().unwrap_or_default();
-        match &*asked.function {
+        match &*invocation.function {
             _ if kind == Kind::Fail => {}
             "send" => {
                 let message = queue.messages.entry(number).or_default();
                 message.group = value["group"].as_u64();
                 message.sends.push(operation);
-                message.sends.sort_by_key(|send| send.begun_ns);
+                message.sends.sort_by_key(|send| send.started_ns);
             }
             "acknowledge" => {
-                if let Some(receive) = last_receive.remove(&(asked.process, number)) {
+                if let Some(receive) = last_receive.remove(&(invocation.process, number)) {
                     let message = queue.messages.entry(number).or_default();
                     message.acknowledgements.push((operation, receive));
                 }
             }
             _ => {
-                let place = queue.receives.len();
-                let delivered = answer.as_array().into_iter().flatten().map(|one| {
+                let position = queue.receives.len();
+                let delivered = response.as_array().into_iter().flatten().map(|one| {
                     let number = one["message"].as_u64().unwrap_or_default();
                     let id = one["id"].as_str().unwrap_or_default().to_owned();
                     let message = queue.messages.entry(number).or_default();
-                    message.deliveries.push((place, id.clone()));
-                    // A receive without a timeout only looks, also between a client's acknowledgements.
+                    message.deliveries.push((position, id.clone()));
+                    // A receive without a visibility timeout only peeks, and may occur between a client's
+                    // acknowledgements.
                     if value["visibility-ms"] != 0 {
-                        last_receive.insert((asked.process, number), place);
+                        last_receive.insert((invocation.process, number), position);
                     }
                     (number, id)
                 });
@@ -101,12 +103,12 @@ pub(super) fn read(path: &Path) -> io::Result<BTreeMap<Key, QueueHistory>> {
         last_ns = entry.time_ns;
         if entry.kind == Kind::Invoke {
             open.insert(entry.process, entry);
-        } else if let Some(asked) = open.remove(&entry.process) {
-            take(&asked, entry.kind, entry.time_ns, entry.value());
+        } else if let Some(invocation) = open.remove(&entry.process) {
+            take(&invocation, entry.kind, entry.time_ns, entry.value());
         }
     }
-    for asked in open.values() {
-        take(asked, Kind::Info, last_ns, Value::Null);
+    for invocation in open.values() {
+        take(invocation, Kind::Info, last_ns, Value::Null);
     }
     Ok(queues)
 }

@@ -1,7 +1,8 @@
-//! Queues with visibility timeouts, by the promises of SQS.
+//! Checks queues with visibility timeouts against the guarantees of SQS.
 //!
-//! A message comes only if it was sent, and until it is acknowledged. A receive hides it for the timeout. FIFO queues
-//! also drop a message that is sent again, and give one only when those before it in its group are acknowledged.
+//! A message is only delivered if it was sent and has not been acknowledged. A receive hides it for the visibility
+//! timeout. A FIFO queue also deduplicates a message that is sent again, and only delivers a message after all
+//! earlier messages in its group have been acknowledged.
 
 mod history;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use elle_rs::history::{Key, Kind, words};
+use elle_rs::history::{Key, Kind};
 use keyquake_invariants::{Anomaly, Invariant};
 
 use self::history::{MessageHistory, QueueHistory, QueueOperation, ReceiveOperation};
@@ -17,25 +18,26 @@ use crate::expectations::WrongClock;
 use crate::expiry::skew_ns;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
-use crate::run::{count, inconclusive, valid, violated};
+use crate::run::{inconclusive, seconds, valid, violated};
+use crate::wording::count;
 
 /// The name of this model in workloads.
 pub(crate) const MODEL: &str = "visibility-queue";
-/// Stores keep deadlines in milliseconds, by clocks of their own.
+/// The tolerance for deadlines. Stores keep them in milliseconds, and use their own clocks.
 const SLACK_NS: u64 = 50_000_000;
-/// How long a FIFO queue knows a message that it has taken.
+/// The deduplication window of a FIFO queue.
 const DEDUPLICATION_NS: u64 = 300_000_000_000;
-/// A receive may find nothing although there is a message. This many in a row show that a queue is empty.
+/// The number of consecutive empty receives that prove that a queue is empty. A single receive may miss a message.
 const EMPTY_RECEIVES: usize = 3;
 
-/// Judges such a history, for the invariant of this id.
-pub(crate) fn judge(
+/// Checks the history at `path`, and returns the verdict under the invariant `id`.
+pub(crate) fn check(
     id: Invariant,
     path: &Path,
     clocks: &[WrongClock],
 ) -> io::Result<InvariantVerdict> {
     let queues = history::read(path)?;
-    let (mut findings, mut undecided) = (Vec::new(), 0);
+    let (mut findings, mut undecided) = (Vec::new(), 0_usize);
     for (&key, queue) in &queues {
         let mut check = QueueCheck {
             key,
@@ -61,35 +63,36 @@ pub(crate) fn judge(
     }
     let messages = queues.values().flat_map(|queue| queue.messages.values());
     let deliveries: usize = messages.clone().map(|one| one.deliveries.len()).sum();
-    let looked_at = format!(
-        "{} in {}, delivered {}",
+    let summary = format!(
+        "{} in {}, {}",
         count(messages.count(), "message"),
         count(queues.len(), "queue"),
-        count(deliveries, "time"),
+        count(deliveries, "delivery"),
     );
     Ok(match (findings.is_empty(), undecided, deliveries) {
-        (false, ..) => violated(id, looked_at, findings),
+        (false, ..) => violated(id, summary, findings),
         (true, 1.., _) => {
             let left = count(undecided, "message");
             inconclusive(
                 id,
                 format!(
-                    "{left} may be lost or still to come, as the queues were not seen empty for long enough at the end; {looked_at}"
+                    "{left} may be lost or still queued, because the queues were not seen empty for long enough at \
+                     the end; checked {summary}"
                 ),
             )
         }
-        (true, 0, 0) => inconclusive(id, "no message was delivered".to_owned()),
-        (true, 0, _) => valid(id, looked_at),
+        (true, 0, 0) => inconclusive(id, "No message was delivered".to_owned()),
+        (true, 0, _) => valid(id, summary),
     })
 }
 
-/// The send of a message that succeeded first.
+/// Returns the first acknowledged send of a message.
 fn sent(message: &MessageHistory) -> Option<&QueueOperation> {
     let succeeded = message.sends.iter().filter(|send| send.kind == Kind::Ok);
     succeeded.min_by_key(|send| send.ended_ns)
 }
 
-/// The first delivery of a message under a second id.
+/// Returns the first delivery of a message, and its first delivery under a different ID, if there is one.
 fn doubled(message: &MessageHistory) -> Option<(usize, usize)> {
     let ((first, first_id), later) = message.deliveries.split_first()?;
     let (second, _) = later.iter().find(|(_, id)| id != first_id)?;
@@ -100,7 +103,7 @@ struct QueueCheck<'a> {
     key: Key,
     queue: &'a QueueHistory,
     clocks: &'a [WrongClock],
-    /// The first case of each anomaly, with the number of all.
+    /// The first occurrence of each anomaly, with the total number of occurrences.
     findings: BTreeMap<Anomaly, Finding>,
 }
 
@@ -118,28 +121,28 @@ impl<'a> QueueCheck<'a> {
         finding.places = finding.places.map(|places| places + 1);
     }
 
-    fn receive(&self, place: usize) -> &'a ReceiveOperation {
-        &self.queue.receives[place]
+    fn receive(&self, position: usize) -> &'a ReceiveOperation {
+        &self.queue.receives[position]
     }
 
-    /// Whether a message that `receive` gave must still be hidden at this time.
+    /// Returns whether a message that `receive` delivered must still be hidden at this time.
     fn hides_until(&self, receive: &ReceiveOperation, time_ns: u64) -> bool {
-        let begun_ns = receive.operation.begun_ns;
+        let started_ns = receive.operation.started_ns;
         let doubt_ns = match receive.visibility_ns {
             0 => 0,
-            _ => SLACK_NS.saturating_add(skew_ns(self.clocks, begun_ns, time_ns)),
+            _ => SLACK_NS.saturating_add(skew_ns(self.clocks, started_ns, time_ns)),
         };
-        time_ns < begun_ns + receive.visibility_ns.saturating_sub(doubt_ns)
+        time_ns < started_ns + receive.visibility_ns.saturating_sub(doubt_ns)
     }
 
     fn sent_once(&mut self, number: u64, message: &MessageHistory) {
         let key = self.key;
-        let first_ns = message.sends.first().map_or(u64::MAX, |send| send.begun_ns);
-        for (place, _) in &message.deliveries {
-            let receive = self.receive(*place).operation;
+        let first_ns = message.sends.first().map_or(u64::MAX, |send| send.started_ns);
+        for (position, _) in &message.deliveries {
+            let receive = self.receive(*position).operation;
             if receive.ended_ns < first_ns {
                 let text = format!(
-                    "queue {key} gave message {number}, which no client had sent, or only one that was refused"
+                    "queue {key} delivered message {number}, which was never sent or whose send had failed"
                 );
                 self.report(Anomaly::UnsentMessage, &[receive], text);
             }
@@ -147,10 +150,10 @@ impl<'a> QueueCheck<'a> {
         if let (Some(_), Some(send), Some((first, second))) =
             (message.group, message.sends.first(), doubled(message))
         {
-            let [first, second] = [first, second].map(|place| self.receive(place).operation);
-            let skew_ns = skew_ns(self.clocks, send.begun_ns, second.ended_ns);
-            if second.ended_ns.saturating_add(skew_ns) < send.begun_ns + DEDUPLICATION_NS {
-                let text = format!("FIFO queue {key} gave message {number} under two ids");
+            let [first, second] = [first, second].map(|position| self.receive(position).operation);
+            let skew_ns = skew_ns(self.clocks, send.started_ns, second.ended_ns);
+            if second.ended_ns.saturating_add(skew_ns) < send.started_ns + DEDUPLICATION_NS {
+                let text = format!("FIFO queue {key} delivered message {number} under two different IDs");
                 self.report(Anomaly::DuplicateMessage, &[*send, first, second], text);
             }
         }
@@ -158,10 +161,10 @@ impl<'a> QueueCheck<'a> {
 
     fn hidden(&mut self, number: u64, message: &MessageHistory) {
         let key = self.key;
-        for (at, (place, id)) in message.deliveries.iter().enumerate() {
+        for (at, (position, id)) in message.deliveries.iter().enumerate() {
             let earlier = message.deliveries[..at].iter().rev();
-            let second = self.receive(*place);
-            // Neither order of the two receives leaves time for the timeout between them.
+            let second = self.receive(*position);
+            // The receives conflict if the timeout can't have expired between them in either order.
             let first = earlier
                 .filter(|(_, other)| other == id)
                 .map(|(other, _)| self.receive(*other))
@@ -170,9 +173,9 @@ impl<'a> QueueCheck<'a> {
                         && self.hides_until(second, first.operation.ended_ns)
                 });
             if let Some(first) = first {
-                let timeout = words::time(first.visibility_ns.max(second.visibility_ns));
+                let timeout = seconds(first.visibility_ns.max(second.visibility_ns));
                 let text = format!(
-                    "queue {key} gave message {number} twice within its visibility timeout of {timeout}"
+                    "queue {key} delivered message {number} twice within its visibility timeout of {timeout}"
                 );
                 self.report(
                     Anomaly::DeliveredWhileHidden,
@@ -185,9 +188,9 @@ impl<'a> QueueCheck<'a> {
 
     fn gone(&mut self, number: u64, message: &MessageHistory) {
         let key = self.key;
-        for (acknowledgement, place) in &message.acknowledgements {
-            let receive = self.receive(*place);
-            // After the timeout another client may hold the message, and the older receipt deletes nothing.
+        for (acknowledgement, position) in &message.acknowledgements {
+            let receive = self.receive(*position);
+            // After the timeout, another client may hold the message, and the old receipt no longer deletes it.
             if acknowledgement.kind != Kind::Ok
                 || !self.hides_until(receive, acknowledgement.ended_ns)
             {
@@ -201,10 +204,11 @@ impl<'a> QueueCheck<'a> {
                 continue;
             };
             let again = message.deliveries.iter().filter(|(_, other)| other == id);
-            let mut again = again.map(|(place, _)| self.receive(*place).operation);
-            if let Some(again) = again.find(|again| again.begun_ns > acknowledgement.ended_ns) {
+            let mut again = again.map(|(position, _)| self.receive(*position).operation);
+            if let Some(again) = again.find(|again| again.started_ns > acknowledgement.ended_ns) {
                 let text = format!(
-                    "queue {key} gave message {number} again after it was acknowledged in time"
+                    "queue {key} delivered message {number} again after it was acknowledged within its visibility \
+                     timeout"
                 );
                 let shown = [receive.operation, *acknowledgement, again];
                 self.report(Anomaly::DeliveredAfterDelete, &shown, text);
@@ -213,20 +217,20 @@ impl<'a> QueueCheck<'a> {
     }
 
     fn in_order(&mut self) {
-        /// A message of a group, from when it was certainly in the queue until it may have left.
+        /// A message of a group. It is certainly in the queue from the end of `send` until `leaves_ns`.
         struct Occupant {
             number: u64,
             send: QueueOperation,
             leaves_ns: u64,
-            /// The latest `leaves_ns` of this message and all that were in the queue before it.
+            /// The latest `leaves_ns` of this message and of all messages that were enqueued before it.
             all_left_ns: u64,
         }
         let (key, queue) = (self.key, self.queue);
         let mut groups: BTreeMap<u64, Vec<Occupant>> = BTreeMap::new();
         for (&number, message) in &queue.messages {
             if let (Some(group), Some(&send)) = (message.group, sent(message)) {
-                let begun = message.acknowledgements.iter().map(|(one, _)| one.begun_ns);
-                let leaves_ns = begun.min().unwrap_or(u64::MAX);
+                let started = message.acknowledgements.iter().map(|(one, _)| one.started_ns);
+                let leaves_ns = started.min().unwrap_or(u64::MAX);
                 groups.entry(group).or_default().push(Occupant {
                     number,
                     send,
@@ -251,7 +255,7 @@ impl<'a> QueueCheck<'a> {
                 let (Some(occupants), Some(send)) = (group, message.sends.first()) else {
                     continue;
                 };
-                let before = occupants.partition_point(|one| one.send.ended_ns < send.begun_ns);
+                let before = occupants.partition_point(|one| one.send.ended_ns < send.started_ns);
                 let is_in_batch = |one: &Occupant| {
                     receive.delivered[..at]
                         .iter()
@@ -264,7 +268,8 @@ impl<'a> QueueCheck<'a> {
                     .find(|one| one.leaves_ns > ended_ns && !is_in_batch(one));
                 if let Some(overtaken) = overtaken {
                     let text = format!(
-                        "FIFO queue {key} gave message {number}, although message {} of its group was sent before it and not acknowledged",
+                        "FIFO queue {key} delivered message {number}, although message {} of the same group was \
+                         sent earlier and had not been acknowledged",
                         overtaken.number
                     );
                     self.report(
@@ -277,7 +282,7 @@ impl<'a> QueueCheck<'a> {
         }
     }
 
-    /// Whether the history ends with receives that found nothing, at a time when no message can have been hidden.
+    /// Returns whether the history ends with enough empty receives, at a time when no message can have been hidden.
     fn is_drained(&self) -> bool {
         let is_empty =
             |one: &&ReceiveOperation| one.operation.kind == Kind::Ok && one.delivered.is_empty();
@@ -290,14 +295,15 @@ impl<'a> QueueCheck<'a> {
             .max()
             .unwrap_or(0);
         let visible_ns = (last_ns + SLACK_NS).saturating_add(skew_ns(self.clocks, 0, u64::MAX));
-        let empty = receives.filter(|one| is_empty(one) && one.operation.begun_ns > visible_ns);
+        let empty = receives.filter(|one| is_empty(one) && one.operation.started_ns > visible_ns);
         empty.count() >= EMPTY_RECEIVES
     }
 
     fn lost(&mut self, number: u64, send: &QueueOperation) {
         let last = self.queue.receives.last().map(|receive| receive.operation);
         let text = format!(
-            "queue {} took message {number} and was empty at the end, although no client acknowledged the message",
+            "queue {} lost message {number}: the send succeeded and no client acknowledged the message, but the \
+             queue was empty at the end",
             self.key
         );
         self.report(Anomaly::LostMessage, &[*send, last.unwrap_or(*send)], text);

@@ -6,8 +6,8 @@ use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
-    Begun, History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated,
-    modest, on, read, write,
+    OpenOperation, History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated,
+    small_expectations, on, read, write,
 };
 
 fn with_fault() -> History {
@@ -32,13 +32,13 @@ fn holds_when_operations_succeed_again() {
     assert_valid(&judgement, "AVAIL");
     let reason = &on(&judgement, "AVAIL").reason;
     assert!(
-        reason.starts_with("at 2 moments") && reason.contains("within 0.054000 s"),
+        reason.starts_with("Served in 2 fault-free periods") && reason.contains("slowest recovery 0.1 s"),
         "{reason}"
     );
 }
 
 #[test]
-fn is_broken_when_nothing_succeeds_after_healing() {
+fn violated_when_nothing_succeeds_after_healing() {
     let mut history = with_fault();
     for value in 20..30 {
         history.run(write(1, value), Kind::Info).wait(20);
@@ -55,7 +55,7 @@ fn is_broken_when_nothing_succeeds_after_healing() {
 }
 
 #[test]
-fn is_broken_when_the_run_begins_with_an_outage() {
+fn violated_when_the_run_starts_with_an_outage() {
     let mut history = History::new();
     for value in 20..30 {
         history.run(append(1, value), Kind::Fail).wait(20);
@@ -83,7 +83,7 @@ fn each_workload_has_to_recover() {
 
 #[test]
 fn an_outage_under_a_fault_is_no_finding() {
-    // Fault 1 begins before the bound is over, and is never undone.
+    // Fault 1 starts before the bound expires, and is never healed.
     let mut history = with_fault();
     history.wait(20).fault(1, Armed).wait(500);
     for value in 20..30 {
@@ -94,7 +94,7 @@ fn an_outage_under_a_fault_is_no_finding() {
         .wait(1_000)
         .run(write(1, 40), Kind::Info);
     assert_valid(&history.judged(), "AVAIL");
-    // One of two overlapping faults healed is no calm.
+    // Healing one of two overlapping faults does not start a fault-free period.
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -109,14 +109,14 @@ fn an_outage_under_a_fault_is_no_finding() {
 }
 
 #[test]
-fn without_time_to_tell() {
+fn inconclusive_if_no_period_is_long_enough() {
     let mut history = History::new();
     history.run(write(1, 10), Kind::Info);
-    assert_inconclusive(&history.judged(), "AVAIL", "lasted long enough");
+    assert_inconclusive(&history.judged(), "AVAIL", "long enough to check recovery");
 }
 
 #[test]
-fn nothing_is_asked_during_an_outage_by_design() {
+fn an_outage_by_design_is_not_checked() {
     let mut history = History::new();
     history.ok(write(1, 10)).outage(true).wait(20);
     for value in 20..30 {
@@ -130,7 +130,7 @@ fn nothing_is_asked_during_an_outage_by_design() {
         reason.contains("during 1 outage by design") && reason.contains("2 of 3 members"),
         "{reason}"
     );
-    // After it, the bound counts again.
+    // The bound applies again after the outage.
     history.outage(true).outage(false);
     for value in 60..70 {
         history.run(write(1, value), Kind::Info).wait(20);
@@ -138,8 +138,8 @@ fn nothing_is_asked_during_an_outage_by_design() {
     assert_violated(&history.judged(), "AVAIL", &["unavailable"]);
 }
 
-/// Clients go on for `times` × 20 ms, and every operation at these nodes fails.
-fn in_vain(history: &mut History, times: u64, first: u64, nodes: &[u16]) {
+/// Runs `times` writes at intervals of 20 ms. Every write to one of `nodes` fails.
+fn run_failing_on(history: &mut History, times: u64, first: u64, nodes: &[u16]) {
     for value in first..first + times {
         let begun = history.begin(write(1, value));
         let fails = match history.events.last() {
@@ -154,32 +154,32 @@ fn in_vain(history: &mut History, times: u64, first: u64, nodes: &[u16]) {
 const ALL: [u16; 3] = [0, 1, 2];
 
 #[test]
-fn service_has_to_go_on_in_a_calm() {
+fn service_must_continue_in_a_fault_free_period() {
     let mut history = History::new();
-    in_vain(&mut history, 10, 100, &[]);
-    in_vain(&mut history, 10, 200, &ALL);
-    in_vain(&mut history, 10, 300, &[]);
+    run_failing_on(&mut history, 10, 100, &[]);
+    run_failing_on(&mut history, 10, 200, &ALL);
+    run_failing_on(&mut history, 10, 300, &[]);
     let judgement = history.judged();
     assert_violated(&judgement, "AVAIL", &["unavailable"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.contains("when nothing was done to the cluster"),
+        explanation.contains("No exit, fault or step explains it"),
         "{explanation}"
     );
-    // Shorter than the bound it is a hiccup, and a client that is idle is not served too late.
+    // An outage that is shorter than the bound is tolerated, and a period without requests is not an outage.
     let mut history = History::new();
-    in_vain(&mut history, 10, 100, &[]);
-    in_vain(&mut history, 3, 200, &ALL);
-    in_vain(&mut history, 10, 300, &[]);
+    run_failing_on(&mut history, 10, 100, &[]);
+    run_failing_on(&mut history, 3, 200, &ALL);
+    run_failing_on(&mut history, 10, 300, &[]);
     history.wait(5_000);
-    in_vain(&mut history, 10, 400, &[]);
+    run_failing_on(&mut history, 10, 400, &[]);
     assert_valid(&history.judged(), "AVAIL");
 }
 
 #[test]
-fn a_pause_of_the_whole_machine_is_no_outage() {
+fn a_paused_host_is_not_an_outage() {
     let mut history = History::new();
-    in_vain(&mut history, 10, 100, &[]);
+    run_failing_on(&mut history, 10, 100, &[]);
     let waiting: Vec<_> = (200..206)
         .map(|value| history.begin(write(1, value)))
         .collect();
@@ -187,25 +187,25 @@ fn a_pause_of_the_whole_machine_is_no_outage() {
     for begun in &waiting {
         history.end(begun, Kind::Info);
     }
-    in_vain(&mut history, 10, 300, &[]);
+    run_failing_on(&mut history, 10, 300, &[]);
     assert_valid(&history.judged(), "AVAIL");
 }
 
 #[test]
-fn a_node_that_stands_still_is_noticed_though_the_others_serve() {
+fn detects_a_halted_node_while_the_others_serve() {
     let stands = |back: bool| {
         let mut history = History::new();
-        in_vain(&mut history, 12, 100, &[]);
+        run_failing_on(&mut history, 12, 100, &[]);
         history.exit(2, "has halted, and its process stays up: no such key 77");
-        in_vain(&mut history, if back { 6 } else { 30 }, 200, &[2]);
-        in_vain(&mut history, 12, 300, &[]);
+        run_failing_on(&mut history, if back { 6 } else { 30 }, 200, &[2]);
+        run_failing_on(&mut history, 12, 300, &[]);
         history.judged()
     };
     let judgement = stands(false);
     assert_violated(&judgement, "AVAIL", &["unavailable"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.starts_with("no operation at n3 succeeded")
+        explanation.starts_with("no operation on n3 succeeded")
             && explanation.contains("n3 has halted, and its process stays up at")
             && explanation.contains("no such key 77"),
         "{explanation}"
@@ -214,7 +214,7 @@ fn a_node_that_stands_still_is_noticed_though_the_others_serve() {
 }
 
 #[test]
-fn what_ended_the_service_is_named_and_not_the_last_entry_of_the_plan() {
+fn names_the_cause_of_an_outage_instead_of_the_latest_fault() {
     let mut history = History::new();
     history.ok(write(1, 10)).fault_of("admin", 3, Armed);
     history.outcome("ROL-IDEMPOTENT", &["accepted"], "halts");
@@ -222,27 +222,27 @@ fn what_ended_the_service_is_named_and_not_the_last_entry_of_the_plan() {
     history.fault_of("admin", 3, Healed);
     for fault in 4..7 {
         history.fault(fault, Armed).wait(30).fault(fault, Healed);
-        in_vain(&mut history, 10, u64::from(fault) * 100, &ALL);
+        run_failing_on(&mut history, 10, u64::from(fault) * 100, &ALL);
     }
     let judgement = history.judged();
-    // One outage, however many faults it outlasts.
+    // An outage that spans several faults is reported once.
     assert_violated(&judgement, "AVAIL", &["unavailable"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.contains("admin bootstrap (step 3 of the plan) came to `halts`"),
+        explanation.contains("admin bootstrap (step 3 of the plan) had the outcome `halts`"),
         "{explanation}"
     );
 }
 
-/// Faults that end before `calm_ms` have gone by, one behind the other, while these nodes serve nothing.
-fn faults_in_a_row(history: &mut History, calm_ms: u64, unserved: &[u16]) {
+/// Adds consecutive faults, each followed by `fault_free_ms` without a fault. The `unserved` nodes fail all requests.
+fn faults_in_a_row(history: &mut History, fault_free_ms: u64, unserved: &[u16]) {
     for fault in 0..8 {
         history.fault(fault, Armed).fault(fault, Effective);
-        in_vain(history, 3, 1_000 + u64::from(fault) * 100, unserved);
+        run_failing_on(history, 3, 1_000 + u64::from(fault) * 100, unserved);
         history.fault(fault, Healed);
-        in_vain(
+        run_failing_on(
             history,
-            calm_ms / 20,
+            fault_free_ms / 20,
             1_050 + u64::from(fault) * 100,
             unserved,
         );
@@ -250,10 +250,10 @@ fn faults_in_a_row(history: &mut History, calm_ms: u64, unserved: &[u16]) {
 }
 
 #[test]
-fn calms_that_are_too_short_to_judge_are_added_up() {
-    for (unserved, who) in [(&ALL[..], "workload succeeded"), (&[1], "at n2 succeeded")] {
+fn sums_short_fault_free_periods() {
+    for (unserved, who) in [(&ALL[..], "workload succeeded"), (&[1], "on n2 succeeded")] {
         let mut history = History::new();
-        in_vain(&mut history, 12, 100, &[]);
+        run_failing_on(&mut history, 12, 100, &[]);
         faults_in_a_row(&mut history, 60, unserved);
         let judgement = history.judged();
         assert_violated(&judgement, "AVAIL", &["unavailable"]);
@@ -261,16 +261,16 @@ fn calms_that_are_too_short_to_judge_are_added_up() {
         assert!(explanation.contains(who), "{explanation}");
     }
     let mut history = History::new();
-    in_vain(&mut history, 12, 100, &[]);
+    run_failing_on(&mut history, 12, 100, &[]);
     faults_in_a_row(&mut history, 60, &[]);
     assert_valid(&history.judged(), "AVAIL");
 }
 
 #[test]
-fn a_node_that_was_refused_at_its_start_need_not_serve() {
+fn a_node_that_refused_to_start_need_not_serve() {
     for (observed, is_valid) in [("refused kek-mismatch", true), ("serves", false)] {
         let mut history = History::new();
-        in_vain(&mut history, 12, 100, &[]);
+        run_failing_on(&mut history, 12, 100, &[]);
         history.outcome("ROL-REFUSE", &[observed], observed);
         if let Some(Event::Outcome(outcome)) = history.events.last_mut() {
             outcome.node = Some(1);
@@ -286,29 +286,29 @@ fn a_node_that_was_refused_at_its_start_need_not_serve() {
 }
 
 #[test]
-fn a_cluster_has_time_to_come_back_after_each_outage_of_all_nodes() {
+fn the_cluster_has_time_to_recover_after_each_full_outage() {
     let judged = |comes_back: bool| {
         let mut history = History::new();
-        in_vain(&mut history, 12, 100, &[]);
+        run_failing_on(&mut history, 12, 100, &[]);
         faults_in_a_row(&mut history, 60, &ALL);
         for event in &mut history.events {
             if let Event::Fault(fault) = event {
                 fault.nodes = ALL.to_vec();
             }
         }
-        in_vain(&mut history, 60, 5_000, if comes_back { &[] } else { &ALL });
+        run_failing_on(&mut history, 60, 5_000, if comes_back { &[] } else { &ALL });
         history.judged()
     };
     assert_valid(&judged(true), "AVAIL");
     assert_violated(&judged(false), "AVAIL", &["unavailable"]);
 }
 
-/// Clients go on for so long, ten at a time at each node; at these nodes they wait longer.
-fn go_on(history: &mut History, for_ms: u64, first: u64, (nodes, longer_ms): (&[u16], u64)) {
+/// Runs ten concurrent clients per node for `for_ms`. Requests to `nodes` take `longer_ms` longer.
+fn run_clients(history: &mut History, for_ms: u64, first: u64, (nodes, longer_ms): (&[u16], u64)) {
     for round in 0..for_ms / (60 + longer_ms) {
         let values = (0..30).map(|number| first + round * 30 + number);
         let begun: Vec<_> = values.map(|value| history.begin(write(1, value))).collect();
-        let is_slow = |one: &&Begun| nodes.contains(&one.node());
+        let is_slow = |one: &&OpenOperation| nodes.contains(&one.node());
         let (slow, others): (Vec<_>, Vec<_>) = begun.iter().partition(is_slow);
         for one in others {
             history.end(one, Kind::Ok);
@@ -321,21 +321,21 @@ fn go_on(history: &mut History, for_ms: u64, first: u64, (nodes, longer_ms): (&[
 }
 
 #[test]
-fn what_has_become_slower_is_noticed() {
+fn detects_a_slowdown() {
     let judged = |before_ms: u64, after: (&[u16], u64)| {
         let mut history = History::new();
         history.ok(write(1, 10));
-        go_on(&mut history, 5_000, 100, (&ALL, before_ms));
-        go_on(&mut history, 4_000, 100_000, after);
+        run_clients(&mut history, 5_000, 100, (&ALL, before_ms));
+        run_clients(&mut history, 4_000, 100_000, after);
         history.judged()
     };
-    for (after, what) in [((&[1][..], 150), "n2 has"), ((&ALL, 800), "the store has")] {
+    for (after, what) in [((&[1][..], 150), "n2 became"), ((&ALL, 800), "the store became")] {
         let judgement = judged(0, after);
         assert_violated(&judgement, "AVAIL", &["slower"]);
         let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
         assert!(explanation.starts_with(what), "{explanation}");
     }
-    // As a busy machine makes it, and a store that was slow from the beginning.
+    // Neither a small slowdown, as on a busy host, nor a store that was slow from the start is a finding.
     for (before_ms, after_ms) in [(0, 30), (200, 200), (150, 0)] {
         assert_valid(&judged(before_ms, (&ALL, after_ms)), "AVAIL");
     }
@@ -360,10 +360,10 @@ fn a_tenfold_slowdown_of_a_fast_store_is_inconclusive() {
     assert_inconclusive(&check(14), "AVAIL", "idle host");
 }
 
-/// Clients go on at all nodes, and each second those of these nodes get no answer for a while.
+/// Runs clients on all nodes. Once per second, `nodes` don't respond for `stops_ms`.
 fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64)) {
     for second in 0..seconds {
-        go_on(history, 1_000 - stops_ms, 10_000 * (second + 1), (&[], 0));
+        run_clients(history, 1_000 - stops_ms, 10_000 * (second + 1), (&[], 0));
         let waits = |history: &mut History, number| {
             let begun = history.begin(write(1, 10_000 * (second + 1) + 9_000 + number));
             let is_held = nodes.contains(&begun.node());
@@ -386,33 +386,33 @@ fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64
 }
 
 #[test]
-fn a_store_that_stops_again_and_again_is_noticed() {
+fn detects_repeated_stalls() {
     let judged = |seconds, stops: (&[u16], u64)| {
         let mut history = History::new();
         history.ok(write(1, 10));
         stopping(&mut history, seconds, stops);
         history.judged_by(&Expectations {
             recovery_bound_ns: 5_000 * MILLISECOND,
-            ..modest()
+            ..small_expectations()
         })
     };
-    for (nodes, what) in [(&ALL[..], "the store stopped"), (&[1], "n2 stopped")] {
+    for (nodes, what) in [(&ALL[..], "the store stalled"), (&[1], "n2 stalled")] {
         let judgement = judged(9, (nodes, 700));
         assert_violated(&judgement, "AVAIL", &["stalls"]);
         let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
         assert!(
-            explanation.starts_with(what) && explanation.contains("A stop began every 1."),
+            explanation.starts_with(what) && explanation.contains("A stall started about every 1"),
             "{explanation}"
         );
     }
-    // Stops that are few, or short.
+    // Stalls that are few or short are tolerated.
     for (seconds, stops_ms) in [(4, 700), (9, 300)] {
         assert_valid(&judged(seconds, (&ALL, stops_ms)), "AVAIL");
     }
 }
 
 #[test]
-fn a_leader_that_is_slower_than_the_others_is_noticed() {
+fn detects_a_slow_leader() {
     let leaders = [(0, 0), (4_000, 1), (8_000, 0)];
     let leaders = leaders.map(|(since_ms, node)| Leadership {
         since_ns: since_ms * MILLISECOND,
@@ -422,19 +422,19 @@ fn a_leader_that_is_slower_than_the_others_is_noticed() {
         let mut history = History::new();
         history.ok(write(1, 10));
         for (first, slower_ms) in [(100, 0), (100_000, 150), (200_000, 0)] {
-            go_on(&mut history, 4_000, first, (&ALL, slower_ms));
+            run_clients(&mut history, 4_000, first, (&ALL, slower_ms));
         }
         history.judged_by(&Expectations {
             leaders: leaders.to_vec(),
             busy,
-            ..modest()
+            ..small_expectations()
         })
     };
     let judgement = judged(Vec::new());
     assert_violated(&judgement, "AVAIL", &["slower"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
-    assert!(explanation.contains("while n2 led"), "{explanation}");
-    // A machine that was busy then explains it.
+    assert!(explanation.contains("while n2 was the leader"), "{explanation}");
+    // A host that was busy at that time explains the slowdown.
     let busy = StarvedTime {
         from_ns: 3_900 * MILLISECOND,
         until_ns: 8_100 * MILLISECOND,
@@ -447,17 +447,17 @@ fn judged(history: &History, expectations: &Expectations) -> InvariantVerdict {
 }
 
 #[test]
-fn what_only_a_starved_machine_shows_does_not_count() {
+fn an_outage_during_cpu_starvation_is_inconclusive() {
     let mut history = with_fault();
     let healed_ns = history.events.last().unwrap().time_ns();
-    in_vain(&mut history, 10, 20, &[0, 1, 2]);
+    run_failing_on(&mut history, 10, 20, &[0, 1, 2]);
     let over_ns = history.events.last().unwrap().time_ns();
     history.ok(read(1, Some(10)));
     let starved = |from_ns, until_ns| Expectations {
         starved: vec![StarvedTime { from_ns, until_ns }],
-        ..modest()
+        ..small_expectations()
     };
-    // Before the outage it explains nothing.
+    // Starvation before the outage does not explain it.
     let before = judged(&history, &starved(1, healed_ns));
     assert_eq!(before.verdict, Verdict::Violated, "{before}");
     let during = judged(&history, &starved(healed_ns, over_ns));
@@ -466,11 +466,11 @@ fn what_only_a_starved_machine_shows_does_not_count() {
         during.reason.contains("too busy to blame the store"),
         "{during}"
     );
-    // A store that goes on failing afterwards has no excuse.
-    in_vain(&mut history, 10, 40, &[0, 1, 2]);
+    // Failures that continue after the starvation are a violation.
+    run_failing_on(&mut history, 10, 40, &[0, 1, 2]);
     let after = judged(&history, &starved(healed_ns, over_ns));
     assert_eq!(after.verdict, Verdict::Violated, "{after}");
-    // Where all succeeded, a busy machine takes nothing away.
+    // Starvation does not affect a valid verdict.
     let mut fine = with_fault();
     fine.ok(read(1, Some(10))).wait(200).ok(read(1, Some(10)));
     let fine = judged(&fine, &starved(healed_ns, over_ns));
@@ -478,8 +478,8 @@ fn what_only_a_starved_machine_shows_does_not_count() {
 }
 
 #[test]
-fn nodes_may_wait_before_they_connect_again_as_long_as_the_outage_was() {
-    // One outage of 50 ms, and two with a break that is too short for the nodes to connect.
+fn reconnect_backoff_extends_the_recovery_bound() {
+    // The cases have either one outage of 50 ms, or two with a break that is too short for the nodes to reconnect.
     for (outages, recovers_after_ms, is_fine) in [(1, 120, true), (1, 190, false), (2, 190, true)] {
         let mut history = History::new();
         history.ok(write(1, 10));
@@ -490,11 +490,11 @@ fn nodes_may_wait_before_they_connect_again_as_long_as_the_outage_was() {
                 .fault(fault, Healed)
                 .wait(5);
         }
-        in_vain(&mut history, recovers_after_ms / 22, 20, &[0, 1, 2]);
+        run_failing_on(&mut history, recovers_after_ms / 22, 20, &[0, 1, 2]);
         history.ok(read(1, Some(10)));
         let expectations = Expectations {
             max_backoff_ns: 1_000 * MILLISECOND,
-            ..modest()
+            ..small_expectations()
         };
         let verdict = judged(&history, &expectations);
         let expected = if is_fine {
@@ -506,7 +506,7 @@ fn nodes_may_wait_before_they_connect_again_as_long_as_the_outage_was() {
             verdict.verdict, expected,
             "{outages} {recovers_after_ms}: {verdict}"
         );
-        let strict = judged(&history, &modest());
+        let strict = judged(&history, &small_expectations());
         assert_eq!(strict.verdict, Verdict::Violated, "{strict}");
     }
 }

@@ -1,4 +1,4 @@
-//! Histories for tests, written event by event.
+//! Builds histories for tests, one event at a time.
 
 use elle_rs::history::file::Writer;
 use elle_rs::history::stream::Reader;
@@ -11,7 +11,7 @@ use keyquake_judge::{
     Certified, EndingFaults, Expectations, InvariantVerdict, Judgement, Verdict, judge, judge_file,
 };
 
-/// A history in the making; each event comes a millisecond after the one before.
+/// A history under construction. Each event occurs one millisecond after the previous one.
 #[derive(Default)]
 pub struct History {
     pub events: Vec<Event>,
@@ -20,15 +20,15 @@ pub struct History {
     processes: u32,
 }
 
-/// An operation that has begun.
+/// An operation that has been invoked.
 #[derive(Clone)]
-pub struct Begun {
+pub struct OpenOperation {
     process: u32,
     action: Action,
 }
 
-impl Begun {
-    /// The node that it was sent to.
+impl OpenOperation {
+    /// Returns the node that the operation was sent to.
     pub fn node(&self) -> u16 {
         self.process as u16 % 3
     }
@@ -49,7 +49,7 @@ impl History {
         (self.next_index - 1, self.now_ns)
     }
 
-    /// Lets time go by.
+    /// Advances the clock.
     pub fn wait(&mut self, milliseconds: u64) -> &mut Self {
         self.now_ns += milliseconds * MILLISECOND;
         self
@@ -76,7 +76,7 @@ impl History {
         self
     }
 
-    /// What came of a step, beside what must.
+    /// Records the allowed outcomes and the observed outcome of a step.
     pub fn outcome(&mut self, invariant: &str, expected: &[&str], observed: &str) -> &mut Self {
         let (index, time_ns) = self.tick();
         self.events.push(Event::Outcome(OutcomeEvent {
@@ -94,7 +94,7 @@ impl History {
         self
     }
 
-    /// The cluster can't serve by design, or can again.
+    /// Records the start or the end of an outage by design.
     pub fn outage(&mut self, begins: bool) -> &mut Self {
         let (index, time_ns) = self.tick();
         self.events.push(Event::Outage(OutageEvent {
@@ -138,20 +138,20 @@ impl History {
         self
     }
 
-    /// Begins an operation by a process of its own.
-    pub fn begin(&mut self, action: Action) -> Begun {
+    /// Invokes an operation in a new process.
+    pub fn begin(&mut self, action: Action) -> OpenOperation {
         self.processes += 1;
         let process = self.processes;
         self.op(process, Kind::Invoke, action.clone(), None);
-        Begun { process, action }
+        OpenOperation { process, action }
     }
 
-    pub fn end(&mut self, begun: &Begun, kind: Kind) -> &mut Self {
+    pub fn end(&mut self, begun: &OpenOperation, kind: Kind) -> &mut Self {
         let error = (kind != Kind::Ok).then_some("unavailable: no leader");
         self.op(begun.process, kind, begun.action.clone(), error)
     }
 
-    /// An operation from beginning to end.
+    /// Invokes and completes an operation.
     pub fn run(&mut self, action: Action, kind: Kind) -> &mut Self {
         let begun = self.begin(action);
         self.end(&begun, kind)
@@ -161,14 +161,14 @@ impl History {
         self.run(action, Kind::Ok)
     }
 
-    /// Adds the end, and judges by bounds that few operations satisfy.
+    /// Adds the end marker, and checks the history with thresholds that suit a few operations.
     pub fn judged(&mut self) -> Judgement {
         self.phase(Phase::End);
         self.judged_as_is()
     }
 
     pub fn judged_as_is(&self) -> Judgement {
-        self.judged_by(&modest())
+        self.judged_by(&small_expectations())
     }
 
     pub fn judged_by(&self, expectations: &Expectations) -> Judgement {
@@ -176,8 +176,8 @@ impl History {
     }
 }
 
-/// Judges events in memory, and from a file of which little is held at once: the same must come of it.
-/// What shows the verdicts must convince the verifier.
+/// Checks events both in memory and from a file with a small memory limit, and asserts that the results are equal.
+/// Also asserts that the verifier accepts the certificates.
 pub fn judged_both_ways(events: &[Event], expectations: &Expectations) -> Judgement {
     let judged = judge(events, None, expectations);
     let mut file = tempfile::NamedTempFile::new().unwrap();
@@ -205,8 +205,8 @@ pub fn judged_both_ways(events: &[Event], expectations: &Expectations) -> Judgem
     judged.judgement
 }
 
-/// Bounds for histories of a few operations.
-pub fn modest() -> Expectations {
+/// Returns thresholds for histories with only a few operations.
+pub fn small_expectations() -> Expectations {
     Expectations {
         min_ok_per_workload: 2,
         min_contended_per_workload: 0,
@@ -241,7 +241,7 @@ pub fn list(key: Key, list: &[Value]) -> Action {
     }
 }
 
-/// The verdict on one invariant, which must be there.
+/// Returns the verdict on an invariant. Panics if there is none.
 pub fn on<'a>(judgement: &'a Judgement, id: &str) -> &'a InvariantVerdict {
     let invariant = judgement.invariant(id);
     let invariant = invariant.unwrap_or_else(|| panic!("{id} is not in {judgement}"));
@@ -259,7 +259,7 @@ pub fn assert_valid(judgement: &Judgement, id: &str) {
     assert_eq!(invariant.verdict, Verdict::Valid, "{invariant}");
 }
 
-/// Violated, with these anomalies in this order.
+/// Asserts that an invariant is violated, with these anomalies in this order.
 pub fn assert_violated(judgement: &Judgement, id: &str, anomalies: &[&str]) {
     let invariant = on(judgement, id);
     let found: Vec<&str> = invariant
@@ -271,7 +271,7 @@ pub fn assert_violated(judgement: &Judgement, id: &str, anomalies: &[&str]) {
     assert_eq!(judgement.verdict, Verdict::Violated);
 }
 
-/// Inconclusive, for a reason with these words in it.
+/// Asserts that an invariant is inconclusive, with a reason that contains `words`.
 pub fn assert_inconclusive(judgement: &Judgement, id: &str, words: &str) {
     let invariant = on(judgement, id);
     assert_eq!(invariant.verdict, Verdict::Inconclusive, "{invariant}");

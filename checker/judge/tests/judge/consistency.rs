@@ -6,7 +6,7 @@ use keyquake_judge::{Expectations, judge};
 use keyquake_record::Leadership;
 
 use crate::build::{
-    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, modest,
+    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, small_expectations,
     on, read, write,
 };
 
@@ -22,16 +22,16 @@ fn lin_holds() {
     assert!(
         on(&judgement, "LIN")
             .reason
-            .contains("3 operations on 2 keys, 0 of them pending")
+            .contains("Linearizable: 3 operations on 2 keys, 0 indeterminate")
     );
     assert!(
         judgement.invariant("SSER").is_none(),
-        "no transaction, no SSER"
+        "SSER should be omitted without transactions"
     );
 }
 
 #[test]
-fn lin_is_broken_by_a_stale_read() {
+fn lin_is_violated_by_a_stale_read() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -43,9 +43,9 @@ fn lin_is_broken_by_a_stale_read() {
     assert_eq!((finding.key, &finding.ops[..]), (Some(1), &[1, 3, 5][..]));
     assert_eq!(
         finding.explanation,
-        "read of 10 by process 3 on n1 began at 0.006000 s, after write of 11 by process 2 on n3 had \
-         completed at 0.005000 s; but that one had begun at 0.004000 s, after write of 10 by process \
-         1 on n2 had completed at 0.003000 s, so 10 had been replaced by then"
+        "read of 10 by process 3 on n1 started at 0.006000 s, after write of 11 by process 2 on n3 had \
+         completed at 0.005000 s; but the latter started at 0.004000 s, after write of 10 by process \
+         1 on n2 had completed at 0.003000 s, so 10 had already been replaced"
     );
 }
 
@@ -56,7 +56,7 @@ fn lin_without_an_acknowledged_operation() {
     assert_inconclusive(
         &history.judged(),
         "LIN",
-        "no register operation was acknowledged",
+        "No register operation was acknowledged",
     );
 }
 
@@ -69,18 +69,18 @@ fn sser_holds() {
         .ok(list(1, &[10, 11]));
     let judgement = history.judged();
     assert_valid(&judgement, "SSER");
-    assert!(judgement.invariant("LIN").is_none(), "no register, no LIN");
+    assert!(judgement.invariant("LIN").is_none(), "LIN should be omitted without registers");
 }
 
 #[test]
-fn sser_is_broken_by_an_append_applied_twice() {
+fn sser_is_violated_by_an_append_applied_twice() {
     let mut history = History::new();
     history.ok(append(1, 10)).ok(list(1, &[10, 10]));
     assert_violated(&history.judged(), "SSER", &["duplicate-elements"]);
 }
 
 #[test]
-fn sser_is_broken_by_a_stale_list() {
+fn sser_is_violated_by_a_stale_list() {
     let mut history = History::new();
     history
         .ok(append(1, 10))
@@ -94,7 +94,7 @@ fn sser_is_broken_by_a_stale_list() {
 fn sser_without_an_acknowledged_transaction() {
     let mut history = History::new();
     history.run(append(1, 10), Kind::Info);
-    assert_inconclusive(&history.judged(), "SSER", "no transaction was acknowledged");
+    assert_inconclusive(&history.judged(), "SSER", "No transaction was acknowledged");
 }
 
 #[test]
@@ -109,12 +109,12 @@ fn err_holds() {
     assert!(
         on(&judgement, "ERR")
             .reason
-            .starts_with("none of 2 operations")
+            .starts_with("No failed operation was seen to take effect: checked 2 failures")
     );
 }
 
 #[test]
-fn err_is_broken_by_failed_operations_that_are_seen() {
+fn err_is_violated_by_visible_failed_writes() {
     let mut history = History::new();
     history.run(write(1, 10), Kind::Fail).ok(read(1, Some(10)));
     history
@@ -133,7 +133,7 @@ fn err_is_broken_by_failed_operations_that_are_seen() {
 }
 
 #[test]
-fn err_counts_operations_whatever_they_put() {
+fn err_counts_operations_instead_of_values() {
     let appends = |keys: &[u64]| Action::Txn {
         steps: Vec::from_iter(keys.iter().map(|&key| Step::Append { key, value: 10 })),
     };
@@ -146,24 +146,23 @@ fn err_counts_operations_whatever_they_put() {
     let reason = |history: &mut History| on(&history.judged(), "ERR").reason.clone();
     assert_eq!(
         reason(&mut history),
-        "none of 3 operations answered as failed was seen to have taken effect \
-         (2 of them would have changed something)"
+        "No failed operation was seen to take effect: checked 3 failures, including 2 writes"
     );
     history.events = holds;
     history.ok(list(1, &[10])).ok(list(2, &[10]));
     let reason = reason(&mut history);
-    assert!(reason.starts_with("1 of 3 operations"), "{reason}");
+    assert!(reason.starts_with("1 of 3 failed operations"), "{reason}");
 }
 
 #[test]
-fn err_without_a_failed_operation_is_left_out() {
+fn err_is_omitted_without_a_failed_operation() {
     let mut history = History::new();
     history.ok(write(1, 10));
     assert!(history.judged().invariant("ERR").is_none());
 }
 
 #[test]
-fn a_stale_read_says_what_answered_and_by_how_much_it_was_behind() {
+fn a_stale_read_reports_the_node_and_its_lag() {
     let mut history = History::new();
     for value in 10..14 {
         history.ok(write(1, value));
@@ -176,12 +175,12 @@ fn a_stale_read_says_what_answered_and_by_how_much_it_was_behind() {
         });
         let expectations = Expectations {
             leaders: leaders.collect(),
-            ..modest()
+            ..small_expectations()
         };
         let judged = judge(&history.events, None, &expectations);
         on(&judged.judgement, "LIN").findings[0].clone()
     };
-    // Runs without a record of their leaders say no more than they did.
+    // Without recorded leaders, the finding has no additional details.
     let before = told(&[]);
     assert_eq!(before.location.node, None);
     for (leaders, role) in [
@@ -192,7 +191,7 @@ fn a_stale_read_says_what_answered_and_by_how_much_it_was_behind() {
         assert_eq!(stale.location.node.as_deref(), Some("n3"));
         let added = stale.explanation.strip_prefix(&before.explanation).unwrap();
         assert!(
-            added.starts_with(&format!(". n3 answered, {role}")),
+            added.starts_with(&format!(". The read was served by n3, {role}")),
             "{added}"
         );
         let behind = "at least 0.503000 s and 2 writes behind";
@@ -205,17 +204,17 @@ fn a_stale_read_says_what_answered_and_by_how_much_it_was_behind() {
 }
 
 #[test]
-fn a_stale_read_is_not_said_to_be_no_time_behind() {
+fn a_stale_read_omits_a_lag_below_one_microsecond() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
         .ok(write(1, 11))
         .ok(read(1, Some(10)));
     let [.., replaced, asked, _] = &mut history.events[..] else {
-        panic!("three operations");
+        panic!("the history should have three operations");
     };
     let Event::Op(asked) = asked else {
-        panic!("the read is asked for last");
+        panic!("the read should be invoked last");
     };
     asked.time_ns = replaced.time_ns() + 400;
     let leader = Leadership {
@@ -224,7 +223,7 @@ fn a_stale_read_is_not_said_to_be_no_time_behind() {
     };
     let expectations = Expectations {
         leaders: vec![leader],
-        ..modest()
+        ..small_expectations()
     };
     let judged = judge(&history.events, None, &expectations);
     let explanation = &on(&judged.judgement, "LIN").findings[0].explanation;
@@ -235,7 +234,7 @@ fn a_stale_read_is_not_said_to_be_no_time_behind() {
 }
 
 #[test]
-fn a_stale_read_says_which_fault_was_in_force() {
+fn a_stale_read_reports_the_active_faults() {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(write(1, 11));
     history
@@ -243,7 +242,7 @@ fn a_stale_read_says_which_fault_was_in_force() {
         .fault_of("pause", 7, Healed)
         .wait(2_500);
     history.fault_of("partition-one", 8, Armed);
-    // This one speaks to n1, which led until then.
+    // This read goes to n1, the former leader.
     history
         .ok(read(1, Some(10)))
         .fault_of("partition-one", 8, Healed);
@@ -253,7 +252,7 @@ fn a_stale_read_says_which_fault_was_in_force() {
     });
     let expectations = Expectations {
         leaders: leaders.to_vec(),
-        ..modest()
+        ..small_expectations()
     };
     let judged = judge(&history.events, None, &expectations);
     let stale = &on(&judged.judgement, "LIN").findings[0];
@@ -269,7 +268,7 @@ fn a_stale_read_says_which_fault_was_in_force() {
 }
 
 #[test]
-fn an_answer_that_is_no_value_is_told_by_its_bytes() {
+fn an_invalid_value_is_described_by_its_bytes() {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(read(1, Some(u64::MAX)));
     let told = |history: &History| {
@@ -278,11 +277,11 @@ fn an_answer_that_is_no_value_is_told_by_its_bytes() {
     };
     let without_note = told(&history);
     assert!(
-        without_note.contains("saw what is no value, which no operation"),
+        without_note.contains("an invalid value, which no operation"),
         "{without_note}"
     );
     let Some(Event::Op(answer)) = history.events.last_mut() else {
-        panic!("the answer is the last event");
+        panic!("the last event should be the response");
     };
     let note = "corrupt-value: read back \"QUEUED\" (6 bytes), which was never written";
     answer.error = Some(note.to_owned());

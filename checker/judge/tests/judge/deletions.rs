@@ -1,4 +1,4 @@
-//! Keys that are deleted whole and used again.
+//! Keys that are deleted and reused.
 
 use std::fs;
 
@@ -8,10 +8,10 @@ use rand::{RngExt, SeedableRng};
 
 use crate::objects::{judged, lines};
 
-/// The verdict on the objects of a history, with the anomalies.
+/// Returns the OBJ verdict on a history, and its anomalies.
 fn verdict(history: &str) -> (Verdict, Vec<String>) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     fs::write(&path, history).unwrap();
     let invariants = judged("deletion", &path);
     let objects = invariants.into_iter().find(|one| one.id == "OBJ").unwrap();
@@ -20,7 +20,7 @@ fn verdict(history: &str) -> (Verdict, Vec<String>) {
 }
 
 #[test]
-fn each_answer_that_no_order_explains_is_found() {
+fn detects_each_inconsistent_response() {
     let said = |f, asked, value| (f, asked, "ok", value);
     let (yes, no) = (r#""value":true"#, r#""value":false"#);
     let (one, none) = (r#""value":[1]"#, r#""value":[]"#);
@@ -48,7 +48,7 @@ fn each_answer_that_no_order_explains_is_found() {
         (vec![read(one), add], Some("thin-air")),
         (vec![add, delete, size(r#""value":1"#)], Some("wrong-size")),
         (vec![add, size(r#""value":0"#)], Some("wrong-size")),
-        // A deletion without an answer takes effect at any later moment, but only once.
+        // An indeterminate deletion may take effect at any later time, but only once.
         (vec![add, lost_delete, read(one), read(none)], None),
         (
             vec![add, lost_delete, read(none), read(one)],
@@ -89,7 +89,7 @@ fn each_answer_that_no_order_explains_is_found() {
     }
 }
 
-/// A history of a key that does each operation at one moment, while several clients wait for their answers.
+/// Generates a linearizable history of one key with several concurrent clients.
 fn random_history(random: &mut StdRng, is_string: bool) -> String {
     let mut elements: Vec<u64> = Vec::new();
     let mut entries: Vec<(i64, String)> = Vec::new();
@@ -148,12 +148,12 @@ fn random_history(random: &mut StdRng, is_string: bool) -> String {
 }
 
 #[test]
-fn what_a_correct_key_answers_is_valid_and_a_falsified_answer_is_found() {
+fn accepts_correct_histories_and_detects_a_falsified_response() {
     let mut random = StdRng::seed_from_u64(7);
     for turn in 0..300 {
         let history = random_history(&mut random, turn % 2 == 0);
         assert_eq!(verdict(&history), (Verdict::Valid, vec![]), "{history}");
-        // Whatever was there at the beginning has been deleted or replaced by now.
+        // The element that is added first has been deleted or overwritten by the end.
         let last = [
             ("delete", "null", r#""value":null"#),
             ("read", "null", r#""value":[1000]"#),

@@ -22,7 +22,7 @@ fn holds_when_everything_is_read_back() {
     assert_valid(&judgement, "DUR");
     assert_eq!(
         on(&judgement, "DUR").reason,
-        "nothing is lost of 3 acknowledged writes and appends on 2 keys with a final read"
+        "No lost writes: 3 acknowledged writes on 2 keys"
     );
 }
 
@@ -44,7 +44,7 @@ fn one_stale_replica_is_no_loss() {
 }
 
 #[test]
-fn is_broken_by_lost_appends() {
+fn violated_by_lost_appends() {
     let mut history = History::new();
     history
         .ok(append(1, 10))
@@ -60,8 +60,8 @@ fn is_broken_by_lost_appends() {
     assert_eq!(finding.ops, [3, 5]);
     assert!(
         finding.explanation.starts_with(
-            "2 appends acknowledged to key 1 are in none of its 2 final reads: 11 by transaction \
-             (append 11 to 1) by process 2 on n3, acknowledged at 0.005000 s; 12 by"
+            "2 acknowledged appends to key 1 are missing from its 2 final reads: 11 by transaction (append 11 to \
+             1) by process 2 on n3, acknowledged at 5 ms; 12 by"
         ),
         "{}",
         finding.explanation
@@ -69,7 +69,7 @@ fn is_broken_by_lost_appends() {
 }
 
 #[test]
-fn is_broken_by_lost_writes() {
+fn violated_by_lost_writes() {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(write(1, 11)).ok(write(2, 20));
     history
@@ -80,7 +80,7 @@ fn is_broken_by_lost_writes() {
 }
 
 #[test]
-fn a_pending_write_may_have_come_last() {
+fn an_indeterminate_write_may_take_effect_last() {
     let mut history = History::new();
     history
         .run(write(1, 9), Kind::Info)
@@ -121,7 +121,7 @@ fn without_a_final_read_or_phase() {
     assert_inconclusive(
         &history.judged(),
         "DUR",
-        "no final read came back for list 2, register 3",
+        "No final read succeeded for list 2, register 3",
     );
 }
 
@@ -132,5 +132,5 @@ fn without_anything_acknowledged() {
         .ok(read(1, None))
         .phase(Phase::Final)
         .ok(read(1, None));
-    assert_inconclusive(&history.judged(), "DUR", "nothing was acknowledged");
+    assert_inconclusive(&history.judged(), "DUR", "No write was acknowledged");
 }

@@ -1,4 +1,4 @@
-//! Expiring elements are judged by the clocks that the nodes had.
+//! The check of expiring elements allows for the clock skew between nodes.
 
 use std::fs;
 
@@ -9,8 +9,8 @@ use crate::objects::history;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The verdict on an element that is added at 20 s, may go at 30 s and must be gone at 32 s, with reads of it: their
-/// seconds, and whether they found it.
+/// Returns the verdict on an element that is added at 20 s, may expire at 30 s and must have expired at 32 s. Each
+/// read is a time in seconds, and whether it found the element.
 fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
     let mut operations = vec![
         (20, Some("n1"), "add", Some(json!(null))),
@@ -31,8 +31,8 @@ fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
             text += &format!("{line}\n");
         }
     }
-    let folder = tempfile::tempdir().unwrap();
-    let history = history("set", &folder.path().join("2.jsonl"), "expiry");
+    let directory = tempfile::tempdir().unwrap();
+    let history = history("set", &directory.path().join("2.jsonl"), "expiry");
     fs::write(&history.path, text).unwrap();
     let expectations = Expectations {
         wrong_clocks: clocks.to_vec(),
@@ -52,7 +52,7 @@ fn wrong((from, until): (u64, u64), ahead: u64, behind: u64) -> WrongClock {
 }
 
 #[test]
-fn a_lifetime_is_widened_by_the_difference_of_the_clocks_and_no_more() {
+fn a_lifetime_is_widened_by_exactly_the_clock_skew() {
     let clocks = [wrong((19, 22), 2, 0), wrong((21, 50), 0, 3)];
     for within in [
         &[(25, false)][..],
@@ -69,14 +69,14 @@ fn a_lifetime_is_widened_by_the_difference_of_the_clocks_and_no_more() {
 }
 
 #[test]
-fn clocks_excuse_only_what_they_can_have_changed() {
+fn unrelated_clock_skew_excuses_nothing() {
     let early = [(29, false)];
     assert_eq!(verdict(&early, &[wrong((5, 10), 0, 60)]), Verdict::Violated);
     assert_eq!(
         verdict(&early, &[wrong((40, 45), 60, 0)]),
         Verdict::Violated
     );
-    // A store may keep its time from going back, and then stays ahead for as long as a clock was.
+    // A store may keep its time monotonic. It then stays ahead after the fault for as long as the clock's offset.
     let late = [(36, true)];
     assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
     assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);

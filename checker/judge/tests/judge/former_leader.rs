@@ -1,21 +1,23 @@
-//! Stores with former leaders that may answer reads with older values, until they hear of the next one.
+//! Stores in which a former leader may serve stale reads until it learns of the new leader.
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use keyquake_judge::{Expectations, Judgement};
 
-use crate::build::{History, append, assert_valid, assert_violated, list, modest, on, read, write};
+use crate::build::{History, append, assert_valid, assert_violated, list, small_expectations, on, read, write};
 
-/// The verdict if the latest value is promised always, and if a former leader may give older ones.
+/// Returns two verdicts: one for a store that forbids stale reads, and one for a store that allows them on a former
+/// leader.
 fn judged(history: &History) -> [Judgement; 2] {
     [false, true].map(|former_leaders_answer| {
         history.judged_by(&Expectations {
             former_leaders_answer,
-            ..modest()
+            ..small_expectations()
         })
     })
 }
 
-/// Old values are read in a fault; then so much time goes by, and these are read.
+/// Returns a history with stale reads during a fault. `wait_ms` after the fault, reads return `register` and
+/// `elements`.
 fn read_late(wait_ms: u64, register: u64, elements: &[u64]) -> History {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(append(2, 1)).fault(0, Armed);
@@ -38,21 +40,21 @@ fn an_older_value_is_allowed_during_a_fault() {
         assert_valid(&promised, id);
         let reason = &on(&promised, id).reason;
         assert!(
-            reason.contains("reads during faults are left out"),
+            reason.contains("reads during faults were not checked"),
             "{reason}"
         );
     }
 }
 
 #[test]
-fn a_write_that_is_lost_is_a_finding_all_the_same() {
+fn a_lost_write_is_still_a_finding() {
     let [_, promised] = judged(&read_late(1_500, 10, &[1]));
     assert_violated(&promised, "LIN", &["stale-read"]);
     assert_violated(&promised, "SSER", &["G-single-realtime"]);
 }
 
 #[test]
-fn a_value_that_was_never_written_is_one_too() {
+fn a_value_that_was_never_written_is_still_a_finding() {
     let mut history = read_late(1_500, 11, &[1, 2]);
     history.fault(1, Armed).ok(read(3, Some(77)));
     let [_, promised] = judged(&history);

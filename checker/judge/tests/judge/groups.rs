@@ -5,7 +5,7 @@ use keyquake_judge::{Expectations, Judgement, KeyGroups, Verdict, judge_objects}
 use serde_json::{Value as Json, json};
 
 use crate::build::{
-    History, append, assert_inconclusive, assert_valid, assert_violated, list, modest,
+    History, append, assert_inconclusive, assert_valid, assert_violated, list, small_expectations,
 };
 use crate::objects::history;
 
@@ -15,7 +15,7 @@ const ORDER: &str = "GROUP-ORDER";
 fn two_groups() -> Expectations {
     Expectations {
         key_groups: KeyGroups(vec![1, 2]),
-        ..modest()
+        ..small_expectations()
     }
 }
 
@@ -36,7 +36,7 @@ fn append_both(keys: [Key; 2], value: Value) -> Action {
     together(keys.map(|key| append(key, value)))
 }
 
-/// A transaction on these keys, and a read of both while it is under way.
+/// Checks a history with a transaction on these keys, and a concurrent read of both keys.
 fn read_meanwhile(keys: [Key; 2], lists: [&[Value]; 2]) -> Judgement {
     let mut history = History::new();
     let writer = history.begin(append_both(keys, 1));
@@ -47,7 +47,7 @@ fn read_meanwhile(keys: [Key; 2], lists: [&[Value]; 2]) -> Judgement {
 }
 
 #[test]
-fn a_transaction_that_is_seen_whole_holds_all() {
+fn an_atomic_transaction_satisfies_all_invariants() {
     let judgement = read_meanwhile([0, 1], [&[1], &[1]]);
     for id in ["SSER", ATOMIC, ORDER] {
         assert_valid(&judgement, id);
@@ -55,13 +55,13 @@ fn a_transaction_that_is_seen_whole_holds_all() {
 }
 
 #[test]
-fn a_half_that_is_read_belongs_to_the_groups_only_if_it_spans_them() {
+fn a_fractured_read_violates_group_atomicity_only_across_groups() {
     let across = read_meanwhile([0, 1], [&[1], &[]]);
     assert_violated(&across, ATOMIC, &["G-single"]);
     assert_valid(&across, "SSER");
     let within = read_meanwhile([0, 2], [&[1], &[]]);
     assert_violated(&within, "SSER", &["G-single"]);
-    assert_inconclusive(&within, ATOMIC, "wrong within a group");
+    assert_inconclusive(&within, ATOMIC, "violations within a group");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn write_skew_breaks_only_the_order() {
 }
 
 #[test]
-fn a_half_that_stays_is_named_whether_or_not_it_was_acknowledged() {
+fn reports_a_partial_transaction_whether_or_not_it_was_acknowledged() {
     for kind in [Kind::Ok, Kind::Info] {
         let mut history = History::new();
         history
@@ -89,7 +89,7 @@ fn a_half_that_stays_is_named_whether_or_not_it_was_acknowledged() {
 }
 
 #[test]
-fn a_half_of_an_unanswered_write_is_no_matter_of_order() {
+fn a_partial_indeterminate_write_violates_atomicity() {
     let mut history = History::new();
     history.run(append_both([0, 1], 1), Kind::Info);
     history.ok(list(0, &[1])).ok(list(1, &[])).ok(list(1, &[1]));
@@ -97,18 +97,18 @@ fn a_half_of_an_unanswered_write_is_no_matter_of_order() {
 }
 
 #[test]
-fn a_commit_between_two_final_reads_is_no_half() {
+fn a_commit_between_two_final_reads_is_not_partial() {
     let mut history = History::new();
-    // Another anomaly, so that halves are looked for.
+    // Add another anomaly, because the search for partial transactions only runs after a violation.
     history.ok(append(2, 5)).ok(list(2, &[])).ok(list(2, &[5]));
     history
         .run(append_both([0, 1], 1), Kind::Info)
         .phase(Phase::Final);
     let judgement = judged(history.ok(list(1, &[])).ok(list(0, &[1])));
-    assert_inconclusive(&judgement, ATOMIC, "wrong within a group");
+    assert_inconclusive(&judgement, ATOMIC, "violations within a group");
 }
 
-/// The violated invariants of transactions on registers that all overlap in time.
+/// Returns the invariants that these concurrent register transactions violate.
 fn broken(model: &str, transactions: &[Json]) -> Vec<String> {
     let line = |kind: &str, (process, value): (usize, &Json)| {
         let time = u64::from(kind == "ok");
@@ -131,7 +131,7 @@ fn broken(model: &str, transactions: &[Json]) -> Vec<String> {
 }
 
 #[test]
-fn anomalies_of_registers_are_told_apart_too() {
+fn register_anomalies_are_also_split_by_group() {
     let half = |other: Key| {
         let both = json!([
             ["r", 0, null],

@@ -1,4 +1,4 @@
-//! The shape of `verdict.json`, and the text that is printed.
+//! The format of `verdict.json`, and the printed form of a verdict.
 
 use elle_rs::history::Phase;
 use keyquake_judge::{Judgement, Verdict};
@@ -16,7 +16,7 @@ fn broken() -> Judgement {
 }
 
 #[test]
-fn the_shape_stays() {
+fn the_json_format_is_stable() {
     let json = serde_json::to_value(broken()).unwrap();
     assert_eq!(json["verdict"], "violated");
     assert_eq!(json["invariants"][0]["id"], "LIN");
@@ -32,7 +32,7 @@ fn the_shape_stays() {
 }
 
 #[test]
-fn verdicts_have_their_words_and_exit_codes() {
+fn verdicts_have_names_and_exit_codes() {
     for (verdict, word, code) in [
         (Verdict::Valid, "valid", 0),
         (Verdict::Violated, "violated", 1),
@@ -50,7 +50,7 @@ fn one_line_per_invariant() {
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), broken().invariants.len() + 1);
     assert!(
-        lines[0].starts_with("LIN           violated     key 1 not linearizable (stale-read)"),
+        lines[0].starts_with("LIN           violated     Not linearizable on key 1 (stale-read)"),
         "{text}"
     );
     assert_eq!(lines.last(), Some(&"violated"));

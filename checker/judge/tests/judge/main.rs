@@ -1,4 +1,4 @@
-//! Each invariant on a history that holds it, one that breaks it, and one with nothing to look at.
+//! Tests each invariant with a history that satisfies it, one that violates it, and one with too little data.
 
 mod availability;
 mod build;
@@ -10,12 +10,12 @@ mod expiry;
 mod former_leader;
 mod groups;
 mod json;
-mod last_tries;
+mod last_attempts;
 mod objects;
-mod own;
 mod probes;
 mod queues;
 mod restart;
 mod rollout;
+mod self_checks;
 mod stored;
 mod under_faults;

@@ -32,7 +32,8 @@ pub fn judged(model: &str, path: &Path) -> Vec<InvariantVerdict> {
     judge_objects(&[history(model, path, "numbers")], &[began], &expectations).invariants
 }
 
-/// Operations one after the other: what was asked, and how it ended.
+/// Formats sequential operations as a history. Each has a function, an argument, an outcome, and the remaining fields
+/// of its completion.
 pub fn lines(operations: &[(&str, &str, &str, &str)]) -> String {
     let mut lines = String::new();
     for (place, (f, asked, kind, more)) in operations.iter().enumerate() {
@@ -45,9 +46,9 @@ pub fn lines(operations: &[(&str, &str, &str, &str)]) -> String {
 }
 
 #[test]
-fn each_model_finds_what_breaks_it_and_names_the_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+fn each_model_detects_violations_and_names_the_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     let gone = ("read", "null", "ok", r#""value":[]"#);
     let there = ("read", "null", "ok", r#""value":[1]"#);
     let add = ("add", "1", "ok", r#""value":true"#);
@@ -87,21 +88,21 @@ fn each_model_finds_what_breaks_it_and_names_the_file() {
             assert!(finding.explanation.starts_with("numbers: "));
             assert_eq!(finding.location.file.as_deref(), Some("histories/2.jsonl"));
             assert_eq!(finding.history.as_deref(), Some("histories/2.jsonl"));
-            // An operation goes by its invocation, which stands on an even place.
+            // Operations are identified by their invocations, which have even indices.
             assert!(finding.ops.iter().all(|op| op % 2 == 0), "{finding:?}");
             let (at_line, in_file) = ("(line ", " of histories/2.jsonl");
             let explanation = &finding.explanation;
             assert_eq!(explanation.contains(at_line), explanation.contains(in_file));
         }
     }
-    let missing = &judged("set", &folder.path().join("3.jsonl"))[0];
+    let missing = &judged("set", &directory.path().join("3.jsonl"))[0];
     assert_eq!(missing.verdict, Verdict::Inconclusive);
 }
 
 #[test]
-fn an_element_that_is_there_twice_explains_the_lengths_and_nothing_else() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+fn a_duplicate_element_explains_only_the_wrong_sizes() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     let add = |element| ("add", element, "ok", r#""value":null"#);
     // The first note has the format of released versions.
     let twice = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 2 times""#;
@@ -127,7 +128,7 @@ fn an_element_that_is_there_twice_explains_the_lengths_and_nothing_else() {
     };
     let duplicate = ("duplicate-elements".to_owned(), vec![4]);
     assert_eq!(findings(&known), std::slice::from_ref(&duplicate));
-    // An element that has disappeared is another matter.
+    // A missing element is a separate finding.
     let gone = ("read", "null", "ok", r#""value":[2]"#);
     let found = findings(&[&known[..], &[gone]].concat());
     assert_eq!(found.len(), 2, "{found:?}");
@@ -135,9 +136,9 @@ fn an_element_that_is_there_twice_explains_the_lengths_and_nothing_else() {
 }
 
 #[test]
-fn a_node_that_lacks_what_was_added_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+fn names_the_node_that_lost_an_element() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     let entry = |process, node, f, value: &str, answer: &str| {
         let head = format!(r#""key":5,"process":{process},"node":"{node}","f":"{f}""#);
         format!(
@@ -149,7 +150,7 @@ fn a_node_that_lacks_what_was_added_is_named() {
         entry(2, "n2", "add", "2", "2"),
         entry(3, "n3", "read", "null", "[1]"),
         entry(4, "n1", "read", "null", "[1,2]"),
-        // A node that was behind and has caught up has lost nothing.
+        // A node that lagged and then caught up has lost nothing.
         entry(5, "n2", "read", "null", "[]"),
         entry(6, "n2", "read", "null", "[2,1]"),
     ];
@@ -167,17 +168,17 @@ fn a_node_that_lacks_what_was_added_is_named() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].0, [2, 4]);
     let expected =
-        "numbers: n3 has lost 1 element, the first one 2 of set 5: its addition (line 3 of";
+        "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added (line 3 of";
     assert!(found[0].1.starts_with(expected), "{found:?}");
-    // Elsewhere elements may be removed.
+    // With other operations in the history, elements may have been removed.
     let removes = entry(7, "n1", "contains", "9", "false");
     assert_eq!(lost(all.concat() + &removes), []);
 }
 
 #[test]
-fn a_command_that_is_not_served_is_named_where_others_are() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+fn names_a_single_unserved_command() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     let mut text = String::new();
     for number in 0..40 {
         let (ns, command, kind) = match number % 2 {
@@ -206,15 +207,15 @@ fn a_command_that_is_not_served_is_named_where_others_are() {
         let history = history("set", &path, workload);
         assert_eq!(stored.object_history(&[history]), expected);
     }
-    let expected = "no TYPE (read of the numbers workload) succeeded since the run began";
+    let expected = "no TYPE (read of the numbers workload) succeeded since the start of the run";
     assert!(explanations[0].starts_with(expected), "{explanations:#?}");
 }
 
 #[test]
-fn a_late_read_may_be_behind_for_the_recovery_bound_and_sees_what_was_written() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
-    // What is done when (in seconds), to which value, and how it ends.
+fn an_eventually_consistent_read_may_lag_by_the_recovery_bound() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
+    // Each entry is the time in seconds, the function, the value and the outcome.
     let written = [
         (1, "write", 1, "ok"),
         (2, "write", 2, "ok"),
@@ -260,8 +261,8 @@ fn a_late_read_may_be_behind_for_the_recovery_bound_and_sees_what_was_written() 
 
 #[test]
 fn a_kind_of_operation_that_is_no_longer_served_is_unavailable() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("2.jsonl");
     let served = |until_s: u64| {
         let mut text = String::new();
         for second in 0..15 {
@@ -281,6 +282,6 @@ fn a_kind_of_operation_that_is_no_longer_served_is_unavailable() {
     assert_eq!(served(15), None);
     let unavailable = served(2).expect("nothing succeeds for 13 s");
     let explanation = &unavailable.findings[0].explanation;
-    let expected = "no change of the numbers workload succeeded after 1.000000 s";
+    let expected = "no write of the numbers workload succeeded after 1 s";
     assert!(explanation.starts_with(expected), "{explanation}");
 }

@@ -8,7 +8,7 @@ use keyquake_judge::{Expectations, FaultEffect, Judgement};
 use keyquake_record::{Downtime, Leadership, ProbeGap, ProbeLog, ProbeOperation, StarvedTime};
 
 use crate::build::{
-    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, modest, on,
+    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, small_expectations, on,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -47,7 +47,7 @@ fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
             gaps: nodes.iter().map(gap).collect(),
             downtimes: Vec::new(),
         }),
-        ..modest()
+        ..small_expectations()
     }
 }
 

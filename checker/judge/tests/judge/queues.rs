@@ -1,5 +1,5 @@
-//! The model of queues on simulated ones: a right queue is valid under any order of operations, lost answers and wrong
-//! clocks, and each defect has its anomaly.
+//! Tests the queue model against simulated queues. A correct queue is valid under any interleaving, lost responses
+//! and clock skew, and each defect causes its own anomaly.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +23,7 @@ enum Defect {
     HidesNothing,
     IgnoresAcknowledgements,
     IgnoresGroups,
-    /// Right, but its clock is sometimes a second ahead.
+    /// The queue is correct, but its clock is sometimes one second ahead.
     WrongClock,
 }
 
@@ -42,7 +42,7 @@ enum Request {
     Acknowledge { number: u64, receipt: u64 },
 }
 
-/// A client's operation takes three steps, between which others take theirs.
+/// The state of a client. An operation takes three steps, which interleave with the steps of other clients.
 enum ClientState {
     Idle,
     Invoked(Request),
@@ -54,7 +54,7 @@ struct Simulation {
     defect: Defect,
     is_fifo: bool,
     now_ms: u64,
-    /// Whether answers may be lost and sends be made.
+    /// Whether clients still send messages, and responses may be lost.
     is_busy: bool,
     queue: Vec<StoredMessage>,
     taken: BTreeSet<u64>,
@@ -89,7 +89,7 @@ impl Simulation {
         self.text += &format!("{line}\n");
     }
 
-    /// Carries out a request. Returns the deliveries, with their receipts.
+    /// Executes a request. Returns the deliveries, with their receipts.
     fn apply(&mut self, request: Request) -> Value {
         let clock_ms =
             self.now_ms + 1_000 * u64::from(self.is_busy && self.shows(Defect::WrongClock));
@@ -152,7 +152,7 @@ impl Simulation {
         }
     }
 
-    /// Clients work for 20 s, and then only take messages until `end_ms`.
+    /// Runs the full workload for 20 s, and then only drains the queue until `end_ms`.
     fn run(&mut self, end_ms: u64) {
         let client = |process| (process, ClientState::Idle, Vec::new());
         let mut clients = Vec::from_iter((0..CLIENTS).map(client));
@@ -235,8 +235,8 @@ fn judged(
         text: String::new(),
     };
     simulation.run(end_ms);
-    let folder = tempfile::tempdir().unwrap();
-    let history = history("visibility-queue", &folder.path().join("2.jsonl"), "queue");
+    let directory = tempfile::tempdir().unwrap();
+    let history = history("visibility-queue", &directory.path().join("2.jsonl"), "queue");
     fs::write(&history.path, simulation.text).unwrap();
     let expectations = Expectations {
         wrong_clocks: clocks.to_vec(),
@@ -251,7 +251,7 @@ fn anomalies(verdict: &InvariantVerdict) -> Vec<&str> {
 }
 
 #[test]
-fn a_right_queue_is_valid() {
+fn a_correct_queue_is_valid() {
     for seed in 0..40 {
         let verdict = judged(seed, seed % 2 == 0, Defect::None, 45_000, &[]);
         assert_eq!(verdict.verdict, Verdict::Valid, "seed {seed}: {verdict:?}");
@@ -290,7 +290,7 @@ fn a_message_is_lost_only_if_the_queue_was_seen_empty() {
 }
 
 #[test]
-fn timeouts_are_judged_by_the_clocks_of_the_nodes() {
+fn visibility_timeouts_allow_for_clock_skew() {
     let ahead = WrongClock {
         from_ns: 0,
         until_ns: 20_000 * MS,

@@ -6,14 +6,14 @@ use keyquake_judge::{MemberChange, Verdict, judge};
 use keyquake_record::FailedProcess;
 
 use crate::build::{
-    History, assert_inconclusive, assert_valid, assert_violated, modest, on, write,
+    History, assert_inconclusive, assert_valid, assert_violated, small_expectations, on, write,
 };
 
 /// How released versions recorded an exit without a status.
 const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 #[test]
-fn holds_when_killed_nodes_come_back() {
+fn holds_when_killed_nodes_recover() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -23,11 +23,11 @@ fn holds_when_killed_nodes_come_back() {
     let judgement = history.judged();
     assert_valid(&judgement, "ROL-RESTART");
     let reason = &on(&judgement, "ROL-RESTART").reason;
-    assert!(reason.contains("1 restart served"), "{reason}");
+    assert!(reason.contains("1 successful restart"), "{reason}");
 }
 
 #[test]
-fn is_broken_when_a_killed_node_does_not_come_back() {
+fn violated_when_a_killed_node_does_not_recover() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -38,7 +38,7 @@ fn is_broken_when_a_killed_node_does_not_come_back() {
 }
 
 #[test]
-fn is_broken_when_a_node_does_not_serve_after_a_fault_that_may_have_ended_it() {
+fn violated_when_a_node_does_not_serve_after_a_terminating_fault() {
     for name in ["restart", "full-disk"] {
         let mut history = History::new();
         history.ok(write(1, 10));
@@ -56,10 +56,10 @@ fn is_broken_when_a_node_does_not_serve_after_a_fault_that_may_have_ended_it() {
 }
 
 #[test]
-fn only_faults_that_always_end_nodes_count_as_restarts() {
+fn only_faults_that_always_terminate_nodes_count_as_restarts() {
     let mut history = History::new();
     history.ok(write(1, 10));
-    // A title may have details behind the name.
+    // A title may have details after the fault's name.
     let titles = ["kill", "restart like ext4, draw 8", "full-disk", "pause"];
     for (fault, name) in titles.into_iter().enumerate() {
         for step in [Armed, Effective, Healed] {
@@ -69,11 +69,11 @@ fn only_faults_that_always_end_nodes_count_as_restarts() {
     let judgement = history.judged();
     assert_valid(&judgement, "ROL-RESTART");
     let reason = &on(&judgement, "ROL-RESTART").reason;
-    assert!(reason.ends_with("2 restarts served"), "{reason}");
+    assert!(reason.ends_with("2 successful restarts"), "{reason}");
 }
 
 #[test]
-fn is_broken_when_a_node_ends_by_itself() {
+fn violated_when_a_node_exits_unexpectedly() {
     let mut history = History::new();
     history.ok(write(1, 10)).exit(1, "exited with code 1");
     let judgement = history.judged();
@@ -83,7 +83,7 @@ fn is_broken_when_a_node_ends_by_itself() {
         explanation.starts_with("n2 exited with code 1 at"),
         "{explanation}"
     );
-    // What its log says is quoted.
+    // The finding quotes the node's log.
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -92,7 +92,7 @@ fn is_broken_when_a_node_ends_by_itself() {
     let explanation = &on(&judgement, "ROL-RESTART").findings[0].explanation;
     assert!(
         explanation.starts_with("n2 exited with code 2 at")
-            && explanation.ends_with("Its log says: panic: tocommit(9) is out of range"),
+            && explanation.ends_with("Log: panic: tocommit(9) is out of range"),
         "{explanation}"
     );
 }
@@ -105,17 +105,17 @@ fn a_lost_exit_status_is_inconclusive() {
     let restart = on(&judgement, "ROL-RESTART");
     assert_eq!(restart.verdict, Verdict::Inconclusive);
     assert!(
-        restart.reason.contains("1 node ended"),
+        restart.reason.contains("The exit status of 1 node was lost"),
         "{}",
         restart.reason
     );
-    // A crash beside it stays one.
+    // A crash in the same run is still a violation.
     history.exit(0, "exited with code 2");
     assert_violated(&history.judged(), "ROL-RESTART", &["exit"]);
 }
 
 #[test]
-fn a_node_that_halts_by_right_is_no_restart_that_served() {
+fn an_expected_halt_is_not_a_successful_restart() {
     let mut history = History::new();
     history.ok(write(1, 10)).fault(3, Armed).fault(3, Effective);
     history.outcome("ROL-HALT", &["halts"], "halts");
@@ -126,7 +126,7 @@ fn a_node_that_halts_by_right_is_no_restart_that_served() {
     let judgement = history.judged();
     assert_valid(&judgement, "ROL-RESTART");
     let reason = &on(&judgement, "ROL-RESTART").reason;
-    assert!(reason.ends_with("0 restarts served"), "{reason}");
+    assert!(reason.ends_with("0 successful restarts"), "{reason}");
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
     let during_ns = history.events.last().unwrap().time_ns();
     history.fault_of("member", 0, Healed);
     let judged = |started_ns| {
-        let mut expectations = modest();
+        let mut expectations = small_expectations();
         expectations.member_changes.insert(
             0,
             MemberChange {
@@ -174,7 +174,7 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
 }
 
 #[test]
-fn says_nothing_of_a_history_without_events() {
-    let judgement = judge(&[], None, &modest()).judgement;
+fn omitted_for_an_empty_history() {
+    let judgement = judge(&[], None, &small_expectations()).judgement;
     assert!(judgement.invariant("ROL-RESTART").is_none());
 }

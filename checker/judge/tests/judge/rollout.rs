@@ -1,4 +1,4 @@
-//! ROL-*: outcomes of the operator's steps.
+//! ROL-*: the outcomes of operator steps.
 
 use keyquake_judge::Verdict;
 
@@ -16,7 +16,7 @@ fn judged(outcomes: &[(&[&str], &str)]) -> keyquake_judge::Judgement {
 }
 
 #[test]
-fn holds_when_every_outcome_is_one_that_may_be() {
+fn holds_when_every_outcome_is_allowed() {
     let judgement = judged(&[
         (
             &["accepted", "refused proposer-not-configured"],
@@ -30,12 +30,12 @@ fn holds_when_every_outcome_is_one_that_may_be() {
     let reason = &on(&judgement, GATE).reason;
     assert_eq!(
         reason,
-        "4 outcomes, each one that may be: 2 refused proposer-not-configured, 1 unchanged, 1 serves"
+        "4 outcomes as expected: 2 refused proposer-not-configured, 1 unchanged, 1 serves"
     );
 }
 
 #[test]
-fn is_broken_by_another_outcome_another_name_or_a_change() {
+fn violated_by_a_wrong_outcome_or_error_name() {
     for (expected, observed) in [
         (&["refused"][..], "accepted"),
         (&["refused ErrKEKMismatch"], "refused ErrNodeIDCollision"),
@@ -51,7 +51,7 @@ fn is_broken_by_another_outcome_another_name_or_a_change() {
 }
 
 #[test]
-fn is_inconclusive_where_an_outcome_is_unknown() {
+fn inconclusive_if_an_outcome_is_unknown() {
     for (expected, observed) in [
         (&["refused"][..], "indeterminate"),
         (&["accepted"], "failed"),
@@ -67,7 +67,7 @@ fn is_inconclusive_where_an_outcome_is_unknown() {
 }
 
 #[test]
-fn a_start_that_must_serve_is_a_matter_of_restarts() {
+fn start_outcomes_are_checked_by_rol_restart() {
     let mut history = History::new();
     history.ok(write(1, 10));
     history.outcome("ROL-RESTART", &["serves"], "serves");
@@ -80,6 +80,6 @@ fn a_start_that_must_serve_is_a_matter_of_restarts() {
 }
 
 #[test]
-fn says_nothing_where_no_step_was_done() {
+fn omitted_without_steps() {
     assert!(judged(&[]).invariant(GATE).is_none());
 }

@@ -1,14 +1,14 @@
-//! Histories of which little is in memory at once are judged like others.
+//! Checking a history in parts gives the same result as checking it in memory.
 
 use elle_rs::history::{Action, Key, Kind, Phase, Step, Value};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::build::{Begun, History};
+use crate::build::{OpenOperation, History};
 
 const KEYS: u64 = 5;
 
-/// Any list of the values appended so far: most of them contradict others.
+/// Returns a random prefix of the values appended so far. Most such reads contradict each other.
 fn list(random: &mut StdRng, appended: &[Value]) -> Vec<Value> {
     let length = random.random_range(0..=appended.len().min(4));
     appended[..length].to_vec()
@@ -56,12 +56,12 @@ fn action(random: &mut StdRng, value: Value, appended: &mut [Vec<Value>; 5]) -> 
 }
 
 #[test]
-fn whatever_clients_saw() {
+fn random_histories_have_the_same_verdict_in_memory_and_in_parts() {
     let mut violated = [0; 4];
     for seed in 0..150 {
         let random = &mut StdRng::seed_from_u64(seed);
         let mut history = History::new();
-        let mut open: Vec<Begun> = Vec::new();
+        let mut open: Vec<OpenOperation> = Vec::new();
         let mut appended: [Vec<Value>; 5] = Default::default();
         for value in 1..40 {
             if value == 30 {
@@ -79,7 +79,7 @@ fn whatever_clients_saw() {
                 history.end(&begun, kind);
             }
         }
-        // Judged from memory and from a file, which must say the same.
+        // This checks the history both in memory and from a file, and compares the results.
         let judgement = history.judged();
         for (count, id) in violated.iter_mut().zip(["LIN", "SSER", "DUR", "ERR"]) {
             let findings = judgement.invariant(id).map_or(0, |one| one.findings.len());

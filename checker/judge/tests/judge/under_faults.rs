@@ -1,4 +1,4 @@
-//! AVAIL while faults last that leave a majority alone. The recovery bound of these tests is 100 ms.
+//! AVAIL during faults that leave a majority intact. The recovery bound of these tests is 100 ms.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use keyquake_judge::{Expectations, FaultEffect, MemberChange};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
-    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, modest, on, write,
+    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, small_expectations, on, write,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
 const CUT_N1: &str = "cut n1→n2, n2→n1, n1→n3, n3→n1; measured: n1→n2 cut";
 
-/// A plan with three members, of which n1 leads.
+/// Returns the expectations for a cluster of three members, with n1 as the leader.
 fn planned() -> Expectations {
     Expectations {
         fault_effects: vec![
@@ -27,12 +27,12 @@ fn planned() -> Expectations {
             since_ns: 1,
             node: 0,
         }],
-        ..modest()
+        ..small_expectations()
     }
 }
 
-/// A fault of a node that lasts while clients go on, and operations at some nodes fail.
-struct Under {
+/// A fault on one node, during which clients keep running and the requests to some nodes fail.
+struct FaultScenario {
     fault: &'static str,
     node: u16,
     evidence: &'static str,
@@ -41,7 +41,7 @@ struct Under {
     unserved: &'static [u16],
 }
 
-const KILLED_N3: Under = Under {
+const KILLED_N3: FaultScenario = FaultScenario {
     fault: "kill",
     node: 2,
     evidence: "n3 is down",
@@ -50,7 +50,7 @@ const KILLED_N3: Under = Under {
     unserved: &ALL,
 };
 
-fn go_on(history: &mut History, for_ms: u64, unserved: &[u16]) {
+fn run_clients(history: &mut History, for_ms: u64, unserved: &[u16]) {
     for _ in 0..for_ms / 22 {
         let value = 100 + history.events.len() as u64;
         let begun = history.begin(write(1, value));
@@ -63,14 +63,14 @@ fn go_on(history: &mut History, for_ms: u64, unserved: &[u16]) {
     }
 }
 
-impl Under {
+impl FaultScenario {
     fn history(&self) -> History {
         let mut history = History::new();
-        go_on(&mut history, 300, &[]);
+        run_clients(&mut history, 300, &[]);
         for fault in 0..self.times {
             for step in [Armed, Effective, Healed] {
                 if step == Healed {
-                    go_on(&mut history, self.lasts_ms, self.unserved);
+                    run_clients(&mut history, self.lasts_ms, self.unserved);
                 }
                 history.fault_of(self.fault, fault, step);
                 if let Some(Event::Fault(event)) = history.events.last_mut() {
@@ -78,7 +78,7 @@ impl Under {
                     event.evidence = self.evidence.to_owned();
                 }
             }
-            go_on(&mut history, 300, &[]);
+            run_clients(&mut history, 300, &[]);
         }
         history
     }
@@ -89,28 +89,28 @@ impl Under {
 }
 
 #[test]
-fn a_majority_that_a_fault_leaves_alone_has_to_serve() {
+fn an_intact_majority_must_serve() {
     let judgement = KILLED_N3.judged(&planned());
     assert_violated(&judgement, "AVAIL", &["majority-unserved"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.starts_with("no change of the register workload succeeded from")
-            && explanation.contains("fault 0 (kill), begun at")
-            && explanation.contains("left a majority alone (n1, n2)"),
+        explanation.starts_with("no write of the register workload succeeded from")
+            && explanation.contains("fault 0 (kill) was active (started at")
+            && explanation.contains("while a majority (n1, n2) was intact"),
         "{explanation}"
     );
-    let served = Under {
+    let served = FaultScenario {
         unserved: &[2],
         ..KILLED_N3
     };
     assert_valid(&served.judged(&planned()), "AVAIL");
-    // Without the plan, or before faults had known effects, nothing is asked.
-    assert_valid(&KILLED_N3.judged(&modest()), "AVAIL");
+    // Without the plan or the effects of the faults, availability during faults is not checked.
+    assert_valid(&KILLED_N3.judged(&small_expectations()), "AVAIL");
 }
 
 #[test]
 fn each_node_of_the_majority_has_to_serve() {
-    let judgement = Under {
+    let judgement = FaultScenario {
         unserved: &[1, 2],
         ..KILLED_N3
     }
@@ -121,8 +121,8 @@ fn each_node_of_the_majority_has_to_serve() {
 }
 
 #[test]
-fn faults_that_are_too_short_to_judge_alone_are_added_up() {
-    let short = |times| Under {
+fn sums_the_outages_of_short_faults() {
+    let short = |times| FaultScenario {
         lasts_ms: 70,
         times,
         ..KILLED_N3
@@ -133,8 +133,8 @@ fn faults_that_are_too_short_to_judge_alone_are_added_up() {
 }
 
 #[test]
-fn behind_a_fault_of_the_leader_the_others_have_time_to_elect_one() {
-    let of_leader = |lasts_ms, times| Under {
+fn followers_have_time_to_elect_a_new_leader() {
+    let of_leader = |lasts_ms, times| FaultScenario {
         node: 0,
         lasts_ms,
         times,
@@ -146,8 +146,8 @@ fn behind_a_fault_of_the_leader_the_others_have_time_to_elect_one() {
 }
 
 #[test]
-fn a_slow_node_may_lead_and_then_nothing_is_asked_of_the_others() {
-    let slow = |node| Under {
+fn no_service_is_due_if_the_slow_node_may_be_the_leader() {
+    let slow = |node| FaultScenario {
         fault: "slow-cpu",
         node,
         ..KILLED_N3
@@ -163,7 +163,7 @@ fn a_slow_node_may_lead_and_then_nothing_is_asked_of_the_others() {
 
 #[test]
 fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
-    let cut = |evidence, unserved| Under {
+    let cut = |evidence, unserved| FaultScenario {
         fault: "partition-one",
         node: 0,
         evidence,
@@ -173,18 +173,18 @@ fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
     assert_valid(&cut(CUT_N1, &[0]).judged(&planned()), "AVAIL");
     let judgement = cut(CUT_N1, &ALL).judged(&planned());
     assert_violated(&judgement, "AVAIL", &["majority-unserved"]);
-    // Two nodes that only reach the third have a majority each: the leader's counts.
+    // If two nodes can only reach the third, each of them is in a majority. The leader's majority counts.
     let chain = "cut n1→n2, n2→n1; measured: n1→n2 cut";
     assert_valid(&cut(chain, &[1]).judged(&planned()), "AVAIL");
     let judgement = cut(chain, &[2]).judged(&planned());
     assert_violated(&judgement, "AVAIL", &["majority-unserved"]);
-    // Evidence that names no links leaves open which nodes a partition cuts off.
+    // If the evidence lists no links, it is unknown which nodes the partition isolates.
     assert_valid(&cut("a matrix", &ALL).judged(&planned()), "AVAIL");
 }
 
 #[test]
-fn steps_are_the_operators_matter() {
-    let step = Under {
+fn workloads_are_not_checked_during_steps() {
+    let step = FaultScenario {
         fault: "roll to 6f",
         ..KILLED_N3
     };
@@ -192,9 +192,9 @@ fn steps_are_the_operators_matter() {
 }
 
 #[test]
-fn only_members_with_a_vote_make_up_a_majority() {
+fn only_voters_count_toward_a_majority() {
     let mut history = History::new();
-    go_on(&mut history, 300, &[]);
+    run_clients(&mut history, 300, &[]);
     history.fault_of("member remove", 3, Armed);
     history.outcome("ROL-MEMBER", &["accepted"], "accepted");
     history.fault_of("member remove", 3, Healed);
@@ -221,14 +221,14 @@ fn only_members_with_a_vote_make_up_a_majority() {
         member_changes: BTreeMap::from([(3, MemberChange { node, votes })]),
         ..planned()
     };
-    // Of two members that are left, one is killed.
+    // One of the two remaining members is killed.
     let judged = |expectations: &Expectations| history.judged_by(expectations);
     assert_valid(&judged(&removed(1, false)), "AVAIL");
     assert_violated(&judged(&removed(1, true)), "AVAIL", &["majority-unserved"]);
 }
 
 #[test]
-fn what_only_a_starved_machine_shows_does_not_count() {
+fn an_outage_during_cpu_starvation_is_inconclusive() {
     let history = KILLED_N3.history();
     let starved = Expectations {
         starved: vec![StarvedTime {

@@ -1,4 +1,4 @@
-//! The times of a run without any fault or outage by design, in which operations must succeed.
+//! Finds the periods of a run without a fault or an outage by design. Operations must succeed in these periods.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,34 +9,36 @@ use crate::expectations::Expectations;
 use crate::outages::NodeOutages;
 use crate::run::Workload;
 
-/// A time without any fault.
-pub(crate) struct Calm {
-    /// Index of the event it begins with.
+/// A period in which no fault is active.
+pub(crate) struct FaultFreePeriod {
+    /// The index of the event that starts the period.
     pub from: u64,
     pub since_ns: u64,
-    pub what: String,
-    /// The fault that was healed then.
+    /// Describes that event, as a phrase that can follow "after".
+    pub start_event: String,
+    /// The fault whose healing started the period.
     pub fault: Option<u32>,
-    /// When the next fault is armed.
+    /// The time at which the next fault was armed.
     pub until_ns: Option<u64>,
-    /// When an operation of each workload had succeeded last before it.
+    /// The time of each workload's last success before the period.
     pub last_ns: [Option<u64>; Workload::ALL.len()],
-    /// Whether most of the nodes were hit since the calm before: they elect a leader and load anew.
+    /// Whether faults hit a majority of the nodes since the previous period. The nodes then need time to elect a
+    /// leader and reload their state.
     after_majority: bool,
-    /// How much longer than the recovery bound nodes may take to connect to each other again.
+    /// The time that nodes may need to reconnect to each other, in addition to the recovery bound.
     reconnect_ns: u64,
-    /// When an operation succeeded first in it.
+    /// The time of the first success in the period.
     served_ns: Option<u64>,
 }
 
-impl Calm {
-    /// How long operations may take to succeed again.
+impl FaultFreePeriod {
+    /// Returns how long the store may take to serve operations again.
     pub fn recovers_within_ns(&self, recovery_bound_ns: u64) -> u64 {
         recovery_bound_ns.saturating_add(self.reconnect_ns)
     }
 
-    /// How much of it service is missed for, until this moment. Behind a fault of most nodes, that begins
-    /// with the first success, or when the cluster had as long as it may take to recover.
+    /// Returns for how long service has been due in this period, up to `now_ns`. After a fault that hit a majority,
+    /// service is due from the first success or from the end of the recovery bound, whichever comes first.
     pub fn service_due_ns(&self, now_ns: u64, recovery_bound_ns: u64) -> u64 {
         let until_ns = self.until_ns.map_or(now_ns, |until| until.min(now_ns));
         let recovered_ns = self.since_ns.saturating_add(recovery_bound_ns);
@@ -50,36 +52,36 @@ impl Calm {
     }
 }
 
-/// Why operations may fail.
+/// A reason why operations may fail.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Disturbance {
     Fault(u32),
     Outage,
-    /// The machine had no time for the store's processes.
+    /// The store's processes were starved of CPU.
     Starved,
 }
 
-/// Finds the calms of a history, event by event.
+/// Finds the fault-free periods of a history, one event at a time.
 #[derive(Default)]
-pub(crate) struct Calms {
-    pub found: Vec<Calm>,
+pub(crate) struct FaultFreePeriods {
+    pub found: Vec<FaultFreePeriod>,
     active: BTreeSet<Disturbance>,
     last_ns: [Option<u64>; Workload::ALL.len()],
     nodes: BTreeSet<u16>,
-    /// Nodes that faults had hit since the last calm.
+    /// The nodes that faults have hit since the last fault-free period.
     hit: BTreeSet<u16>,
     outages: NodeOutages,
-    /// What is to come of the times in which the machine had no time for the store's processes.
+    /// The remaining times in which the store's processes were starved of CPU.
     starved: VecDeque<StarvedTime>,
 }
 
-impl Calms {
-    /// None yet. Times in which the machine was `starved` are none.
-    pub fn new(expectations: &Expectations, starved: &[StarvedTime]) -> Calms {
-        Calms {
+impl FaultFreePeriods {
+    /// Creates an empty list. The `starved` times are excluded from the fault-free periods.
+    pub fn new(expectations: &Expectations, starved: &[StarvedTime]) -> FaultFreePeriods {
+        FaultFreePeriods {
             outages: NodeOutages::new(expectations.max_backoff_ns),
             starved: starved.iter().copied().collect(),
-            ..Calms::default()
+            ..FaultFreePeriods::default()
         }
     }
 
@@ -93,8 +95,8 @@ impl Calms {
                 self.nodes.extend(op.node);
                 if op.kind == Kind::Ok {
                     self.last_ns[Workload::of(&op.action) as usize] = Some(op.time_ns);
-                    if let Some(calm) = self.found.last_mut().filter(|_| self.active.is_empty()) {
-                        calm.served_ns.get_or_insert(op.time_ns);
+                    if let Some(period) = self.found.last_mut().filter(|_| self.active.is_empty()) {
+                        period.served_ns.get_or_insert(op.time_ns);
                     }
                 }
             }
@@ -103,7 +105,7 @@ impl Calms {
             }
             Event::Outage(_) => {
                 if self.active.remove(&Disturbance::Outage) && self.active.is_empty() {
-                    self.begin(event, "the outage by design was over".to_owned(), None);
+                    self.begin(event, "the outage by design ended".to_owned(), None);
                 }
             }
             Event::Fault(fault) => match fault.step {
@@ -121,22 +123,22 @@ impl Calms {
                     if self.active.remove(&Disturbance::Fault(fault.fault))
                         && self.active.is_empty()
                     {
-                        let what = format!("fault {} ({}) was healed", fault.fault, fault.name);
-                        self.begin(event, what, Some(fault.fault));
+                        let start_event = format!("fault {} ({}) was healed", fault.fault, fault.name);
+                        self.begin(event, start_event, Some(fault.fault));
                     }
                 }
             },
-            // The operations of a workload may all stand in another history.
+            // The main history may have no operations, if all workloads use object histories.
             Event::Phase(phase) if phase.phase == Phase::Main => {
                 if self.found.is_empty() && self.active.is_empty() {
-                    self.begin(event, "the workloads began".to_owned(), None);
+                    self.begin(event, "the workloads started".to_owned(), None);
                 }
             }
             Event::Phase(_) | Event::Exit(_) | Event::Outcome(_) => {}
         }
     }
 
-    /// Ends and begins calms by the times in which the machine was starved, up to this event.
+    /// Applies the starved times up to this event, each of which interrupts the current period.
     fn starve(&mut self, event: &Event) {
         let now_ns = event.time_ns();
         while let Some(next) = self.starved.front().filter(|next| next.from_ns <= now_ns) {
@@ -147,22 +149,22 @@ impl Calms {
             }
             self.starved.pop_front();
             if self.active.remove(&Disturbance::Starved) && self.active.is_empty() {
-                // Any of them may have lost its leader.
+                // Any node may have lost its leader in the meantime.
                 self.hit.extend(&self.nodes);
-                let what = "the machine had time for the store again".to_owned();
-                self.begin(event, what, None);
+                let start_event = "the CPU starvation ended".to_owned();
+                self.begin(event, start_event, None);
             }
         }
     }
 
-    fn begin(&mut self, event: &Event, what: String, fault: Option<u32>) {
+    fn begin(&mut self, event: &Event, start_event: String, fault: Option<u32>) {
         self.nodes.extend(&self.hit);
         let after_majority = 2 * self.hit.len() > self.nodes.len();
         self.hit.clear();
-        self.found.push(Calm {
+        self.found.push(FaultFreePeriod {
             from: event.index(),
             since_ns: event.time_ns(),
-            what,
+            start_event,
             fault,
             until_ns: None,
             last_ns: self.last_ns,
@@ -178,9 +180,9 @@ impl Calms {
     fn end(&mut self, time_ns: u64, disturbance: Disturbance) {
         if self.active.insert(disturbance)
             && self.active.len() == 1
-            && let Some(calm) = self.found.last_mut()
+            && let Some(period) = self.found.last_mut()
         {
-            calm.until_ns.get_or_insert(time_ns);
+            period.until_ns.get_or_insert(time_ns);
         }
     }
 }

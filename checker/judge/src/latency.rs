@@ -1,8 +1,8 @@
-//! AVAIL: the store stays as fast as it was, whatever was done to it and whichever node leads.
+//! AVAIL: the store does not become slower, regardless of faults, steps and which node leads.
 //!
-//! Compared is how long the answers take in the calms of a run: at its end and its beginning, behind and before each
-//! fault or step, and under one leader and the others. A busy machine slows a store down for moments, and a store that
-//! has become slower is slow in each of them: what counts is the best moment of the slow time.
+//! The check compares latencies in fault-free periods: at the end of the run and at its start, after and before each
+//! fault or step, and under each leader and the other leaders. A busy host only causes temporary slowdowns, whereas a
+//! degraded store is slow all the time. The check therefore uses the fastest window of the slow period.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,35 +11,38 @@ use keyquake_invariants::Anomaly;
 use keyquake_record::{Leadership, StarvedTime};
 use rustc_hash::FxHashMap;
 
-use crate::calm::Calm;
+use crate::fault_free::FaultFreePeriod;
 use crate::finding::{Finding, Location};
+use crate::run::seconds;
+use crate::wording::grouped;
 
 const WINDOW_NS: u64 = 500_000_000;
-/// Operations that a fault held up are answered first, and new connections are slow.
+/// The time that is skipped at the start of a fault-free period. Requests that the fault delayed complete first, and
+/// new connections are slow.
 const SETTLED_NS: u64 = 1_000_000_000;
-/// Fewer answers in a window say nothing: it is taken together with the next.
-const ANSWERS_MIN: u64 = 10;
-/// The fewest windows that are compared with others, and the most at each end of a run.
+/// The minimum number of responses in a window. A window with fewer is merged with the next one.
+const RESPONSES_MIN: u64 = 10;
+/// The minimum number of windows in a comparison, and the maximum number at each end of a run.
 const COMPARED: (usize, usize) = (4, 10);
-/// A wait is slow if it is this many times that of the beginning, and also this much longer: below that, a busy
-/// machine makes as much of a difference.
+/// A slowdown is certain if the latency has grown by the factor `TIMES`, and also by `LONGER_NS`. A busy host can
+/// cause smaller differences.
 const TIMES: u64 = 3;
 const LONGER_NS: u64 = 50_000_000;
 /// A smaller increase is suspicious if the median is this many times as long, and this much longer. Other users of the
 /// disk can cause that too, so the run is inconclusive.
 const SUSPICIOUS: (u64, u64) = (10, 5_000_000);
 
-/// The answers to clients in a window.
+/// The responses to clients in a window.
 #[derive(Clone, Copy, Default)]
-struct Answers {
+struct Responses {
     waited_ns: u64,
     successes: u64,
     all: u64,
     windows: u64,
 }
 
-impl Answers {
-    fn add(&mut self, other: Answers) {
+impl Responses {
+    fn add(&mut self, other: Responses) {
         self.waited_ns += other.waited_ns;
         self.successes += other.successes;
         self.all += other.all;
@@ -55,25 +58,25 @@ impl Answers {
     }
 }
 
-/// The answers of the cluster, or of a node, by window.
-type Windows = BTreeMap<u64, Answers>;
+/// The responses of the cluster or of one node, by window number.
+type Windows = BTreeMap<u64, Responses>;
 
-/// Collects the answers of a run, operation by operation.
+/// Collects the latencies of a run, one operation at a time.
 #[derive(Default)]
-pub(crate) struct Pace {
-    /// Times in which the machine was busy, so that answers took longer.
+pub(crate) struct LatencyTracker {
+    /// The times in which the host was busy, which increases latency.
     busy: Vec<StarvedTime>,
     is_over: bool,
-    /// By process, when its operation was invoked.
+    /// The invocation time of each process's current operation.
     open: FxHashMap<u32, u64>,
     all: Windows,
     nodes: BTreeMap<u16, Windows>,
 }
 
-/// A store, or one of its nodes, that has become slower.
+/// A slowdown of the store or of one of its nodes.
 pub(crate) struct Slowdown {
     node: Option<u16>,
-    /// When the slow moments began.
+    /// The start of the slow period.
     since_ns: u64,
     when: Compared,
     before: Speed,
@@ -82,13 +85,13 @@ pub(crate) struct Slowdown {
     pub is_certain: bool,
 }
 
-/// The times that are compared.
+/// The two periods that are compared.
 #[derive(Clone, Copy)]
 enum Compared {
     Ends,
-    /// Behind a fault or step, and before it.
+    /// The periods after and before a fault or step.
     Change,
-    /// While this node led, and while others did.
+    /// The periods in which this node led, and in which other nodes led.
     Leader(u16),
 }
 
@@ -98,22 +101,22 @@ struct Speed {
     per_second: u64,
 }
 
-impl Pace {
-    /// Answers in these times are not compared.
-    pub fn without(busy: &[StarvedTime]) -> Pace {
-        Pace {
+impl LatencyTracker {
+    /// Creates a tracker that ignores the responses in the `busy` times.
+    pub fn without(busy: &[StarvedTime]) -> LatencyTracker {
+        LatencyTracker {
             busy: busy.to_vec(),
-            ..Pace::default()
+            ..LatencyTracker::default()
         }
     }
 
-    /// Final reads come as fast as they can be answered, and are not compared.
+    /// Stops collecting after the main phase. Final reads are sent as fast as possible, so they are not comparable.
     pub fn phase(&mut self, phase: Phase) {
         self.is_over |= phase != Phase::Main;
     }
 
-    /// Takes the next operation; `calm` is the last that has begun.
-    pub fn operation(&mut self, op: &Op, calm: Option<&Calm>) {
+    /// Processes the next operation. `period` is the most recent fault-free period.
+    pub fn operation(&mut self, op: &Op, period: Option<&FaultFreePeriod>) {
         if self.is_over {
             return;
         }
@@ -124,18 +127,18 @@ impl Pace {
         let Some(invoked_ns) = self.open.remove(&op.process) else {
             return;
         };
-        let is_calm = |calm: &Calm| {
-            invoked_ns >= calm.since_ns + SETTLED_NS
-                && calm.until_ns.is_none_or(|until| op.time_ns <= until)
+        let is_fault_free = |period: &FaultFreePeriod| {
+            invoked_ns >= period.since_ns + SETTLED_NS
+                && period.until_ns.is_none_or(|until| op.time_ns <= until)
         };
         let next = self.busy.partition_point(|time| time.until_ns < invoked_ns);
         let is_busy = |time: &StarvedTime| time.from_ns <= op.time_ns;
-        if !calm.is_some_and(is_calm) || self.busy.get(next).is_some_and(is_busy) {
+        if !period.is_some_and(is_fault_free) || self.busy.get(next).is_some_and(is_busy) {
             return;
         }
         let window = op.time_ns / WINDOW_NS;
-        let answer = Answers {
-            // A node that does not answer is no slow one.
+        let response = Responses {
+            // Failed requests don't count, because an unresponsive node is unavailable rather than slow.
             waited_ns: if op.kind == Kind::Ok {
                 op.time_ns - invoked_ns
             } else {
@@ -147,27 +150,28 @@ impl Pace {
         };
         let of_node = op.node.map(|node| self.nodes.entry(node).or_default());
         for windows in [Some(&mut self.all), of_node].into_iter().flatten() {
-            let answers = windows.entry(window).or_insert(Answers {
+            let responses = windows.entry(window).or_insert(Responses {
                 windows: 1,
-                ..Answers::default()
+                ..Responses::default()
             });
-            answers.add(answer);
+            responses.add(response);
         }
     }
 
-    /// Whether the store has become slower, or else one of its nodes. `changes` are the times at which faults and steps
-    /// were over.
+    /// Returns a slowdown of the store, or else of one of its nodes. `changes` are the times at which faults and
+    /// steps ended.
     pub fn slowdown(&self, changes: &[u64], leaders: &[Leadership]) -> Option<Slowdown> {
         let all = enough(&self.all);
         let ends_of_all = ends(&all).map(|(first, last)| (Compared::Ends, first, last));
         let changes = changes.iter().map(|change_ns| {
-            let (before, behind) = all.split_at(all.partition_point(|(at, _)| at < change_ns));
-            let last = |windows: &[(u64, Answers)]| {
+            let (before, later) = all.split_at(all.partition_point(|(at, _)| at < change_ns));
+            let last = |windows: &[(u64, Responses)]| {
                 windows[windows.len().saturating_sub(COMPARED.1)..].to_vec()
             };
-            // A slow time lasts to the end of the run; the middle of a long one is left out.
-            let mut after = behind[..behind.len().min(COMPARED.1)].to_vec();
-            after.extend(last(&behind[after.len()..]));
+            // A slowdown must last until the end of the run. Only the first and last windows of a long one are
+            // compared.
+            let mut after = later[..later.len().min(COMPARED.1)].to_vec();
+            after.extend(last(&later[after.len()..]));
             (Compared::Change, last(before), after)
         });
         let nodes: BTreeSet<u16> = leaders.iter().map(|leader| leader.node).collect();
@@ -188,7 +192,8 @@ impl Pace {
         let nodes: Vec<_> = nodes
             .filter_map(|(node, windows)| Some((*node, ends(&enough(windows))?)))
             .collect();
-        // Followers are slower than the leader, and which node leads may have changed.
+        // Followers are slower than the leader, and the leader may have changed. The slowest node is therefore the
+        // baseline.
         let firsts = nodes.iter().map(|(_, (first, _))| median(first));
         let before = firsts.max_by_key(|speed| speed.wait_ns);
         let of_nodes = nodes
@@ -200,25 +205,25 @@ impl Pace {
     }
 }
 
-/// Windows with the time at which each began.
-type Timed = Vec<(u64, Answers)>;
+/// A list of windows, each with its start time.
+type Timed = Vec<(u64, Responses)>;
 
-/// The windows with enough answers to be compared.
+/// Merges consecutive windows until each has enough responses to be compared.
 fn enough(windows: &Windows) -> Timed {
-    let (mut enough, mut since_ns, mut open) = (Timed::new(), 0, Answers::default());
+    let (mut enough, mut since_ns, mut open) = (Timed::new(), 0, Responses::default());
     for (at, one) in windows {
         if open.all == 0 {
             since_ns = at * WINDOW_NS;
         }
         open.add(*one);
-        if open.all >= ANSWERS_MIN {
+        if open.all >= RESPONSES_MIN {
             enough.push((since_ns, std::mem::take(&mut open)));
         }
     }
     enough
 }
 
-/// The windows at the beginning and at the end that are compared; `None` if there are too few.
+/// Returns the first and the last windows to compare, or `None` if there are too few.
 fn ends(enough: &Timed) -> Option<(Timed, Timed)> {
     let (min, max) = COMPARED;
     let compared = (enough.len() / 3).min(max);
@@ -228,7 +233,7 @@ fn ends(enough: &Timed) -> Option<(Timed, Timed)> {
     })
 }
 
-fn median(windows: &[(u64, Answers)]) -> Speed {
+fn median(windows: &[(u64, Responses)]) -> Speed {
     let middle = |mut values: Vec<u64>| {
         values.sort_unstable();
         values.get(values.len() / 2).copied().unwrap_or_default()
@@ -242,10 +247,10 @@ fn median(windows: &[(u64, Answers)]) -> Speed {
 fn slower(
     (node, when): (Option<u16>, Compared),
     before: Speed,
-    last: &[(u64, Answers)],
+    last: &[(u64, Responses)],
 ) -> Option<Slowdown> {
     let after = median(last);
-    // Under more load any store is slower.
+    // Higher latency is expected if the throughput has increased.
     if after.per_second > before.per_second * 5 / 4 {
         return None;
     }
@@ -270,25 +275,25 @@ impl Slowdown {
             .node
             .map_or("the store".to_owned(), |node| words::node(node).to_string());
         let ms = |speed: Speed| speed.wait_ns / 1_000_000;
-        let since = words::time(self.since_ns);
+        let since = seconds(self.since_ns);
         let (when, other) = match self.when {
-            Compared::Ends => (format!("from {since} on"), "at the beginning"),
+            Compared::Ends => (format!("from {since} on"), "at the start of the run"),
             Compared::Change => (
-                format!("from {since} on, behind a fault or step,"),
+                format!("from {since} on, after a fault or step,"),
                 "before it",
             ),
             Compared::Leader(node) => {
-                let while_it_led = format!("from {since} on, while {} led,", words::node(node));
+                let while_it_led = format!("from {since} on, while {} was the leader,", words::node(node));
                 (while_it_led, "under other leaders")
             }
         };
         let explanation = format!(
-            "{what} has become slower: {when} clients waited {} ms for each success, and {} ms {other}; {} \
-             operations succeeded per second, and {} then. No fault was active at these times",
+            "{what} became slower: {when} the latency was {} ms, compared with {} ms {other}. The throughput was \
+             {} operations per second, compared with {}. No fault was active in either period",
             ms(self.after),
             ms(self.before),
-            self.after.per_second,
-            self.before.per_second,
+            grouped(self.after.per_second),
+            grouped(self.before.per_second),
         );
         Finding {
             anomaly: Anomaly::Slower.into(),

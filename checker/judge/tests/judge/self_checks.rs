@@ -6,7 +6,7 @@ use elle_rs::history::{Event, Kind, Phase};
 use keyquake_judge::{Expectations, Verdict, judge};
 
 use crate::build::{
-    History, append, assert_inconclusive, assert_valid, assert_violated, list, modest, on, read,
+    History, append, assert_inconclusive, assert_valid, assert_violated, list, small_expectations, on, read,
     write,
 };
 
@@ -24,12 +24,12 @@ fn history_holds() {
 fn change(history: &mut History, at: usize, change: impl Fn(&mut elle_rs::history::Op)) {
     match &mut history.events[at] {
         Event::Op(op) => change(op),
-        other => panic!("{other:?} is no operation"),
+        other => panic!("{other:?} is not an operation"),
     }
 }
 
 #[test]
-fn history_is_broken_in_each_way() {
+fn detects_each_kind_of_malformed_history() {
     let build = || {
         let mut history = History::new();
         history
@@ -65,7 +65,7 @@ fn history_is_broken_in_each_way() {
 }
 
 #[test]
-fn what_cannot_be_paired_says_so_everywhere() {
+fn an_unpaired_event_makes_all_consistency_checks_inconclusive() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -80,24 +80,24 @@ fn what_cannot_be_paired_says_so_everywhere() {
 }
 
 #[test]
-fn a_history_without_its_end_is_never_valid_and_can_be_violated() {
+fn an_incomplete_history_can_be_violated_but_not_valid() {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(write(1, 11));
-    assert_inconclusive(&history.judged_as_is(), "SELF-HISTORY", "cut short");
+    assert_inconclusive(&history.judged_as_is(), "SELF-HISTORY", "was interrupted");
     let torn = TornTail {
         offset: 4_000,
         bytes: 17,
     };
-    let judgement = judge(&history.events, Some(&torn), &modest()).judgement;
+    let judgement = judge(&history.events, Some(&torn), &small_expectations()).judgement;
     assert_inconclusive(
         &judgement,
         "SELF-HISTORY",
-        "17 bytes from byte 4000 on were cut",
+        "discarded 17 bytes at offset 4000",
     );
     assert_eq!(judgement.stats.torn, Some(torn));
     history.ok(read(1, Some(10)));
     assert_violated(&history.judged_as_is(), "LIN", &["stale-read"]);
-    let empty = judge(&[], None, &modest()).judgement;
+    let empty = judge(&[], None, &small_expectations()).judgement;
     assert_eq!(empty.verdict, Verdict::Inconclusive);
     assert_inconclusive(&empty, "SELF-NONEMPTY", "no operation");
 }
@@ -112,37 +112,37 @@ fn nonempty_holds() {
     let expectations = Expectations {
         min_contended_per_workload: 1,
         planned_faults: Some(1),
-        ..modest()
+        ..small_expectations()
     };
     let judgement = judge(&history.events, None, &expectations).judgement;
     assert_valid(&judgement, "SELF-NONEMPTY");
     assert!(
         on(&judgement, "SELF-NONEMPTY")
             .reason
-            .contains("1 faults took effect")
+            .contains("1 fault took effect")
     );
 }
 
 #[test]
-fn faults_that_were_asked_for_and_not_tried_are_named() {
+fn reports_requested_faults_that_were_not_injected() {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(read(1, Some(10)));
     history.phase(Phase::End);
     let mut expectations = Expectations {
         planned_faults: Some(0),
-        ..modest()
+        ..small_expectations()
     };
     let judgement = judge(&history.events, None, &expectations).judgement;
     assert_valid(&judgement, "SELF-NONEMPTY");
     let reason = &on(&judgement, "SELF-NONEMPTY").reason;
-    assert!(reason.ends_with("; no fault was tried"), "{reason}");
+    assert!(reason.ends_with("; no fault was injected"), "{reason}");
     expectations.untried = Some("not tried: `pause`".to_owned());
     let judgement = judge(&history.events, None, &expectations).judgement;
     assert_inconclusive(&judgement, "SELF-NONEMPTY", "not tried: `pause`");
 }
 
 #[test]
-fn nonempty_says_what_is_lacking() {
+fn nonempty_lists_what_is_missing() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
@@ -162,17 +162,17 @@ fn nonempty_says_what_is_lacking() {
     let expectations = Expectations {
         min_contended_per_workload: 1,
         planned_faults: Some(4),
-        ..modest()
+        ..small_expectations()
     };
     let judgement = judge(&history.events, None, &expectations).judgement;
     for words in [
-        "register: 1 operations succeeded, of at least 2",
-        "register: 0 reads succeeded, of at least 1",
-        "append: 0 operations met another on their key, of at least 1",
-        "fault 0 (kill) was not seen to take effect",
-        "fault 1 (kill) was not healed",
-        "fault 2 (kill) lost its effect",
-        "planned fault 3 never came",
+        "register: 1 successful operation (minimum 2)",
+        "register: 0 successful reads (minimum 1)",
+        "append: 0 contended operations (minimum 1)",
+        "Fault 0 (kill) had no observable effect",
+        "Fault 1 (kill) did not heal",
+        "Fault 2 (kill) did not stay in effect",
+        "The run ended before planned fault 3",
     ] {
         assert_inconclusive(&judgement, "SELF-NONEMPTY", words);
     }

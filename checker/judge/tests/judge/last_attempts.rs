@@ -1,11 +1,11 @@
-//! Stored histories that call the answer to a last try definite.
+//! Stored histories that record the failure of a last attempt as a definite failure.
 
 use elle_rs::history::{Event, Kind};
 use keyquake_judge::Judgement;
 
 use crate::build::{History, append, assert_valid, assert_violated, list, on, read, write};
 
-/// A write and an append that failed with this error, and are read all the same.
+/// Checks a history in which a write and an append fail with this error, but their values are read anyway.
 fn read_though_failed(error: &str) -> Judgement {
     let mut history = History::new();
     history.ok(write(1, 40)).ok(append(2, 50));
@@ -13,7 +13,7 @@ fn read_though_failed(error: &str) -> Judgement {
         let begun = history.begin(action);
         history.end(&begun, Kind::Fail);
         let Some(Event::Op(op)) = history.events.last_mut() else {
-            panic!("an operation failed");
+            panic!("the last event should be the failure");
         };
         op.error = Some(error.to_owned());
     }
@@ -22,7 +22,7 @@ fn read_though_failed(error: &str) -> Judgement {
 }
 
 #[test]
-fn a_last_try_that_failed_says_nothing_of_those_before() {
+fn a_failed_last_attempt_is_indeterminate() {
     for error in [
         "write-conflict: grpc Unknown: write conflict",
         "cutover-barrier: ERR raft engine: envelope cutover in progress",
@@ -38,7 +38,7 @@ fn a_last_try_that_failed_says_nothing_of_those_before() {
 }
 
 #[test]
-fn a_request_that_is_refused_by_its_form_never_takes_effect() {
+fn an_invalid_request_must_not_take_effect() {
     let judgement = read_though_failed("invalid-request: grpc Unknown: invalid request");
     assert_violated(&judgement, "ERR", &["dirty-read", "G1a"]);
     assert!(
@@ -49,12 +49,12 @@ fn a_request_that_is_refused_by_its_form_never_takes_effect() {
 }
 
 #[test]
-fn a_process_goes_on_after_such_a_failure() {
+fn a_process_may_continue_after_a_failed_last_attempt() {
     let mut history = History::new();
     let begun = history.begin(write(1, 60));
     history.end(&begun, Kind::Fail);
     let Some(Event::Op(op)) = history.events.last_mut() else {
-        panic!("an operation failed");
+        panic!("the last event should be the failure");
     };
     op.error = Some("write-conflict: ERR write conflict".to_owned());
     let process = op.process;

@@ -1,0 +1,38 @@
+//! Describes responses with a value that no client wrote.
+//!
+//! Clients record such a response as a sentinel that no workload writes, with a note about the actual bytes. Findings
+//! quote the note instead of the sentinel.
+
+use elle_rs::Finding;
+use elle_rs::history::Value;
+
+use crate::run::Run;
+
+/// The sentinel that clients record for an invalid value.
+const RECORDED: Value = Value::MAX;
+/// The text that replaces the sentinel in explanations.
+const DESCRIPTION: &str = "an invalid value";
+
+/// Replaces the sentinel in a finding's explanation, and appends the client's note from the finding's operations.
+pub(crate) fn name(run: &Run<'_>, finding: Finding) -> Finding {
+    if !finding.explanation.contains(&RECORDED.to_string()) {
+        return finding;
+    }
+    let is_named = |op: u64| finding.ops.contains(&op);
+    let mut named = run.operations().filter(|one| is_named(one.invocation.index));
+    let note = named.find_map(|one| one.response?.error.as_deref());
+    let mut finding = without_sentinel(finding.clone());
+    if let Some((_, message)) = note.and_then(|note| note.split_once(": ")) {
+        finding.explanation += &format!("; the client {message}");
+    }
+    finding
+}
+
+/// Replaces the sentinel in a finding's explanation. Use this if the clients' notes are not available.
+pub(crate) fn without_sentinel(finding: Finding) -> Finding {
+    let explanation = finding.explanation.replace(&RECORDED.to_string(), DESCRIPTION);
+    Finding {
+        explanation,
+        ..finding
+    }
+}
