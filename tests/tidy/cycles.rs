@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Where a module lies in its crate: `["txn", "judge"]`.
+/// The path of a module within its crate, such as `["txn", "judge"]`.
 type Module = Vec<String>;
 
 /// The direct imports of each module.
@@ -84,7 +84,7 @@ fn reachable<'a>(imports: &Imports<'a>, from: &'a [String]) -> BTreeSet<&'a [Str
     reached
 }
 
-/// The crate's `src` folder and the module that a file is.
+/// Returns the `src` directory of a file's crate, and the path of the module that the file defines.
 fn place(path: &Path) -> Option<(PathBuf, Module)> {
     let words: Vec<&str> = path.iter().filter_map(|word| word.to_str()).collect();
     let src = words.iter().position(|&word| word == "src")?;
@@ -99,7 +99,7 @@ fn place(path: &Path) -> Option<(PathBuf, Module)> {
     Some((words[..=src].iter().collect(), module))
 }
 
-/// Unit tests may import what they like.
+/// Strips the unit tests, whose imports are not restricted.
 fn without_tests(text: &str) -> &str {
     text.split("#[cfg(test)]").next().unwrap_or(text)
 }
@@ -133,7 +133,7 @@ fn uses(module: &Module, text: &str) -> Vec<Module> {
     paths
 }
 
-/// The paths inside the crate that a file names.
+/// Returns the paths that a file uses to refer to items of its own crate.
 fn paths(module: &Module, text: &str) -> Vec<Module> {
     let code: String = text
         .lines()
@@ -154,7 +154,7 @@ fn paths(module: &Module, text: &str) -> Vec<Module> {
     paths
 }
 
-/// Reads `a::{b::C, d}`, and gives what is behind it.
+/// Parses a use tree such as `a::{b::C, d}` into `paths`, and returns the remaining text.
 fn tree<'a>(text: &'a str, mut base: Module, paths: &mut Vec<Module>) -> &'a str {
     let mut rest = text.trim_start();
     loop {
@@ -173,7 +173,7 @@ fn tree<'a>(text: &'a str, mut base: Module, paths: &mut Vec<Module>) -> &'a str
                 while !rest.trim_start().starts_with('}') && !rest.is_empty() {
                     rest = tree(rest, base.clone(), paths).trim_start();
                     rest = rest.strip_prefix(',').unwrap_or(rest);
-                    // After a comma follows another import, or the braces contain other code.
+                    // A comma is followed by another import, unless the braces enclose ordinary code.
                     if !rest.trim_start().starts_with(|letter: char| {
                         letter.is_alphanumeric() || "_{}*".contains(letter)
                     }) {

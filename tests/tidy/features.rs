@@ -1,11 +1,12 @@
-//! The program and its tests use their dependencies with the same features: else each would compile them anew.
+//! Checks that the binary and the tests enable the same features of their dependencies. Otherwise, Cargo would
+//! compile those dependencies twice.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
 use super::{assert_none, root};
 
-/// Each dependency with its features, of those that edges of this kind lead to.
+/// Returns each dependency with its features, as `cargo tree` lists them with these extra arguments.
 fn dependencies(of: &[&str]) -> BTreeSet<String> {
     let listing = Command::new(env!("CARGO"))
         .args(["tree", "--offline", "--locked", "--no-dedupe"])
@@ -21,7 +22,7 @@ fn dependencies(of: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_program_and_its_tests_share_one_build() {
+fn binary_and_tests_share_one_build() {
     let of_program = dependencies(&["--edges", "normal,build"]);
     let of_tests = dependencies(&["--edges", "normal,build,dev", "--workspace"]);
     assert!(of_program.len() > 100, "{of_program:?}");
@@ -29,7 +30,7 @@ fn the_program_and_its_tests_share_one_build() {
     assert_none(
         differ
             .map(|one| {
-                format!("the tests use this with more features; name them in Cargo.toml: {one}")
+                format!("the tests enable more features of this dependency; add them to Cargo.toml: {one}")
             })
             .collect(),
     );

@@ -1,13 +1,13 @@
-//! The code of the protocols is generated once and stands in the repository, so that no build needs the
-//! generator. This compares it with the protocol files. After a change of theirs, run
-//! `KEYQUAKE_WRITE_CODE=1 cargo test --release --workspace --test tidy`.
+//! Checks that the checked-in protobuf code matches the `.proto` files. The code is checked in so that builds do not
+//! need the generator. After changing a `.proto` file, run `KEYQUAKE_WRITE_CODE=1 cargo test --release --workspace
+//! --test tidy`.
 
 use std::fs;
 
 use super::root;
 
 #[test]
-fn generated_code_is_that_of_the_protocol_files() {
+fn generated_code_is_up_to_date() {
     for (folder, protocols, package) in [
         ("node/proto", &["node.proto"][..], "keyquake.node"),
         ("systems/wire/proto", &["kv.proto", "encryption.proto"], "_"),
@@ -15,7 +15,7 @@ fn generated_code_is_that_of_the_protocol_files() {
     ] {
         let folder = root().join(folder);
         let files = protox::compile(protocols, [&folder]).expect("the protocol files are valid");
-        let made = tempfile::tempdir().expect("a temporary folder");
+        let made = tempfile::tempdir().expect("a temporary directory");
         tonic_prost_build::configure()
             .bytes(".")
             .out_dir(made.path())
@@ -29,7 +29,7 @@ fn generated_code_is_that_of_the_protocol_files() {
         let stored_code = fs::read_to_string(&stored).unwrap_or_default();
         assert!(
             stored_code == made,
-            "{} is not what the protocol files say: see the top of {}",
+            "{} does not match its .proto files; see the top of {} for how to regenerate it",
             stored.display(),
             file!()
         );

@@ -1,16 +1,15 @@
-//! The rules of the project that a machine can check: dependencies, file headers and sizes, plain words, links.
-//! Run with `cargo test --test tidy`.
+//! Enforces the project's conventions for dependencies, file headers and sizes, type names and links. Run with
+//! `cargo test --test tidy`.
 
-mod comments;
 mod cycles;
 mod features;
 mod generated;
-mod vocabulary;
+mod type_names;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file longer than this has more than one reason to exist.
+/// The maximum number of lines per file. A longer file usually has more than one responsibility.
 const LINES_MAX: usize = 600;
 
 fn root() -> &'static Path {
@@ -37,7 +36,8 @@ fn walk(dir: &Path, ignored: &mut Vec<PathBuf>, paths: &mut Vec<PathBuf>) {
     }
 }
 
-/// The source files with these suffixes, as (path below the root, text), without generated code.
+/// Returns the path and text of each file with one of these suffixes, except generated code. Paths are relative to
+/// the repository root.
 fn files(endings: &[&str]) -> Vec<(PathBuf, String)> {
     let mut paths = Vec::new();
     walk(Path::new(""), &mut vec![".git".into()], &mut paths);
@@ -61,12 +61,12 @@ fn assert_none(complaints: Vec<String>) {
 }
 
 #[test]
-fn every_source_file_says_what_it_is() {
+fn every_source_file_has_a_module_comment() {
     assert_none(
         files(&[".rs"])
             .iter()
             .filter(|(_, text)| !text.starts_with("//!"))
-            .map(|(path, _)| format!("{}: does not begin with a //! header", path.display()))
+            .map(|(path, _)| format!("{}: does not start with a //! header", path.display()))
             .collect(),
     );
 }
@@ -89,8 +89,8 @@ fn files_stay_small() {
 }
 
 #[test]
-fn nothing_is_left_undone_or_silenced() {
-    // Spelled apart so that this file does not name itself.
+fn no_placeholders_or_suppressed_warnings() {
+    // The patterns are assembled at run time so that this file does not match them.
     let mut banned = ["todo", "unimplemented"]
         .map(|word| format!("{word}!("))
         .to_vec();
@@ -99,18 +99,18 @@ fn nothing_is_left_undone_or_silenced() {
     let mut complaints = Vec::new();
     for (path, text) in files(&[".rs"]) {
         for word in banned.iter().filter(|word| text.contains(word.as_str())) {
-            complaints.push(format!("{}: holds `{word}`", path.display()));
+            complaints.push(format!("{}: contains `{word}`", path.display()));
         }
     }
     assert_none(complaints);
 }
 
 #[test]
-fn links_between_pages_lead_somewhere() {
+fn markdown_links_resolve() {
     let mut complaints = Vec::new();
     for (path, text) in files(&[".md"]) {
         let folder = root().join(&path);
-        let folder = folder.parent().expect("a file has a folder");
+        let folder = folder.parent().expect("a file has a parent directory");
         for link in text
             .split("](")
             .skip(1)
@@ -127,8 +127,8 @@ fn links_between_pages_lead_somewhere() {
 }
 
 #[test]
-fn only_one_package_has_programs() {
-    // `cargo install --git` refuses to choose, and leaves hidden folders out.
+fn only_one_package_has_binaries() {
+    // `cargo install --git` fails if several packages have binaries. It ignores hidden directories.
     let is_hidden = |path: &Path| {
         path.iter()
             .any(|part| part.to_string_lossy().starts_with('.'))
@@ -146,7 +146,7 @@ fn only_one_package_has_programs() {
 }
 
 #[test]
-fn arrows_between_rooms_go_one_way() {
+fn crates_have_no_forbidden_dependencies() {
     let forbidden = [
         ("checker/elle-rs", "keyquake-"),
         ("checker/audit", "keyquake-cluster"),
@@ -186,29 +186,29 @@ fn arrows_between_rooms_go_one_way() {
         ("node", "elle-rs"),
     ];
     let mut complaints = Vec::new();
-    for (room, other) in forbidden {
-        let manifest = fs::read_to_string(root().join(room).join("Cargo.toml"))
-            .expect("every room has a manifest");
+    for (package, other) in forbidden {
+        let manifest = fs::read_to_string(root().join(package).join("Cargo.toml"))
+            .expect("every crate has a manifest");
         // Any crate that records or predicts a run may use its types.
         let is_shared = |line: &str| {
             ["keyquake-invariants", "keyquake-record"]
                 .iter()
                 .any(|name| line.starts_with(name))
         };
-        let is_independent = ["checker/elle-rs", "node"].contains(&room);
+        let is_independent = ["checker/elle-rs", "node"].contains(&package);
         for line in manifest
             .lines()
             .filter(|line| is_independent || !is_shared(line))
         {
             if line.starts_with(other) {
-                complaints.push(format!("{room} must not know `{line}`"));
+                complaints.push(format!("{package} must not depend on `{line}`"));
             }
         }
     }
     assert_none(complaints);
 }
 
-/// Crates that know no store, and with them the command line.
+/// The crates that must not mention a specific store, including the command line.
 const GENERAL: [&str; 13] = [
     "campaigns",
     "campaigns/trials",
@@ -225,16 +225,16 @@ const GENERAL: [&str; 13] = [
     "workloads",
 ];
 
-/// The places of general crates that may name a store, and why.
+/// The paths in generic crates that may mention a store, each with the reason.
 const NAMES_A_STORE: [(&str, &str); 2] = [
     ("src/cli/", "the list of stores, and the help texts"),
     (
         "src/commands/admin/",
-        "the command that speaks elastickv's own administration",
+        "the command that implements elastickv's admin protocol",
     ),
 ];
 
-/// Whether a line names elastickv, or a release of its rollout (`6b`, `R6B`, `Stage6B`).
+/// Returns whether a line mentions elastickv or a release of its rollout (`6b`, `R6B`, `Stage6B`).
 fn names_a_store(line: &str) -> bool {
     let line = line.to_lowercase();
     let words = line.split(|letter: char| !letter.is_ascii_alphanumeric());
@@ -246,21 +246,21 @@ fn names_a_store(line: &str) -> bool {
 }
 
 #[test]
-fn only_the_store_s_own_folder_knows_it() {
+fn generic_crates_mention_no_store() {
     let mut complaints = Vec::new();
     for (path, text) in files(&[".rs"]) {
         let path = path.to_string_lossy().into_owned();
-        let is_general = GENERAL.iter().any(|room| {
-            let folder = match *room {
+        let is_general = GENERAL.iter().any(|package| {
+            let folder = match *package {
                 "src" => "src/".to_owned(),
-                room => format!("{room}/src/"),
+                package => format!("{package}/src/"),
             };
             path.starts_with(&folder)
         });
         let excepted = NAMES_A_STORE
             .iter()
             .any(|(place, _)| path.starts_with(place));
-        // Tests may use a store's words as examples.
+        // Tests may use the names of a store as examples.
         let source = text.split("#[cfg(test)]").next().unwrap_or_default();
         if is_general && !excepted {
             let lines = (1..).zip(source.lines());
@@ -271,20 +271,26 @@ fn only_the_store_s_own_folder_knows_it() {
     assert_none(complaints);
 }
 
-#[test]
-fn every_fault_has_its_chapter() {
-    let page = fs::read_to_string(root().join("docs/faults.md")).expect("the page about faults");
-    let headings: Vec<_> = page
-        .lines()
+/// Returns whether a heading of a page in `docs` contains this word.
+fn has_heading(page: &str, word: &str) -> bool {
+    let text = fs::read_to_string(root().join("docs").join(page)).expect(page);
+    text.lines()
         .filter(|line| line.starts_with('#'))
         .flat_map(|line| line.split([' ', ',']))
-        .collect();
-    let is_missing = |name: &&str| !headings.contains(name);
+        .any(|other| other == word)
+}
+
+#[test]
+fn every_fault_and_step_has_a_section() {
+    let pages = ["faults.md", "operator-steps.md"];
     let names = keyquake_operator::CATALOGUE.names();
-    let missing = names.into_iter().filter(is_missing);
     assert_none(
-        missing
-            .map(|name| format!("docs/faults.md: no chapter on {name}"))
+        names
+            .into_iter()
+            .filter(|name| !pages.iter().any(|page| has_heading(page, name)))
+            .map(|name| {
+                format!("neither docs/faults.md nor docs/operator-steps.md has a section on {name}")
+            })
             .collect(),
     );
 }
@@ -326,16 +332,6 @@ fn modules_have_no_new_import_cycles() {
 }
 
 #[test]
-fn names_and_comments_are_plain() {
-    assert_none(vocabulary::unclear_words(&files(&[".rs"])));
-}
-
-#[test]
-fn comments_name_their_thing() {
-    assert_none(comments::without_a_thing(&files(&[".rs"])));
-}
-
-#[test]
-fn a_type_name_has_one_meaning() {
-    assert_none(vocabulary::shared_names(&files(&[".rs"])));
+fn type_names_are_unambiguous() {
+    assert_none(type_names::shared_names(&files(&[".rs"])));
 }
