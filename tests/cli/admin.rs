@@ -4,7 +4,7 @@ use keyquake_test_support::Scene;
 use std::os::unix::fs::PermissionsExt;
 
 #[test]
-fn a_kek_is_made_once_and_wrong_ones_are_refused() {
+fn kek_is_never_overwritten_and_invalid_arguments_are_rejected() {
     let scene = Scene::new();
     let path = scene.dir.path().join("kek");
     let kek = path.to_str().expect("UTF-8");

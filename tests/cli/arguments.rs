@@ -3,7 +3,7 @@
 use keyquake_test_support::{CommandOutput, Scene, verdict_of};
 
 #[test]
-fn a_fault_that_was_asked_for_and_never_tried_is_no_pass() {
+fn requested_fault_that_is_never_injected_is_inconclusive() {
     let scene = Scene::new();
     let run = ["run", "--seed", "6", "--time", "3s", "--json", "--faults"];
     let said = scene.say(&[&run[..], &["pause"]].concat());
@@ -12,8 +12,8 @@ fn a_fault_that_was_asked_for_and_never_tried_is_no_pass() {
     let judgement = said.json();
     assert_eq!(verdict_of(&judgement, "SELF-NONEMPTY"), "inconclusive");
     let reason = judgement.to_string();
-    assert!(reason.contains("not tried, though asked for by name: `pause`"));
-    // The stored run knows it too, and so does its plan.
+    assert!(reason.contains("requested but not injected: `pause`"));
+    // The stored run and its plan also record the omission.
     assert_eq!(scene.say(&["check", "latest"]).code, 3);
     let plan = scene.run_folder().join("plan.toml");
     let plan = std::fs::read_to_string(plan).expect("a plan");
@@ -21,7 +21,7 @@ fn a_fault_that_was_asked_for_and_never_tried_is_no_pass() {
 }
 
 #[test]
-fn a_run_of_no_time_is_refused_without_a_warning() {
+fn rejects_zero_duration_without_a_warning() {
     let scene = Scene::new();
     let said = scene.say(&["run", "--time", "0s"]);
     assert_eq!(said.code, 2);
@@ -30,7 +30,7 @@ fn a_run_of_no_time_is_refused_without_a_warning() {
 }
 
 #[test]
-fn lists_may_have_blanks_and_must_not_be_empty() {
+fn lists_allow_spaces_but_must_not_be_empty() {
     let scene = Scene::new();
     let plan = |faults: &str| {
         scene
@@ -57,7 +57,7 @@ fn lists_may_have_blanks_and_must_not_be_empty() {
 }
 
 #[test]
-fn a_misspelt_name_names_the_nearest() {
+fn suggests_the_closest_name_for_a_typo() {
     let scene = Scene::new();
     for (words, meant) in [
         (["--faults", "puase"], "pause"),
@@ -73,7 +73,7 @@ fn a_misspelt_name_names_the_nearest() {
             "{words:?}"
         );
     }
-    // The error names the nearest name, not all names.
+    // The error suggests only the closest name instead of listing all of them.
     let said = scene.say(&["run", "--bug", "stale-raed"]).stderr;
     assert!(said.len() < 200, "{said}");
     let good = scene.say(&["plan", "--seed", "1"]).stdout;
@@ -94,7 +94,7 @@ fn a_misspelt_name_names_the_nearest() {
 }
 
 #[test]
-fn an_empty_variable_counts_as_not_set() {
+fn empty_environment_variable_is_ignored() {
     let scene = Scene::new();
     let mut list = scene.keyquake(&["list"]);
     let said = CommandOutput::of(
@@ -108,4 +108,33 @@ fn an_empty_variable_counts_as_not_set() {
         "{}",
         said.stdout
     );
+}
+
+/// Scripts depend on the old names. Clap rejects an unknown option before it reaches `--help`.
+#[test]
+fn renamed_options_keep_their_old_names_as_hidden_aliases() {
+    let scene = Scene::new();
+    for (command, old, new) in [
+        ("bisect --mended", "--mended", "--fixed"),
+        ("check --picture p.svg", "--picture", "--diagram"),
+        ("findings accept --because why", "--because", "--reason"),
+        ("bisect --side-by-side 2", "--side-by-side", "--parallel"),
+        ("campaign --side-by-side 2", "--side-by-side", "--parallel"),
+        (
+            "crash-points --side-by-side 2",
+            "--side-by-side",
+            "--parallel",
+        ),
+        ("gate --side-by-side 2", "--side-by-side", "--parallel"),
+        ("matrix --side-by-side 2", "--side-by-side", "--parallel"),
+        ("replay --side-by-side 2", "--side-by-side", "--parallel"),
+        ("shrink --side-by-side 2", "--side-by-side", "--parallel"),
+    ] {
+        let args: Vec<&str> = command.split(' ').chain(["--help"]).collect();
+        let help = scene.say(&args);
+        assert_eq!(help.code, 0, "{command}: {}", help.stderr);
+        assert!(help.stdout.contains(new), "{command}: {}", help.stdout);
+        assert!(!help.stdout.contains(old), "{command}: {}", help.stdout);
+    }
+    assert_eq!(scene.say(&["bisect", "--unknown", "--help"]).code, 2);
 }

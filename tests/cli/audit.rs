@@ -21,7 +21,7 @@ fn scene_with(recording: &str) -> (Scene, PathBuf) {
     (scene, run)
 }
 
-/// Envelopes that opened in a kind of place, and those that did not, over all nodes.
+/// Returns how many envelopes in one kind of location were decrypted and how many were not, summed over all nodes.
 fn envelopes(audit: &Value, place: &str) -> (u64, u64) {
     let nodes = audit["nodes"].as_array().expect("nodes");
     let count = |node: &Value, field: &str| node["places"][place][field].as_u64().unwrap_or(0);
@@ -30,11 +30,11 @@ fn envelopes(audit: &Value, place: &str) -> (u64, u64) {
     (opened, all - opened)
 }
 
-/// Every file below a folder with its size and the time of its last change.
+/// Returns every file below a directory, with its size and modification time.
 fn listing(folder: &Path) -> Vec<(PathBuf, u64, SystemTime)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a readable folder") {
-        let path = entry.expect("a readable folder").path();
+    for entry in fs::read_dir(folder).expect("a readable directory") {
+        let path = entry.expect("a readable directory").path();
         let about = fs::metadata(&path).expect("a file");
         found.push((path.clone(), about.len(), about.modified().expect("a time")));
         if about.is_dir() {
@@ -46,7 +46,7 @@ fn listing(folder: &Path) -> Vec<(PathBuf, u64, SystemTime)> {
 }
 
 #[test]
-fn after_cutovers_rotations_and_kills_every_envelope_opens_and_no_canary_is_left() {
+fn cutovers_rotations_and_kills_leave_valid_envelopes_and_no_plaintext() {
     let (scene, folder) = scene_with(CUTOVERS);
     let before = listing(&folder);
     let said = scene.say(&["audit", "latest", "--json"]);
@@ -54,10 +54,10 @@ fn after_cutovers_rotations_and_kills_every_envelope_opens_and_no_canary_is_left
     assert_eq!(listing(&folder), before, "an audit writes nothing");
 
     let audit = said.json();
-    // The log is cut every 50 entries, and may have been cut at the last.
+    // The log is compacted every 50 entries, so it may be empty.
     for (place, least) in [("tables", 100), ("log", 0), ("snapshots", 100)] {
         let (opened, failed) = envelopes(&audit, place);
-        assert!(opened >= least, "{place}: {opened} opened");
+        assert!(opened >= least, "{place}: {opened} decrypted");
         assert_eq!(failed, 0, "{place}");
     }
     for id in [
@@ -86,7 +86,7 @@ fn after_cutovers_rotations_and_kills_every_envelope_opens_and_no_canary_is_left
 }
 
 #[test]
-fn a_state_that_was_replaced_by_an_older_copy_is_found() {
+fn detects_state_replaced_by_an_older_copy() {
     let (scene, run) = scene_with(CUTOVERS);
     let index = fs::read(run.join("evidence/evidence.json")).expect("evidence");
     let index: Value = serde_json::from_slice(&index).expect("JSON");
@@ -98,7 +98,7 @@ fn a_state_that_was_replaced_by_an_older_copy_is_found() {
     let collection = collections
         .iter()
         .find(after)
-        .expect("one after a rotation");
+        .expect("a collection after a rotation");
     let copy = collection["nodes"].as_array().expect("nodes").iter();
     let copy = copy
         .into_iter()
@@ -108,7 +108,7 @@ fn a_state_that_was_replaced_by_an_older_copy_is_found() {
     let id = id.expect("a name");
     // Take the older state from a second copy of the run, so that the evidence stays complete.
     let older = unpack(CUTOVERS, &scene.dir.path().join("second"))
-        .join(folder.expect("a folder"))
+        .join(folder.expect("a directory"))
         .join("data")
         .join(id)
         .join("fsm.db");
@@ -119,12 +119,16 @@ fn a_state_that_was_replaced_by_an_older_copy_is_found() {
     assert_eq!(said.code, 1);
     let audit = said.json();
     assert_eq!(anomalies_of(&audit, "CONV"), ["state-went-back"]);
-    assert_eq!(verdict_of(&audit, "ENC-OPEN"), "valid", "all of it opens");
+    assert_eq!(
+        verdict_of(&audit, "ENC-OPEN"),
+        "valid",
+        "every envelope decrypts"
+    );
 }
 
-/// A registry takes in the nonces of an audit once, and only one process at a time can use it.
+/// A registry imports the nonces of an audit only once, and only one process can use it at a time.
 #[test]
-fn a_nonce_registry_counts_an_audit_once_and_is_exclusive() {
+fn nonce_registry_is_idempotent_and_exclusive() {
     let (scene, run) = scene_with(CUTOVERS);
     let file = scene.dir.path().join("nonces");
     let word = file.to_str().expect("UTF-8");
@@ -147,11 +151,11 @@ fn a_nonce_registry_counts_an_audit_once_and_is_exclusive() {
         history.to_str().expect("UTF-8"),
     ]);
     assert_eq!(said.code, 2);
-    assert!(said.stderr.contains("no nonce registry"));
+    assert!(said.stderr.contains("is not a nonce registry"));
 }
 
 #[test]
-fn a_flipped_bit_is_found_in_bare_data_directories() {
+fn detects_a_flipped_bit_in_bare_data_directories() {
     let (scene, run) = scene_with(CUTOVERS);
     let history = run.join("history.kqh");
     let kek = run.join("kek");
@@ -173,7 +177,11 @@ fn a_flipped_bit_is_found_in_bare_data_directories() {
         words.extend(["--history", &history, "--seed", "7"]);
         scene.say(&words)
     };
-    assert_eq!(audit(&run.join("nodes")).code, 0, "the disks as they are");
+    assert_eq!(
+        audit(&run.join("nodes")).code,
+        0,
+        "the unmodified disks are valid"
+    );
 
     let copy = unpack(CUTOVERS, &scene.dir.path().join("second")).join("nodes");
     let snapshots = fs::read_dir(copy.join("n3/fsm-snap")).expect("snapshots");
@@ -198,7 +206,7 @@ fn a_flipped_bit_is_found_in_bare_data_directories() {
 }
 
 #[test]
-fn where_nothing_is_encrypted_the_scan_finds_the_values() {
+fn scan_finds_the_values_of_an_unencrypted_run() {
     let (scene, _) = scene_with("valid");
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 0);
@@ -213,7 +221,7 @@ fn where_nothing_is_encrypted_the_scan_finds_the_values() {
 }
 
 #[test]
-fn between_the_phases_values_are_in_the_clear_in_the_log_only() {
+fn only_the_log_has_plaintext_between_the_phases() {
     let (scene, _) = scene_with("valid-encrypted");
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 0);
@@ -227,21 +235,24 @@ fn between_the_phases_values_are_in_the_clear_in_the_log_only() {
 }
 
 #[test]
-fn what_can_not_be_audited_is_an_error() {
+fn rejects_invalid_audit_inputs() {
     let scene = Scene::new();
     let empty = scene.dir.path().join("empty");
-    fs::create_dir(&empty).expect("a folder");
+    fs::create_dir(&empty).expect("a directory");
     let empty = empty.to_str().expect("UTF-8");
     let data = scene.dir.path().join("data/n1/fsm.db");
-    fs::create_dir_all(&data).expect("a folder");
+    fs::create_dir_all(&data).expect("a directory");
     let data = scene.dir.path().join("data");
     let data = data.to_str().expect("UTF-8");
     let short = scene.file("kek", "too short");
     for (words, pieces) in [
         (&["20010101T000000Z-s1"][..], &["no runs in"][..]),
-        (&[empty], &["is no run", "data directory"]),
+        (&[empty], &["is not a run", "data directory"]),
         (&[data, "--sidecar", "n1"], &["NODE=FILE"]),
-        (&[data, "--sidecar", "n1=nowhere"], &["no sidecar nowhere"]),
+        (
+            &[data, "--sidecar", "n1=nowhere"],
+            &["the sidecar nowhere does not exist"],
+        ),
         (
             &[data, "--sidecar", &format!("n2={short}")],
             &["n2", "no data directory"],
@@ -251,7 +262,10 @@ fn what_can_not_be_audited_is_an_error() {
         let said = scene.say(&[&["audit"], words].concat());
         assert_eq!(said.code, 2, "{words:?}");
         for piece in pieces {
-            assert!(said.stderr.contains(piece), "{words:?} says {piece:?}");
+            assert!(
+                said.stderr.contains(piece),
+                "{words:?} must print {piece:?}"
+            );
         }
     }
 }

@@ -1,21 +1,23 @@
-//! Bad input is an error with exit code 2, a host that lacks something one with exit code 4, and neither leaves a run
-//! behind.
+//! Invalid input exits with code 2, and a missing host prerequisite with code 4. Neither leaves a run directory.
 
 use keyquake_test_support::{Scene, run_folders};
 use std::net::TcpListener;
 
-/// Runs a command and checks that it is refused with this code and these pieces of text.
+/// Asserts that a command exits with `code` without panicking, and that its error contains all `pieces`.
 fn refused(scene: &Scene, words: &[&str], code: i32, pieces: &[&str]) {
     let said = scene.say(words);
     assert_eq!(said.code, code, "{words:?}");
     for piece in pieces {
-        assert!(said.stderr.contains(piece), "{words:?} says {piece:?}");
+        assert!(
+            said.stderr.contains(piece),
+            "{words:?} must print {piece:?}"
+        );
     }
     assert_eq!(said.stderr.matches("panicked").count(), 0);
 }
 
 #[test]
-fn a_run_that_is_not_there() {
+fn rejects_a_missing_run() {
     let scene = Scene::new();
     for command in ["check", "report"] {
         refused(
@@ -28,7 +30,7 @@ fn a_run_that_is_not_there() {
 }
 
 #[test]
-fn a_file_that_is_no_history() {
+fn rejects_a_file_that_is_not_a_history() {
     let scene = Scene::new();
     let text = scene.file("shopping.txt", "eggs, milk, a power supply");
     refused(
@@ -42,7 +44,7 @@ fn a_file_that_is_no_history() {
 }
 
 #[test]
-fn plans_with_mistakes() {
+fn rejects_invalid_plans() {
     let scene = Scene::new();
     let good = scene.say(&["plan", "--seed", "1", "--time", "10s"]).stdout;
     let mistakes: [(&str, &str, &str, &[&str]); 6] = [
@@ -80,7 +82,7 @@ fn plans_with_mistakes() {
     ];
     for (from, to, what, pieces) in mistakes {
         let bad = good.replacen(from, to, 1);
-        assert_ne!(bad, good, "{what}: the plan holds {from:?}");
+        assert_ne!(bad, good, "{what}: the plan must contain {from:?}");
         let file = scene.file("bad.toml", bad);
         refused(&scene, &["run", "--plan", &file], 2, pieces);
     }
@@ -92,12 +94,12 @@ fn plans_with_mistakes() {
     );
     assert!(
         run_folders(&scene.dir.path().join("runs")).is_empty(),
-        "nothing was begun"
+        "no run was started"
     );
 }
 
 #[test]
-fn unknown_names_and_values() {
+fn rejects_unknown_names_and_values() {
     let scene = Scene::new();
     refused(
         &scene,
@@ -141,12 +143,12 @@ fn unknown_names_and_values() {
     refused(&scene, &["run", "--nodes", "0"], 2, &["--nodes"]);
     assert!(
         run_folders(&scene.dir.path().join("runs")).is_empty(),
-        "nothing was begun"
+        "no run was started"
     );
 }
 
 #[test]
-fn a_port_that_is_taken() {
+fn reports_a_port_in_use() {
     let scene = Scene::new();
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = taken.local_addr().expect("its address").port().to_string();
@@ -162,7 +164,7 @@ fn a_port_that_is_taken() {
             &port,
         ],
         4,
-        &[&format!("127.0.0.1:{port}"), "taken"],
+        &[&format!("127.0.0.1:{port}"), "is in use: stop the process"],
     );
     refused(
         &scene,
@@ -182,7 +184,7 @@ fn a_port_that_is_taken() {
 }
 
 #[test]
-fn partitions_without_namespaces() {
+fn partitions_require_namespaces() {
     let scene = Scene::new();
     refused(
         &scene,
@@ -201,7 +203,7 @@ fn partitions_without_namespaces() {
 }
 
 #[test]
-fn results_that_cannot_be_written() {
+fn reports_an_unwritable_results_directory() {
     let scene = Scene::new();
     let file = scene.file("occupied", "not a folder");
     refused(

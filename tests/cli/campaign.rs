@@ -3,7 +3,7 @@
 use keyquake_test_support::Scene;
 
 #[test]
-fn what_no_trial_can_have_is_refused_before_anything_starts() {
+fn rejects_invalid_campaigns_before_starting() {
     let scene = Scene::new();
     for (file, expected) in [
         (
@@ -12,7 +12,7 @@ fn what_no_trial_can_have_is_refused_before_anything_starts() {
         ),
         (
             "format = 1\n[combine]\nrelease = [\"6f\", \"7a\"]",
-            "no trial can have `7a`",
+            "`7a` cannot be used in any trial",
         ),
         ("format = 1\ntime = \"5m\"", "too short for one trial"),
         (
@@ -31,7 +31,7 @@ fn what_no_trial_can_have_is_refused_before_anything_starts() {
 }
 
 #[test]
-fn a_dry_run_tells_what_would_run_and_makes_nothing() {
+fn dry_run_describes_the_trials_and_creates_nothing() {
     let scene = Scene::new();
     let plan = "format = 1\nseed = 1\ntime = \"9s\"\n\
         faults = [{ at = \"1s\", for = \"1s\", fault = \"kill\", target = \"n1\" }]\n\
@@ -41,16 +41,16 @@ fn a_dry_run_tells_what_would_run_and_makes_nothing() {
         [combine]\nrelease = [\"6f\", \"6e\"]\nfaults = [\"kill\"]\n\
         [gate]\nrandom = 2\nlimit = \"1m\"\n[[plan]]\nfile = \"plan.toml\"\n";
     scene.file("night.toml", file);
-    let night = "campaign night.toml --time 1h --side-by-side 2 --dry-run";
+    let night = "campaign night.toml --time 1h --parallel 2 --dry-run";
     let night: Vec<&str> = night.split(' ').collect();
     let said = scene.say(&night);
     assert_eq!(said.code, 0, "{}", said.stderr);
     for part in [
         "about 120 trials, 2 at a time, in 1h",
-        "plan.toml     9 s  kill; once in 10 trials",
+        "plan.toml     9 s  kill; once every 10 trials",
         "release     6e",
-        "not known before the first trial",
-        "there is no such program",
+        "unknown until a trial has run",
+        "the binary does not exist",
     ] {
         assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
     }
@@ -60,13 +60,13 @@ fn a_dry_run_tells_what_would_run_and_makes_nothing() {
     let trials = gate["trials"].as_array().expect("a list");
     assert_eq!(trials.len(), 3, "{gate}");
     assert_eq!(trials[0]["what"], "kill");
-    // 9 s and twice 45 s, each with 15 s around, two at a time.
+    // One trial of 9 s and two of 45 s, each with 15 s of overhead, run two at a time.
     assert_eq!(gate["takes_s"], 72);
     assert!(!scene.dir.path().join("runs").exists());
 }
 
 #[test]
-fn a_share_or_shard_that_can_t_be_is_refused() {
+fn rejects_invalid_share_shard_and_job() {
     let scene = Scene::new();
     let file = scene.file(
         "nightly.toml",
@@ -75,18 +75,21 @@ fn a_share_or_shard_that_can_t_be_is_refused() {
     let campaign = |more: &[&str]| scene.say(&[&["campaign", &file], more].concat());
     for (words, why) in [
         (&["--shard", "4/3"][..], "more than the number of shards"),
-        (&["--share", "/none/such/folder"], "there is no folder"),
+        (
+            &["--share", "/none/such/folder"],
+            "is neither an existing directory nor s3://",
+        ),
         (&["--job", "a/b"], "letters, digits"),
     ] {
         let said = campaign(words);
         assert_eq!(said.code, 2, "{}", said.stderr);
         assert!(said.stderr.contains(why), "{why}: {}", said.stderr);
     }
-    std::fs::create_dir(scene.dir.path().join("empty")).expect("a folder");
+    std::fs::create_dir(scene.dir.path().join("empty")).expect("a directory");
     let said = scene.say(&["merge", "empty"]);
     assert_eq!(said.code, 2, "{}", said.stderr);
     assert!(
-        said.stderr.contains("no machine has left results"),
+        said.stderr.contains("empty contains no results"),
         "{}",
         said.stderr
     );

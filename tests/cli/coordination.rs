@@ -1,4 +1,4 @@
-//! Locks with holders, permits and versioned registers on the command line.
+//! Tests `keyquake check` with the models of owned locks and semaphores.
 
 use keyquake_test_support::Scene;
 
@@ -10,7 +10,7 @@ const RELEASED_BY_ANOTHER: &str = "
 ";
 
 #[test]
-fn a_lock_that_another_client_releases_is_violated_and_certified() {
+fn release_by_another_client_is_a_certified_violation() {
     let scene = Scene::new();
     let file = scene.file("lock.edn", RELEASED_BY_ANOTHER);
     let check = |words: &[&str]| scene.say(&[&["check", &file, "--model"], words].concat());
@@ -21,7 +21,7 @@ fn a_lock_that_another_client_releases_is_violated_and_certified() {
         "owner-mutex",
         "--certificate",
         &certificate,
-        "--picture",
+        "--diagram",
         &picture,
     ]);
     assert_eq!(said.code, 1, "{}{}", said.stdout, said.stderr);

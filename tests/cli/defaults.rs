@@ -1,20 +1,20 @@
-//! `.config/keyquake.toml`: defaults of a repository, and the words of an installation.
+//! Tests the repository defaults in `.config/keyquake.toml`, shell completions and man pages.
 
 use std::fs;
 
 use keyquake_test_support::{CommandOutput, Scene};
 
-/// A repository with this file, and a folder below it.
+/// Creates a repository with this defaults file and a subdirectory.
 fn repository(text: &str) -> Scene {
     let scene = Scene::new();
     let top = scene.dir.path();
-    fs::create_dir_all(top.join(".config")).expect("a folder");
-    fs::create_dir_all(top.join("store/tests")).expect("a folder");
+    fs::create_dir_all(top.join(".config")).expect("a directory");
+    fs::create_dir_all(top.join("store/tests")).expect("a directory");
     fs::write(top.join(".config/keyquake.toml"), text).expect("the defaults");
     scene
 }
 
-fn say_below(scene: &Scene, words: &[&str], results: Option<&str>) -> CommandOutput {
+fn run_in_subdirectory(scene: &Scene, words: &[&str], results: Option<&str>) -> CommandOutput {
     let mut command = scene.keyquake(words);
     command.current_dir(scene.dir.path().join("store/tests"));
     match results {
@@ -25,29 +25,29 @@ fn say_below(scene: &Scene, words: &[&str], results: Option<&str>) -> CommandOut
 }
 
 #[test]
-fn the_command_line_beats_the_environment_and_that_beats_the_file() {
+fn command_line_overrides_environment_which_overrides_file() {
     let scene = repository("results = \"here\"\n");
-    let listed = |words: &[&str], results| say_below(&scene, words, results).stdout;
+    let listed = |words: &[&str], results| run_in_subdirectory(&scene, words, results).stdout;
     let top = scene.dir.path().canonicalize().expect("a path");
     let here = top.join("here");
     assert!(listed(&["list"], None).contains(here.to_str().expect("UTF-8")));
     assert!(listed(&["list"], Some("there")).contains("no runs in there;"));
-    fs::create_dir(top.join("store/tests/given")).expect("a folder");
+    fs::create_dir(top.join("store/tests/given")).expect("a directory");
     let given = listed(&["list", "--results", "given"], Some("there"));
     assert!(given.contains("no runs in given;"), "{given}");
 }
 
 #[test]
-fn the_store_of_the_repository_is_tested_and_an_error_names_the_file() {
+fn default_system_is_used_and_errors_name_the_file() {
     let scene = repository("system = \"redis\"\nbinary = [\"bin/redis-server\"]\n");
-    let plan = say_below(&scene, &["plan", "--seed", "1"], None);
+    let plan = run_in_subdirectory(&scene, &["plan", "--seed", "1"], None);
     assert!(
         plan.stdout.contains("system = \"redis\""),
         "{}{}",
         plan.stdout,
         plan.stderr
     );
-    let other = say_below(
+    let other = run_in_subdirectory(
         &scene,
         &["plan", "--seed", "1", "--system", "reference"],
         None,
@@ -57,7 +57,7 @@ fn the_store_of_the_repository_is_tested_and_an_error_names_the_file() {
         "{}",
         other.stdout
     );
-    let run = say_below(
+    let run = run_in_subdirectory(
         &scene,
         &["run", "--seed", "1", "--time", "5s", "--faults", "none"],
         None,
@@ -66,29 +66,33 @@ fn the_store_of_the_repository_is_tested_and_an_error_names_the_file() {
     let named = run
         .stderr
         .lines()
-        .find(|line| line.starts_with("`binary` is "));
+        .find(|line| line.starts_with("`binary` is set to "));
     let named = named.unwrap_or_else(|| panic!("{}", run.stderr));
-    assert!(named.contains("by line 2 of"), "{named}");
+    assert!(named.contains("on line 2 of"), "{named}");
 }
 
 #[test]
-fn a_wrong_word_is_refused_where_defaults_count() {
+fn invalid_defaults_fail_only_the_commands_that_use_them() {
     let scene = repository("\nsytem = \"redis\"\n");
-    let said = say_below(&scene, &["list"], None);
+    let said = run_in_subdirectory(&scene, &["list"], None);
     assert_eq!(said.code, 2);
     for piece in [
-        "keyquake.toml can't be used",
+        "invalid defaults in ",
+        "keyquake.toml",
         "line 2",
         "did you mean `system`?",
     ] {
         assert!(said.stderr.contains(piece), "{}", said.stderr);
     }
-    assert_eq!(say_below(&scene, &["bugs"], None).code, 0);
-    assert_eq!(say_below(&scene, &["list", "--help"], None).code, 0);
+    assert_eq!(run_in_subdirectory(&scene, &["bugs"], None).code, 0);
+    assert_eq!(
+        run_in_subdirectory(&scene, &["list", "--help"], None).code,
+        0
+    );
 }
 
 #[test]
-fn a_shell_and_man_get_all_that_they_need() {
+fn generates_completions_and_man_pages() {
     let scene = Scene::new();
     for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
         let script = scene.say(&["completions", shell]);
@@ -107,11 +111,11 @@ fn a_shell_and_man_get_all_that_they_need() {
         run.contains(".SH \"EXIT STATUS\"\nExit codes: 0 valid; 1 violated;"),
         "{run}"
     );
-    assert!(page("keyquake-admin-status.1").contains("1 refused"));
+    assert!(page("keyquake-admin-status.1").contains("1 rejected"));
     assert!(
         scene
             .say(&["replay", "--help"])
             .stdout
-            .contains("3 too few trials to tell")
+            .contains("3 too few trials to decide")
     );
 }

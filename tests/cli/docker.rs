@@ -3,7 +3,7 @@
 use keyquake_test_support::Scene;
 
 #[test]
-fn an_engine_that_is_not_there_is_named() {
+fn reports_a_missing_docker_daemon() {
     let scene = Scene::new();
     let mut command = scene.keyquake(&["run", "--runtime", "docker", "--time", "8s"]);
     command.env("DOCKER_HOST", "unix:///nowhere/docker.sock");
@@ -18,9 +18,13 @@ fn an_engine_that_is_not_there_is_named() {
 }
 
 #[test]
-fn images_are_for_containers() {
+fn image_requires_the_docker_runtime() {
     let scene = Scene::new();
     let said = scene.say(&["run", "--image", "6a=x", "--time", "8s"]);
     assert_eq!(said.code, 2, "{}", said.stderr);
-    assert!(said.stderr.contains("--runtime docker"), "{}", said.stderr);
+    assert!(
+        said.stderr.contains("--image requires --runtime docker"),
+        "{}",
+        said.stderr
+    );
 }

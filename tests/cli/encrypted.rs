@@ -2,7 +2,7 @@
 
 use keyquake_test_support::{Scene, run_folders};
 
-/// A plan of one workload on three nodes, with these words in `[cluster]` and these faults.
+/// Returns a plan with one workload on three nodes, with extra lines in `[cluster]` and the given faults.
 fn plan(cluster: &str, faults: &str) -> String {
     format!(
         "format = 1\nseed = 1\ntime = \"6s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
@@ -11,13 +11,16 @@ fn plan(cluster: &str, faults: &str) -> String {
 }
 
 #[test]
-fn impossible_steps_and_levels_are_refused() {
+fn rejects_invalid_steps_and_encryption_levels() {
     let scene = Scene::new();
     let refused = |words: &[&str], pieces: &[&str]| {
         let said = scene.say(words);
         assert_eq!(said.code, 2, "{words:?}");
         for piece in pieces {
-            assert!(said.stderr.contains(piece), "{words:?} says {piece:?}");
+            assert!(
+                said.stderr.contains(piece),
+                "{words:?} must print {piece:?}"
+            );
         }
     };
     let all = ["off", "keys", "storage", "raft"];
@@ -32,7 +35,7 @@ fn impossible_steps_and_levels_are_refused() {
     );
     refused(
         &["run", "--faults", "kill,roll"],
-        &["`roll` is a step", "write it into a plan"],
+        &["`roll` is an operator step", "write the step in a plan"],
     );
     let roll = |words: &str| {
         format!("[[faults]]\nat = \"1s\"\nfault = \"roll\"\ntarget = \"n1\"\n{words}\n")
@@ -52,8 +55,8 @@ fn impossible_steps_and_levels_are_refused() {
             plan("encryption = \"keys\"", &roll("release = \"6a\"")),
             &[
                 place,
-                "n1 would have the flags",
-                "from 6b on",
+                "n1 would get encryption flags",
+                "require 6b or later",
                 "encryption = \"off\"",
             ],
         ),
@@ -63,7 +66,7 @@ fn impossible_steps_and_levels_are_refused() {
         ),
         (
             plan("", &format!("{admin}call = \"rotate\"\n")),
-            &["line 13", "there is no call `rotate`", "rotate-storage"],
+            &["line 13", "unknown call `rotate`", "rotate-storage"],
         ),
         (plan("", &roll("")), &["line 10", "`roll` changes nothing"]),
     ];
@@ -72,5 +75,5 @@ fn impossible_steps_and_levels_are_refused() {
         refused(&["run", "--plan", &file], pieces);
     }
     let runs = run_folders(&scene.dir.path().join("runs"));
-    assert!(runs.is_empty(), "nothing was begun");
+    assert!(runs.is_empty(), "no run was started");
 }

@@ -4,7 +4,7 @@ use keyquake_test_support::{CommandOutput, Scene};
 use std::path::Path;
 use std::process::Command;
 
-/// Followers drop writes in any case.
+/// Followers always drop writes, regardless of the fault.
 const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -22,7 +22,7 @@ name = "append"
 rate = 40.0
 "#;
 
-/// Machines are kept for the next test run: the kernel need not be fetched again.
+/// Builds a command whose VM cache outlives the test, so that the kernel is downloaded only once.
 fn keyquake(scene: &Scene, words: &[&str]) -> Command {
     let mut command = scene.keyquake(words);
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("emulated");
@@ -35,7 +35,7 @@ fn say(scene: &Scene, words: &[&str]) -> CommandOutput {
 }
 
 #[test]
-fn an_emulated_machine_refuses_what_it_does_not_have() {
+fn exact_run_rejects_containers_and_invalid_seeds() {
     let scene = Scene::new();
     scene.file("plan.toml", PLAN);
     let words = [

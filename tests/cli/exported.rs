@@ -1,4 +1,4 @@
-//! The registers of a run, as Knossos' own register models take them.
+//! Tests the export of a run's registers in the format that the register models of Knossos expect.
 
 use std::fs::File;
 
@@ -7,7 +7,7 @@ use elle_rs::history::{Action, Event, Kind, Op, Step};
 
 use keyquake_test_support::Scene;
 
-/// Operations on registers 1 and 2, each by a client of its own, and a transaction.
+/// Returns operations on registers 1 and 2, and one transaction. Each operation has its own client.
 fn operations() -> Vec<(Action, Kind)> {
     let swap = |value, old| Action::Swap { key: 1, value, old };
     let cas = |expected, value, swapped| Action::Cas {
@@ -46,7 +46,7 @@ fn operations() -> Vec<(Action, Kind)> {
     ]
 }
 
-fn asked(action: &Action) -> Action {
+fn invocation(action: &Action) -> Action {
     match *action {
         Action::Read { key, .. } => Action::Read { key, value: None },
         Action::Swap { key, value, .. } => Action::Swap {
@@ -59,13 +59,13 @@ fn asked(action: &Action) -> Action {
 }
 
 #[test]
-fn each_register_is_a_history_for_knossos() {
+fn exports_each_register_as_a_knossos_history() {
     let scene = Scene::new();
     let file = scene.file("h.kqh", "");
     let mut writer = Writer::new(File::create(&file).unwrap()).unwrap();
     let mut index = 0;
     for (process, (action, kind)) in (0..).zip(operations()) {
-        for (kind, action) in [(Kind::Invoke, asked(&action)), (kind, action)] {
+        for (kind, action) in [(Kind::Invoke, invocation(&action)), (kind, action)] {
             index += 1;
             let op = Op {
                 index,
@@ -86,7 +86,7 @@ fn each_register_is_a_history_for_knossos() {
     let export = ["--model", "cas-register", "--export", &folder];
     let said = scene.say(&[&["check", &file], &export[..]].concat());
     assert_eq!(said.code, 0, "{}{}", said.stdout, said.stderr);
-    // `(step model op)` of Knossos reads `:f` and `:value`.
+    // Knossos' `(step model op)` reads only `:f` and `:value`.
     let lines = |key: u64| {
         let path = format!("{folder}/register-{key}.edn");
         let text = std::fs::read_to_string(&path).unwrap();
@@ -125,5 +125,5 @@ fn each_register_is_a_history_for_knossos() {
     }
     // Files that exist are not overwritten.
     let said = scene.say(&[&["check", &file], &export[..]].concat());
-    assert!(said.code > 1 && said.stderr.contains("is there already"));
+    assert!(said.code > 1 && said.stderr.contains("already exists"));
 }

@@ -3,10 +3,10 @@
 use keyquake_test_support::Scene;
 
 #[test]
-fn a_gate_that_asks_for_nothing_is_refused() {
+fn rejects_invalid_gate_files() {
     let scene = Scene::new();
     for (file, expected) in [
-        ("format = 1\n", "asks for nothing"),
+        ("format = 1\n", "has no trials"),
         ("format = 1\n[[plan]]\nfile = \"none.toml\"\n", "none.toml"),
         ("format = 1\n[gate]\nslower = 1.0\n", "above 1"),
     ] {

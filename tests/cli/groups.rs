@@ -4,7 +4,7 @@ use keyquake_test_support::{Scene, binary};
 use std::path::Path;
 
 #[test]
-fn drawn_plans_aim_at_groups_and_have_their_steps() {
+fn generated_plans_target_groups_and_include_group_steps() {
     let scene = Scene::new();
     let words = [
         "plan",
@@ -33,10 +33,10 @@ fn drawn_plans_aim_at_groups_and_have_their_steps() {
 }
 
 #[test]
-fn what_several_groups_can_t_do_is_refused_before_the_run() {
+fn rejects_unsupported_multi_group_plans() {
     let scene = Scene::new();
     for (cluster, entry, reason) in [
-        ("groups = 5", "", "1 to 4 Raft groups, not 5"),
+        ("groups = 5", "", "`groups` must be from 1 to 4, not 5"),
         (
             "groups = 2\nslots = [1, 2, 3, 1]",
             "",
@@ -45,9 +45,9 @@ fn what_several_groups_can_t_do_is_refused_before_the_run() {
         (
             "groups = 2\nencryption = \"raft\"",
             "",
-            "refuses the raft cutover",
+            "rejects the raft cutover",
         ),
-        ("leaders = \"apart\"", "", "only with several Raft groups"),
+        ("leaders = \"apart\"", "", "needs several Raft groups"),
         (
             "",
             "fault = \"kill\", for = \"1s\", target = \"leader of group 2\"",
@@ -61,12 +61,12 @@ fn what_several_groups_can_t_do_is_refused_before_the_run() {
         (
             "groups = 2",
             "fault = \"admin\", call = \"enable-raft-envelope\"",
-            "refuses the raft cutover",
+            "rejects the raft cutover",
         ),
         (
             "groups = 2",
             "fault = \"save\", target = \"n1\"",
-            "needs a cluster of one Raft group",
+            "needs a cluster with a single Raft group",
         ),
         ("groups = 2", "fault = \"split\"", "missing field `key`"),
     ] {
@@ -84,17 +84,17 @@ fn what_several_groups_can_t_do_is_refused_before_the_run() {
     }
     let said = scene.say(&["plan", "--system", "etcd", "--groups", "2"]);
     assert!(
-        said.stderr.contains("etcd has one Raft group"),
+        said.stderr.contains("etcd supports only one Raft group"),
         "{}",
         said.stderr
     );
 }
 
 #[test]
-fn the_gate_in_place_of_jepsen_can_be_read() {
+fn jepsen_example_gate_is_valid() {
     let scene = Scene::new();
     let folder = scene.dir.path().join("keyquake");
-    std::fs::create_dir(&folder).expect("a folder");
+    std::fs::create_dir(&folder).expect("a directory");
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/jepsen");
     for file in std::fs::read_dir(example).expect("the example").flatten() {
         std::fs::copy(file.path(), folder.join(file.file_name())).expect("a copy");

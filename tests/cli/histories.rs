@@ -1,4 +1,4 @@
-//! Histories of other tools are checked by models, and the verdicts' certificates verified.
+//! Tests `keyquake check --model` on histories from other tools, and `keyquake verify` on the resulting certificates.
 
 use keyquake_test_support::Scene;
 
@@ -33,7 +33,7 @@ fn verdicts_and_their_certificates() {
             &certificate,
             "--export",
             &exported,
-            "--picture",
+            "--diagram",
             &picture,
         ]);
         assert_eq!(said.code, code, "{}{}", said.stdout, said.stderr);
@@ -44,7 +44,7 @@ fn verdicts_and_their_certificates() {
         assert_eq!(drawn.starts_with("<svg"), verdict == "violated", "{drawn}");
         assert_eq!(told["picture"].is_null(), drawn.is_empty());
         if verdict == "inconclusive" {
-            assert!(told["certificate"].is_null() && said.stdout.contains("is torn"));
+            assert!(told["certificate"].is_null() && said.stdout.contains("is truncated"));
             continue;
         }
         for history in [&file, &exported] {
@@ -68,13 +68,13 @@ fn verdicts_and_their_certificates() {
 }
 
 #[test]
-fn unknown_arguments_are_errors_that_name_them() {
+fn errors_name_the_invalid_argument() {
     let scene = Scene::new();
     let file = scene.file("h.edn", GOOD);
     for (arguments, words) in [
         (
             &["check", &file, "--model", "kvmap"][..],
-            "is no model; there are, for linearizability: register",
+            "unknown model \"kvmap\"; the models are, for linearizability: register",
         ),
         (
             &["check", &file, "--model", "kvmap"],
@@ -86,12 +86,12 @@ fn unknown_arguments_are_errors_that_name_them() {
         ),
         (
             &["check", &file, "--model", "kv-map", "--format", "yaml"],
-            "is no format",
+            "unknown history format",
         ),
         (&["check", &file, "--model", "mutex"], "the model is mutex"),
         (&["check", &file, "--format", "edn"], "--model"),
         (&["check", "no.edn", "--model", "mutex"], "no.edn"),
-        (&["verify", &file, &file], "no certificate"),
+        (&["verify", &file, &file], "invalid certificate"),
     ] {
         let said = scene.say(arguments);
         assert_eq!(said.code, 2, "{arguments:?}: {}", said.stderr);
@@ -102,12 +102,12 @@ fn unknown_arguments_are_errors_that_name_them() {
     assert_eq!(causes, 1, "{}", said.stderr);
 }
 
-/// An output may have another name and still be the history's file.
+/// An output path can refer to the history file under a different name.
 #[test]
 fn the_history_is_not_overwritten() {
     let scene = Scene::new();
     let file = scene.file("h.edn", GOOD);
-    let folder = std::path::Path::new(&file).parent().expect("a folder");
+    let folder = std::path::Path::new(&file).parent().expect("a directory");
     let name = |name: &str| folder.join(name).display().to_string();
     let (symbolic, hard) = (name("symbolic.edn"), name("hard.edn"));
     std::os::unix::fs::symlink(&file, &symbolic).expect("a link");
@@ -117,11 +117,11 @@ fn the_history_is_not_overwritten() {
     std::os::unix::fs::symlink("new", &leads_to_new).expect("a link");
     for arguments in [
         &["--certificate", &file][..],
-        &["--picture", &symbolic],
+        &["--diagram", &symbolic],
         &["--export", &hard],
         &["--certificate", &new, "--export", &other],
-        &["--certificate", &new, "--picture", &new],
-        &["--picture", &new, "--export", &leads_to_new],
+        &["--certificate", &new, "--diagram", &new],
+        &["--diagram", &new, "--export", &leads_to_new],
     ] {
         for model in ["kv-map", "list-append"] {
             let said = scene.say(&[&["check", &file, "--model", model], arguments].concat());
@@ -132,12 +132,12 @@ fn the_history_is_not_overwritten() {
             assert!(!std::path::Path::new(&new).exists(), "{arguments:?}");
         }
     }
-    let nowhere = ["--certificate", "/dev/null", "--picture", "/dev/null"];
+    let nowhere = ["--certificate", "/dev/null", "--diagram", "/dev/null"];
     let said = scene.say(&[&["check", &file, "--model", "kv-map"], &nowhere[..]].concat());
     assert_eq!(said.code, 0, "{}", said.stderr);
 }
 
-/// Findings have keys as the history spells them, and operations with their lines.
+/// A finding spells its key as the history does, and gives the line number of each operation.
 #[test]
 fn findings_name_the_key() {
     let scene = Scene::new();
@@ -153,7 +153,7 @@ fn findings_name_the_key() {
         assert_eq!(said.code, 1, "{}", said.stderr);
         let finding = &said.json()["invariants"][0]["findings"][0];
         assert_eq!(finding["key"], "[:desk 2]");
-        let told = finding["explanation"].as_str().expect("words");
+        let told = finding["explanation"].as_str().expect("an explanation");
         let expected = "queue [:desk 2]: dequeue of 9 by process b (line 4)";
         assert!(told.starts_with(expected), "{told}");
     }
@@ -170,7 +170,7 @@ const LISTS: &str = "
 
 /// Neither transaction saw the other's write: write skew, which only serializability forbids.
 #[test]
-fn transactions_are_judged_at_a_level() {
+fn checks_transactions_at_the_requested_level() {
     let scene = Scene::new();
     let file = scene.file("skew.edn", LISTS);
     for (level, code, verdict) in [
@@ -207,8 +207,8 @@ fn transactions_are_judged_at_a_level() {
     }
     for (arguments, words) in [
         (["--level", "serialisable"], "serializable"),
-        (["--initial", "7"], "list-append is one of transactions"),
-        (["--total-amount", "7"], "is for --model bank"),
+        (["--initial", "7"], "list-append is a transaction model"),
+        (["--total-amount", "7"], "applies only to --model bank"),
     ] {
         let said =
             scene.say(&[&["check", &file, "--model", "list-append"], &arguments[..]].concat());
@@ -223,18 +223,18 @@ const MONEY: &str = "
 ";
 
 #[test]
-fn a_bank_is_judged_by_its_total_and_by_whether_accounts_may_be_overdrawn() {
+fn bank_checks_the_total_and_negative_balances() {
     let scene = Scene::new();
     let file = scene.file("money.edn", MONEY);
     let lends = "--allow-negative-balances";
     for (arguments, code, words) in [
         (&[][..], 1, "negative-balance"),
-        (&[lends], 0, "40, is that of the first read"),
+        (&[lends], 0, "(40) was taken from the first read"),
         (&[lends, "--total-amount", "40"], 0, "valid"),
         (
             &[lends, "--total-amount", "43"],
             1,
-            "there is 43 in the bank",
+            "the expected total is 43",
         ),
     ] {
         let said = scene.say(&[&["check", &file, "--model", "bank"], arguments].concat());
@@ -252,9 +252,9 @@ fn a_bank_is_judged_by_its_total_and_by_whether_accounts_may_be_overdrawn() {
     }
 }
 
-/// A finding has its key as the history spells it, and one pair of transactions gives one finding.
+/// A finding spells its key as the history does, and one pair of transactions yields only one finding.
 #[test]
-fn findings_of_transactions_have_their_keys() {
+fn transaction_findings_include_their_key() {
     let scene = Scene::new();
     let lost = "{:process 1, :type :invoke, :f :move, :value [[:r :lift nil] [:w :lift 3]]}
 {:process 2, :type :invoke, :f :move, :value [[:r :lift nil] [:w :lift 4]]}
@@ -270,11 +270,15 @@ fn findings_of_transactions_have_their_keys() {
     assert_eq!(said.code, 1, "{}{}", said.stdout, said.stderr);
     let causes = said.stdout.lines().filter(|line| line.starts_with("  "));
     assert_eq!(causes.count(), 1, "{}", said.stdout);
-    assert!(said.stdout.contains("that is G2-item"), "{}", said.stdout);
+    assert!(
+        said.stdout.contains("this is also G2-item"),
+        "{}",
+        said.stdout
+    );
 }
 
 #[test]
-fn a_history_without_reads_is_no_pass() {
+fn history_without_reads_is_inconclusive() {
     let scene = Scene::new();
     let write = "{:process 1, :type :invoke, :f :put, :value [[:append 4 3]]}
 {:process 1, :type :ok, :f :put, :value [[:append 4 3]]}
@@ -282,12 +286,16 @@ fn a_history_without_reads_is_no_pass() {
     let file = scene.file("writes.edn", write);
     let said = scene.say(&["check", &file, "--model", "list-append"]);
     assert_eq!(said.code, 3, "{}", said.stdout);
-    assert!(said.stdout.contains("nothing to judge"), "{}", said.stdout);
+    assert!(
+        said.stdout.contains("Too little data to check"),
+        "{}",
+        said.stdout
+    );
 }
 
-/// What is there before everything may be a word, and values may come back in another form.
+/// The initial value can be a keyword, and a store can return a value with a different type.
 #[test]
-fn options_say_what_values_mean() {
+fn initial_and_compare_as_text_change_the_verdict() {
     let scene = Scene::new();
     let text = "
 {:process 0, :type :invoke, :f :read, :value nil}
@@ -326,17 +334,21 @@ fn options_say_what_values_mean() {
     }
     let said = scene.say(&["check", &file, "--model", "counter", "--initial", "3"]);
     assert_eq!(said.code, 2, "{}", said.stdout);
-    assert!(said.stderr.contains("is for registers"), "{}", said.stderr);
+    assert!(
+        said.stderr.contains("applies only to registers and maps"),
+        "{}",
+        said.stderr
+    );
 }
 
 #[test]
-fn a_folder_stands_for_its_history_and_the_worst_of_several_verdicts_counts() {
+fn accepts_directories_and_reports_the_worst_verdict() {
     let scene = Scene::new();
     let good = scene.file("good.edn", GOOD);
     let bad = scene.file("bad.edn", GOOD.replace("\"ab\"", "\"b\""));
-    let folder = std::path::Path::new(&good).parent().expect("a folder");
+    let folder = std::path::Path::new(&good).parent().expect("a directory");
     let name = |name: &str| folder.join(name).display().to_string();
-    std::fs::create_dir_all(name("store/latest")).expect("a folder");
+    std::fs::create_dir_all(name("store/latest")).expect("a directory");
     std::fs::copy(&good, name("store/latest/history.edn")).expect("a history");
     let model = ["--model", "kv-map"];
     let check = |subjects: &[&str]| scene.say(&[&["check"], subjects, &model[..]].concat());
@@ -354,17 +366,17 @@ fn a_folder_stands_for_its_history_and_the_worst_of_several_verdicts_counts() {
         assert_eq!(said.code, code, "{}{}", said.stdout, said.stderr);
         assert!(said.stdout.contains("good.edn:\n"), "{}", said.stdout);
     }
-    let said = check(&[&good, &bad, "--picture", "p.svg"]);
+    let said = check(&[&good, &bad, "--diagram", "p.svg"]);
     assert_eq!(said.code, 2, "{}", said.stdout);
 
-    // Without a model, nothing tells what it is about.
+    // A history from another tool cannot be checked without a model.
     let said = scene.say(&["check", &good]);
     assert_eq!(said.code, 2, "{}", said.stdout);
     assert!(said.stderr.contains("--model"), "{}", said.stderr);
 }
 
 #[test]
-fn everyday_names_of_levels_and_workloads_are_known() {
+fn accepts_aliases_of_levels_and_workloads() {
     let scene = Scene::new();
     let file = scene.file("skew.edn", LISTS);
     for (model, level, id) in [

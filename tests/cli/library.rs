@@ -1,4 +1,4 @@
-//! The library: stopping a run, and the kinds of errors.
+//! Tests the library API: stopping a run, and the kinds of errors.
 
 use keyquake::{
     ImageSource, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState, StopToken,
@@ -17,24 +17,24 @@ fn options(scene: &Scene, program: &str) -> RunOptions {
     }
 }
 
-fn own_program() -> &'static str {
+fn own_binary() -> &'static str {
     binary().to_str().expect("UTF-8")
 }
 
-/// Stops a run once its clients are at work.
-struct Impatient(StopToken);
+/// An observer that stops the run as soon as the workloads have started.
+struct StopOnProgress(StopToken);
 
-impl Observer for Impatient {
+impl Observer for StopOnProgress {
     fn progress(&self, _: Option<&RunState>) {
         self.0.stop("enough");
     }
 }
 
 #[test]
-fn a_stopped_run_is_judged_if_it_has_begun() {
+fn stopped_run_has_a_verdict_only_if_it_started() {
     let scene = Scene::new();
-    let mut options = options(&scene, own_program());
-    options.observer = Arc::new(Impatient(options.stop.clone()));
+    let mut options = options(&scene, own_binary());
+    options.observer = Arc::new(StopOnProgress(options.stop.clone()));
     let plan = Plan::parse(&registers("10m", "", REFERENCE)).expect("a plan");
     let run = keyquake::run(&plan, &options).expect("a verdict");
     assert_eq!(run.info.ended_early.as_deref(), Some("enough"));
@@ -44,14 +44,14 @@ fn a_stopped_run_is_judged_if_it_has_begun() {
 }
 
 #[test]
-fn errors_say_whether_plan_or_store_is_wrong() {
+fn error_kind_distinguishes_plan_from_store() {
     let scene = Scene::new();
     let failed = |program: &str, cluster: &str| {
         let plan = Plan::parse(&registers("5s", "", cluster)).expect("a plan");
         let run = keyquake::run(&plan, &options(&scene, program));
         run.err().expect("no verdict")
     };
-    let error = failed(own_program(), &format!("{REFERENCE}\nbugs = [\"gremlin\"]"));
+    let error = failed(own_binary(), &format!("{REFERENCE}\nbugs = [\"gremlin\"]"));
     assert_eq!(error.kind, RunErrorKind::Plan, "{error}");
     assert_eq!(error.folder, None);
     let error = failed("/bin/false", "system = \"elastickv\"");

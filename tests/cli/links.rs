@@ -3,40 +3,40 @@
 use keyquake_test_support::Scene;
 
 #[test]
-fn impossible_faults_of_links_are_refused() {
+fn rejects_invalid_link_faults() {
     let scene = Scene::new();
     for (cluster, target, fields, reason) in [
-        ("", "\"n1\"", "", "`network-degraded` must say what happens"),
+        ("", "\"n1\"", "", "`network-degraded` needs at least one of"),
         (
             "",
             "[\"n1 -> n2\"]",
             "loss = \"5%\", way = \"out\"",
-            "`way` goes with nodes",
+            "`way` requires nodes as the `target`",
         ),
         (
             "",
             "\"n1\"",
             "loss = \"5%\", port = \"raft\"",
-            "the store has no port `raft`; there are dynamo, grpc",
+            "the store has no port `raft`; available ports: dynamo, grpc",
         ),
         (
             "runtime = \"docker\"",
             "\"n1\"",
             "loss = \"5%\", with = \"clients\"",
-            "clients of containers use the machine's own network",
+            "links to clients cannot be impaired with containers",
         ),
         (
             "",
             "\"n1\"",
             "loss = \"5%\", answers-to = \"/a/b\", port = \"resp\" },\n{ at = \"3s\", for = \"1s\", \
              fault = \"network-hold\", target = \"n1\", answers-to = \"/a/b\"",
-            "must all be about one port, not grpc and resp",
+            "must use the same port, not grpc and resp",
         ),
         (
             "network = \"loopback\"",
             "\"n1\"",
             "loss = \"5%\"",
-            "needs network namespaces",
+            "has network faults, but network namespaces are unavailable",
         ),
     ] {
         let comma = if fields.is_empty() { "" } else { ", " };

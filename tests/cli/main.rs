@@ -1,4 +1,4 @@
-//! The fast tests of the command line, run by `./test`. No assertion here depends on the speed of the machine.
+//! The fast tests of the command line, run by `./test`. No assertion here depends on the speed of the host.
 
 mod admin;
 mod arguments;

@@ -1,4 +1,4 @@
-//! Many stored runs: listed, chosen, deleted, completed by a shell, and shown on a terminal.
+//! Tests listing, filtering and deleting stored runs, their shell completion, and their terminal output.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -8,7 +8,7 @@ use keyquake_test_support::recorded::{run_id, unpack};
 use keyquake_test_support::{CommandOutput, Scene, run_folders};
 use serde_json::Value;
 
-/// What the command shows on a terminal of 80 columns.
+/// Returns the output of a command on a terminal with 80 columns.
 fn on_terminal(scene: &Scene, words: &[&str]) -> String {
     let mut command = scene.keyquake(words);
     command
@@ -21,7 +21,7 @@ fn on_terminal(scene: &Scene, words: &[&str]) -> String {
     said.stdout
 }
 
-/// The answer to a shell that completes the last word.
+/// Returns the shell completions for the last argument.
 fn completed(scene: &Scene, words: &[&str]) -> Vec<String> {
     let mut command = scene.keyquake(&["--", "keyquake"]);
     command.args(words).env("KEYQUAKE_COMPLETE", "bash");
@@ -40,15 +40,15 @@ fn set_age(run: &Path, age: SignedDuration) {
     fs::write(path, info.to_string()).expect("run.json is written");
 }
 
-/// All of it needs a run with a finding.
+/// These checks share one test because they all need a run with a finding.
 #[test]
-fn runs_are_chosen_shown_completed_and_deleted() {
+fn filters_shows_completes_and_deletes_runs() {
     let scene = Scene::new();
     let folder = unpack("lost-increments", &scene.dir.path().join("runs"));
     let id = run_id(&folder);
     set_age(&folder, SignedDuration::from_hours(3));
 
-    // On a terminal.
+    // Output on a terminal.
     let shown = on_terminal(&scene, &["report", &id]);
     assert!(
         shown.starts_with("\u{1b}[1;31mVIOLATED\u{1b}[0m  "),
@@ -80,7 +80,7 @@ fn runs_are_chosen_shown_completed_and_deleted() {
         listed.contains("3h ago") && listed.contains("lost-increments"),
         "{listed}"
     );
-    // Into a pipe it is as it was.
+    // Piped output keeps the plain format that scripts rely on.
     let plain = scene.say(&["list"]).stdout;
     assert_eq!(
         plain,
@@ -92,7 +92,7 @@ fn runs_are_chosen_shown_completed_and_deleted() {
         "findings",
         "accept",
         &finding,
-        "--because",
+        "--reason",
         "issue 123",
         "--until",
         "2999-01-01",
@@ -104,7 +104,7 @@ fn runs_are_chosen_shown_completed_and_deleted() {
         "{listed}"
     );
 
-    // Chosen by its properties.
+    // Filters.
     let ids = |more: &[&str]| {
         let words = [&["list", "--json"], more].concat();
         let runs = scene.say(&words).json();
@@ -137,15 +137,15 @@ fn runs_are_chosen_shown_completed_and_deleted() {
         wrong.stderr
     );
 
-    // Compared with itself.
+    // Comparison of a run with itself.
     let compared = scene.say(&["compare", "latest", &id]).stdout;
     assert!(
         compared.contains("\nVerdicts\tOBJ\tviolated\tviolated\n"),
         "{compared}"
     );
-    assert!(on_terminal(&scene, &["compare", "latest", &id]).contains("median"));
+    assert!(on_terminal(&scene, &["compare", "latest", &id]).contains("p50"));
 
-    // Completed by a shell.
+    // Shell completion.
     let beginning = &id[..8];
     assert_eq!(completed(&scene, &["report", beginning]), [id.as_str()]);
     assert_eq!(completed(&scene, &["replay", "F-"]), [finding.as_str()]);
@@ -159,11 +159,11 @@ fn runs_are_chosen_shown_completed_and_deleted() {
     );
     assert_eq!(completed(&scene, &["run", "--workload", "app"]), ["append"]);
 
-    // Deleted, unless it is needed.
+    // Deletion skips runs that are still needed.
     let kept = scene.say(&["delete", "--before", "0s"]);
     assert!(
         kept.stdout
-            .contains(&format!("kept: {finding} is repeated from it")),
+            .contains(&format!("kept: it is needed to reproduce {finding}")),
         "{}",
         kept.stdout
     );
@@ -175,10 +175,14 @@ fn runs_are_chosen_shown_completed_and_deleted() {
         refused.stderr
     );
     assert_eq!(scene.say(&["delete"]).code, 2);
-    let going_on = File::open(&folder).expect("the run's folder");
+    let going_on = File::open(&folder).expect("the run directory");
     going_on.lock().expect("a lock");
     let refused = scene.say(&["delete", &id, "--with-findings"]);
-    assert!(refused.stderr.contains("it goes on"), "{}", refused.stderr);
+    assert!(
+        refused.stderr.contains("it is still in progress"),
+        "{}",
+        refused.stderr
+    );
     // Closing the file is not enough: a child that another test has just forked may share the lock.
     going_on.unlock().expect("the lock is released");
     let dry = scene.say(&["delete", &id, "--with-findings", "--dry-run"]);
@@ -189,14 +193,14 @@ fn runs_are_chosen_shown_completed_and_deleted() {
     );
     assert!(folder.is_dir());
     let outside = scene.dir.path().join("notes");
-    fs::create_dir(&outside).expect("a folder");
+    fs::create_dir(&outside).expect("a directory");
     fs::copy(folder.join("run.json"), outside.join("run.json")).expect("a copy");
     let elsewhere = scene.say(&["delete", "./notes", "--with-findings"]);
     assert_eq!(elsewhere.code, 2, "{}", elsewhere.stdout);
     assert!(outside.join("run.json").exists());
     let foreign = scene.dir.path().join("runs/notes");
-    fs::create_dir(&foreign).expect("a folder");
-    fs::write(foreign.join("run.json"), "{}").expect("a file of something else");
+    fs::create_dir(&foreign).expect("a directory");
+    fs::write(foreign.join("run.json"), "{}").expect("an unrelated file");
     let kept = scene.say(&["delete", "--verdict", "none"]);
     assert!(kept.stdout.contains("notes  kept: "), "{}", kept.stdout);
     assert!(foreign.is_dir());

@@ -3,7 +3,7 @@
 use keyquake_test_support::{Scene, docs, matrix};
 
 #[test]
-fn unknown_bugs_and_plans_are_refused() {
+fn rejects_unknown_bugs_and_invalid_plans() {
     let scene = Scene::new();
     let table = docs("matrix.toml");
     let refused = |words: &[&str], text: &str| {
@@ -11,8 +11,8 @@ fn unknown_bugs_and_plans_are_refused() {
         assert_eq!(said.code, 2, "{words:?}");
         assert!(said.stderr.contains(text), "{}", said.stderr);
     };
-    refused(&[], "name it with --table");
-    // A table that lacks a bug, or has another invariant for it than the catalogue, is refused first.
+    refused(&[], "specify it with --table");
+    // This also validates the table, because a missing bug or a wrong invariant would be reported first.
     refused(&["--table", &table, "--bug", "gremlin"], "no bug gremlin");
     let other = docs("plans/rollout/only-6a.toml");
     let words = ["--table", &table, "--plan", &other, "--bug", "stale-read"];
@@ -21,13 +21,13 @@ fn unknown_bugs_and_plans_are_refused() {
     let with = scene.file("with.toml", with);
     refused(
         &[&words[..2], &["--plan", &with], &words[4..]].concat(),
-        "has a bug in it",
+        "enables a seeded bug",
     );
 }
 
-/// No plan in the folder is missing in the table.
+/// Checks that the table lists every plan in the directory.
 #[test]
-fn every_plan_of_the_matrix_is_for_some_bug() {
+fn every_matrix_plan_is_used_by_a_bug() {
     let rows = matrix::rows();
     for plan in matrix::plans_in("plans/matrix") {
         assert!(rows.iter().any(|row| row.plan == plan), "{plan}");

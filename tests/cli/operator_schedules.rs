@@ -1,15 +1,15 @@
-//! Generating random operator schedules.
+//! Tests the generation of random operator schedules.
 
 use keyquake_test_support::Scene;
 
 #[test]
-fn an_operator_is_refused_for_releases_without_known_rules() {
+fn operator_steps_require_a_release_with_known_rules() {
     let scene = Scene::new();
     let elastickv = ["--system", "elastickv"];
     for (words, piece) in [
         (
             [&["--faults", "kill,operator"], elastickv.as_slice()].concat(),
-            "can't be drawn for release `unnamed`",
+            "cannot generate operator steps for release `unnamed`",
         ),
         (
             [
@@ -17,16 +17,19 @@ fn an_operator_is_refused_for_releases_without_known_rules() {
                 elastickv.as_slice(),
             ]
             .concat(),
-            "can't be drawn for release `head`",
+            "cannot generate operator steps for release `head`",
         ),
         (vec!["--faults", "operator,none"], "can't be combined"),
-        (vec!["--faults", "kill,roll"], "can't be drawn by itself"),
+        (
+            vec!["--faults", "kill,roll"],
+            "cannot be generated on its own",
+        ),
     ] {
         let said = scene.say(&[vec!["plan", "--seed", "1"], words].concat());
         assert_eq!(said.code, 2);
         assert!(said.stderr.contains(piece), "{piece}");
     }
-    // Nodes of another store are rolled only to releases that have a program.
+    // The nodes of an external store are only rolled to releases that have a binary.
     let said = scene.say(
         &[
             &[

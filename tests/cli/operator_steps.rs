@@ -1,4 +1,4 @@
-//! Impossible steps are refused before a run begins. The outcomes of steps are tested by the target `live-plans`.
+//! Invalid steps are rejected before a run starts. The `live-plans` target tests the outcomes of steps.
 
 use keyquake_test_support::Scene;
 
@@ -20,15 +20,23 @@ name = "register"
 "#;
 
 #[test]
-fn impossible_steps_are_refused_before_anything_is_begun() {
+fn rejects_invalid_steps_before_starting() {
     let scene = Scene::new();
     let flags = r#"flag = "on", kek = "own", sidecar = "on""#;
     for (from, to, piece) in [
         ("spares = 1", "", "there is no n4"),
         ("spares = 1", "collide = true", "add `spares = 1`"),
-        ("spares = 1", "spares = 7", "more than the 9"),
-        // Releases before 6B ignore the flags of encryption, so a plan has to name each one.
-        (flags, "encryption = \"on\"", "or name the flags one by one"),
+        (
+            "spares = 1",
+            "spares = 7",
+            "at most 9 nodes including spares",
+        ),
+        // Releases before 6B ignore the encryption flags, so a plan must set each flag explicitly.
+        (
+            flags,
+            "encryption = \"on\"",
+            "or set the flags individually",
+        ),
     ] {
         let file = scene.file("wrong.toml", PLAN.replace(from, to));
         let said = scene.say(&["run", "--plan", &file]);

@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use keyquake_test_support::{CommandOutput, Scene, run_folders};
 
-/// A device that is always full.
+/// Opens a device on which every write fails with `ENOSPC`.
 fn full() -> File {
     File::options()
         .write(true)
@@ -16,7 +16,7 @@ fn full() -> File {
 }
 
 #[test]
-fn output_that_was_asked_for_and_can_not_be_written_is_an_error() {
+fn unwritable_output_is_an_error() {
     let scene = Scene::new();
     for words in [
         &["plan", "--seed", "1"][..],
@@ -29,7 +29,7 @@ fn output_that_was_asked_for_and_can_not_be_written_is_an_error() {
         assert_eq!(said.code, 4, "{words:?}: {}", said.stderr);
         assert!(said.stderr.contains("No space left"), "{}", said.stderr);
     }
-    // A reader may stop after the first line.
+    // A reader that closes the pipe after the first line does not cause an error.
     let mut plan = scene.keyquake(&["plan", "--seed", "1", "--time", "8h"]);
     let plan = plan.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut plan = plan.spawn().expect("keyquake starts");
@@ -37,7 +37,7 @@ fn output_that_was_asked_for_and_can_not_be_written_is_an_error() {
     let mut read = BufReader::new(plan.stdout.take().expect("a pipe"));
     read.read_line(&mut line).expect("a line");
     drop(read);
-    let said = CommandOutput::of(plan.wait_with_output().expect("it ends"));
+    let said = CommandOutput::of(plan.wait_with_output().expect("keyquake exits"));
     assert_eq!((line.as_str(), said.stderr.as_str()), ("format = 1\n", ""));
 }
 

@@ -5,7 +5,7 @@ use keyquake_test_support::{Scene, binary, run_folders};
 use std::path::Path;
 
 #[test]
-fn a_release_without_a_program_is_refused_before_the_run() {
+fn rejects_a_release_without_a_usable_binary() {
     let scene = Scene::new();
     let old = binary_for("6a", binary());
     let new = binary_for("6b", binary());
@@ -16,7 +16,7 @@ fn a_release_without_a_program_is_refused_before_the_run() {
         .args(["+x", script.trim_start_matches("6c=")])
         .status()
         .expect("chmod");
-    let roll = "fault 1 of the schedule (`roll to 6c` at 2s) can't be";
+    let roll = "fault 1 of the schedule (`roll to 6c` at 2s) is invalid";
     for (words, told) in [
         (&both[..], &[roll, "--binary 6c=PATH"][..]),
         (&both[..2], &["release 6b", "--binary 6b=PATH"]),
@@ -26,7 +26,7 @@ fn a_release_without_a_program_is_refused_before_the_run() {
         ),
         (
             &[&both[..], &["--binary", &old]].concat(),
-            &["give each release one"],
+            &["specify at most one per release"],
         ),
     ] {
         let said = scene.say(&[&["run", "--plan", &plan], words].concat());

@@ -18,14 +18,14 @@ name = "register"
 "#;
 
 #[test]
-fn what_can_not_be_looked_at_again_is_said() {
+fn rejects_subjects_that_cannot_be_reproduced() {
     let scene = Scene::new();
     scene.file("plan.toml", PLAN);
     for (words, expected) in [
         (&["replay", "latest"][..], "no runs"),
         (&["shrink", "F-0000"], "no finding F-0000"),
-        (&["replay", "plan.toml"], "says nothing of a finding"),
-        (&["bisect", "latest"], "nothing to choose from"),
+        (&["replay", "plan.toml"], "does not name a finding"),
+        (&["bisect", "latest"], "requires at least two builds"),
     ] {
         let said = scene.say(words);
         assert_eq!(said.code, 2, "{words:?}");
@@ -34,17 +34,17 @@ fn what_can_not_be_looked_at_again_is_said() {
 }
 
 #[test]
-fn a_replay_that_no_job_can_have_is_refused() {
+fn rejects_invalid_replay_jobs() {
     let scene = Scene::new();
     let must = "[must]\nshow = \"F-3k9q\"\n";
     scene.file("plan.toml", format!("{PLAN}{must}"));
-    fs::create_dir_all(scene.dir.path().join("share/gates/build-1")).expect("a folder");
+    fs::create_dir_all(scene.dir.path().join("share/gates/build-1")).expect("a directory");
     scene.file("share/gates/build-1/0001-x-y.json", "{}");
     for (words, why) in [
-        (&["--shard", "1/2"][..], "give --share too"),
+        (&["--shard", "1/2"][..], "--shard requires --share"),
         (
             &["--share", "share", "--until-found"],
-            "--until-found works on one machine",
+            "--until-found cannot be combined with --share",
         ),
         (
             &["--share", "share", "--job", "build-1"],

@@ -96,7 +96,7 @@ fn every_seed_gives_a_valid_plan_that_runs_on_any_host() {
 }
 
 #[test]
-fn options_reach_the_plan_and_leave_the_schedule_alone() {
+fn options_change_the_plan_but_not_the_schedule() {
     let default = plan(&["rollout", "--seed", "1"]);
     for (option, value, line) in [
         ("--bug", "stale-read", r#"bugs = ["stale-read"]"#),
@@ -143,7 +143,7 @@ fn unknown_names_and_unsuitable_options_are_rejected() {
 }
 
 #[test]
-fn all_missing_releases_are_reported_at_once() {
+fn all_missing_releases_are_reported_together() {
     let scene = Scene::new();
     let old = format!("6a={}", binary().display());
     for runtime in ["process", "docker"] {
@@ -182,5 +182,5 @@ fn repository_defaults_apply_to_a_scenario_but_do_not_override_a_plan() {
     let run = ["run", "--scenario", "6a-to-6b"];
     assert_rejected(&scene, &run, &["release 6a or 6b"]);
     let run = ["run", "--plan", &reference, "--binary", "6a=old"];
-    assert_rejected(&scene, &run, &["--binary needs --system"]);
+    assert_rejected(&scene, &run, &["--binary requires --system"]);
 }

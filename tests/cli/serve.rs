@@ -1,4 +1,4 @@
-//! `keyquake serve`: the pages of a results folder, from a server and as files.
+//! Tests the web pages of `keyquake serve`, both from the server and as a static export.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -15,13 +15,13 @@ use keyquake_test_support::mixed_results::{self, IntactRuns, NEWER_FORMAT};
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A server of a scene's runs; it ends with the test.
+/// A server for the runs of a scene. It is killed when dropped.
 struct Server {
     child: Child,
     port: u16,
 }
 
-struct Answer {
+struct Response {
     status: u16,
     head: String,
     body: String,
@@ -30,55 +30,60 @@ struct Answer {
 impl Server {
     fn start(scene: &Scene) -> Server {
         let mut command = scene.keyquake(&["serve", "--port", "0"]);
-        let mut child = command.stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut child = command
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("the server starts");
         let mut address = String::new();
-        let output = child.stdout.take().expect("its output");
+        let output = child.stdout.take().expect("the server's output");
         BufReader::new(output)
             .read_line(&mut address)
-            .expect("its address");
+            .expect("the server's address");
         let port = address.trim().trim_end_matches('/').rsplit_once(':');
         let port = port.and_then(|(_, port)| port.parse().ok());
         let port = port.unwrap_or_else(|| panic!("no port in {address:?}"));
         Server { child, port }
     }
 
-    /// Sends a request as it is written here.
-    fn ask(&self, method: &str, path: &str, host: &str, more: &str) -> Answer {
+    /// Sends a request verbatim, without normalizing its path. `more` contains additional header lines.
+    fn request(&self, method: &str, path: &str, host: &str, more: &str) -> Response {
         let mut connection =
-            TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).expect("it listens");
+            TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).expect("the server is listening");
         let request =
             format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\n{more}Connection: close\r\n\r\n");
         connection
             .write_all(request.as_bytes())
-            .expect("it is asked");
-        let mut answer = Vec::new();
-        connection.read_to_end(&mut answer).expect("it answers");
-        let answer = String::from_utf8_lossy(&answer);
-        let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
+            .expect("the request is sent");
+        let mut response = Vec::new();
+        connection
+            .read_to_end(&mut response)
+            .expect("the server responds");
+        let response = String::from_utf8_lossy(&response);
+        let (head, body) = response.split_once("\r\n\r\n").expect("a head and a body");
         let status = head
             .split(' ')
             .nth(1)
             .and_then(|status| status.parse().ok());
-        Answer {
+        Response {
             status: status.expect("a status"),
             head: head.to_lowercase(),
             body: body.to_owned(),
         }
     }
 
-    /// A page as a browser asks for it, once all runs were read.
+    /// Fetches a page, and retries until the server has loaded all runs.
     fn page(&self, path: &str) -> String {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let answer = self.ask("GET", path, &format!("localhost:{}", self.port), "");
-            let is_read = !["are being read", "are missing until then"]
+            let response = self.request("GET", path, &format!("localhost:{}", self.port), "");
+            let is_loaded = !["are loading", "still loading", "Still loading"]
                 .iter()
-                .any(|text| answer.body.contains(text));
-            if is_read {
-                assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-                return answer.body;
+                .any(|text| response.body.contains(text));
+            if is_loaded {
+                assert_eq!(response.status, 200, "{path}: {}", response.body);
+                return response.body;
             }
-            assert!(Instant::now() < deadline, "{path}: {}", answer.body);
+            assert!(Instant::now() < deadline, "{path}: {}", response.body);
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -86,14 +91,14 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The server may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
 #[test]
-fn runs_and_findings_are_pages_and_files() {
+fn serves_and_exports_runs_and_findings() {
     let scene = Scene::new();
     let IntactRuns {
         violated: broken,
@@ -139,7 +144,7 @@ fn runs_and_findings_are_pages_and_files() {
         "leader",
         "report.html",
         "?from=",
-        "Copies of disks",
+        "Disk copies",
     ] {
         assert!(run.contains(text), "{text}: {run}");
     }
@@ -152,7 +157,7 @@ fn runs_and_findings_are_pages_and_files() {
     let logs = server.page(&format!("/runs/{broken}/logs/"));
     assert!(logs.contains("n1.log"), "{logs}");
     let both = server.page(&format!("/compare.html?run={broken}&run={valid}"));
-    for text in ["Verdicts", "a second, median", "LIN", "differs"] {
+    for text in ["Verdicts", "op/s, p50", "LIN", "differs"] {
         assert!(both.contains(text), "{text}: {both}");
     }
 
@@ -188,43 +193,39 @@ fn runs_and_findings_are_pages_and_files() {
     }
 }
 
-/// All pages in a folder, without the reports that were copied.
+/// Returns all HTML pages below a directory, except the copied run reports.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder").flatten() {
+    for entry in fs::read_dir(folder).expect("a directory").flatten() {
         let path = entry.path();
-        match path.is_dir() {
-            true => found.extend(files(&path)),
-            false if path.ends_with("report.html") => {}
-            false => found.extend(
-                path.to_str()
-                    .is_some_and(|path| path.ends_with(".html"))
-                    .then_some(path),
-            ),
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else if path.to_string_lossy().ends_with(".html") && !path.ends_with("report.html") {
+            found.push(path);
         }
     }
     found
 }
 
-/// Every link of a page leads to a file beside it.
+/// Asserts that a page loads no resources, and that each of its links points to an existing file.
 fn check_links(page: &Path) {
     let text = fs::read_to_string(page).expect("a page");
     assert!(!text.contains("src="), "{} loads something", page.display());
     for link in text.split(" href=\"").skip(1) {
         let (link, _) = link.split_once('"').expect("the end of a link");
         let file = link.split(['?', '#']).next().unwrap_or_default();
-        let target = page.parent().expect("a folder").join(file);
+        let target = page.parent().expect("a directory").join(file);
         assert!(target.exists(), "{}: dead link {link}", page.display());
     }
 }
 
 #[test]
-fn foreign_requests_and_ways_out_are_refused() {
+fn rejects_cross_origin_requests_and_path_traversal() {
     let scene = Scene::new();
     let root = scene.dir.path().join("runs");
     let secret = scene.file("secret", "a secret text");
     for id in ["a", "b"] {
-        fs::create_dir_all(root.join(id).join("logs")).expect("a folder");
+        fs::create_dir_all(root.join(id).join("logs")).expect("a directory");
         fs::write(root.join(id).join("run.json"), "{}").expect("a file");
         fs::write(root.join(id).join("kek"), "a secret text").expect("a file");
     }
@@ -241,14 +242,14 @@ fn foreign_requests_and_ways_out_are_refused() {
         "localhost",
         &format!("example.org:{}", server.port),
     ] {
-        assert_eq!(server.ask("GET", "/", host, "").status, 403, "{host}");
+        assert_eq!(server.request("GET", "/", host, "").status, 403, "{host}");
     }
     let origin = "Origin: http://example.org\r\n";
-    assert_eq!(server.ask("GET", "/", &own, origin).status, 403);
-    let posted = server.ask("POST", "/", &own, "Content-Length: 0\r\n");
+    assert_eq!(server.request("GET", "/", &own, origin).status, 403);
+    let posted = server.request("POST", "/", &own, "Content-Length: 0\r\n");
     assert_eq!(posted.status, 405);
     assert!(posted.head.contains("allow: get, head"), "{}", posted.head);
-    let head = server.ask("HEAD", "/runs.html", &own, "");
+    let head = server.request("HEAD", "/runs.html", &own, "");
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     assert!(head.head.contains("default-src 'none'"), "{}", head.head);
     assert!(!head.head.contains("unsafe"), "{}", head.head);
@@ -272,18 +273,18 @@ fn foreign_requests_and_ways_out_are_refused() {
         "/runs/a/%ff",
         "/findings/F-0000.html",
     ] {
-        let answer = server.ask("GET", path, &own, "");
+        let response = server.request("GET", path, &own, "");
         assert!(
-            [400, 404].contains(&answer.status),
+            [400, 404].contains(&response.status),
             "{path}: {}",
-            answer.status
+            response.status
         );
-        assert!(!answer.body.contains("a secret text"), "{path}");
+        assert!(!response.body.contains("a secret text"), "{path}");
     }
     for run in ["a", "b", "c"] {
         let page = server.page(&format!("/runs/{run}/index.html"));
         assert!(
-            page.contains("is a link out of the results folder"),
+            page.contains("is a link to a location outside the results directory"),
             "{page}"
         );
         assert!(!page.contains("a secret text"), "{page}");

@@ -1,9 +1,9 @@
-//! One short run on a real cluster. A busy machine may make it inconclusive, but never violated.
+//! One short run on a real cluster. A busy host may make it inconclusive, but never violated.
 
 use keyquake_test_support::{INCONCLUSIVE, Scene, leftovers, verdict_of};
 
 #[test]
-fn a_run_stores_all_its_files_and_leaves_nothing_behind() {
+fn run_stores_all_its_files_and_leaves_no_processes() {
     let scene = Scene::new();
     let args = "run --json --seed 1 --time 3s --faults none --encryption storage";
     let output = scene.say(&args.split(' ').collect::<Vec<_>>());

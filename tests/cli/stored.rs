@@ -1,4 +1,4 @@
-//! Stored runs: list, check, report.
+//! Tests `list`, `check`, `verify` and `report` on stored runs.
 
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -59,7 +59,7 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
     let certificates = folder.join("certificates");
     let order = std::fs::read_to_string(certificates.join("LIN.json")).expect("a certificate");
     let other = order.replacen("\"witness\":[", "\"witness\":[1,", 1);
-    std::fs::write(certificates.join("LIN.json"), other).expect("it is changed");
+    std::fs::write(certificates.join("LIN.json"), other).expect("the certificate is modified");
     let refuted = scene.say(&["verify", "latest"]);
     assert_eq!(refuted.code, 1, "{}", refuted.stdout);
     assert!(
@@ -67,7 +67,7 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
             .stdout
             .contains("LIN: the certificate does not hold")
     );
-    std::fs::remove_dir_all(&certificates).expect("they go");
+    std::fs::remove_dir_all(&certificates).expect("the certificates are deleted");
     let missing = scene.say(&["verify", "latest"]);
     assert_eq!(missing.code, 2, "{}", missing.stdout);
     assert!(
@@ -87,10 +87,10 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
     assert_eq!(
         std::fs::read_to_string(&page).expect("a report"),
         first,
-        "the same history gives the same page"
+        "the same history produces the same page"
     );
 
-    // A disk that is full: the page that is there is named, though it is not of today.
+    // If the disk is full, `report` still prints the path of the existing, outdated page.
     std::fs::write(&page, "an older page").expect("a page");
     let full = folder.join("report.html.tmp");
     symlink("/dev/full", &full).expect("a link");
@@ -99,9 +99,9 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
     assert!(said.stdout.contains("report.html"), "{}", said.stdout);
     assert!(said.stderr.contains("No space left"), "{}", said.stderr);
 
-    // `keep` of a campaign leaves the verdict and the page.
-    std::fs::remove_dir_all(&certificates).expect("they go");
-    std::fs::remove_file(&history).expect("it goes");
+    // A campaign that exceeds its `keep` limit deletes everything except the verdict and the page.
+    std::fs::remove_dir_all(&certificates).expect("the certificates are deleted");
+    std::fs::remove_file(&history).expect("the history is deleted");
     let said = scene.say(&["report", "latest"]);
     assert_eq!(said.code, 0, "{}", said.stderr);
     assert!(said.stdout.starts_with("VALID"), "{}", said.stdout);
@@ -124,24 +124,28 @@ fn a_report_shows_and_counts_the_operations_on_objects() {
     let (_, count) = run.stdout.split_once("VIOLATED  ").expect("a headline");
     let (count, _) = count.split_once(" operation").expect("a number");
     assert!(page.contains(&format!("<dt>Operations</dt><dd>{count}<small>")));
-    assert!(page.contains("The operations involved, in histories/0.jsonl"));
-    assert!(!page.contains("not in histories/0.jsonl"));
+    assert!(page.contains("Operations involved, in histories/0.jsonl"));
+    assert!(!page.contains("missing from histories/0.jsonl"));
     for place in [run.stdout.as_str(), &page, &scene.say(&["list"]).stdout] {
         assert!(place.contains("seeded bug lost-increments"), "{place}");
     }
 }
 
 #[test]
-fn a_folder_of_results_that_is_not_there_is_an_error_where_it_was_named() {
+fn missing_results_directory_is_an_error_only_if_explicit() {
     let scene = Scene::new();
     assert_eq!(scene.say(&["list"]).code, 0);
     let said = scene.say(&["list", "--results", "nowhere"]);
     assert_eq!((said.code, said.stdout.as_str()), (2, ""));
-    assert!(said.stderr.contains("no folder nowhere"), "{}", said.stderr);
+    assert!(
+        said.stderr.contains("the directory nowhere does not exist"),
+        "{}",
+        said.stderr
+    );
 }
 
 #[test]
-fn a_node_that_does_not_serve_after_a_full_disk_is_a_failed_restart() {
+fn unavailable_node_after_a_full_disk_is_a_failed_restart() {
     let scene = Scene::new();
     let file = scene.file("h.kqh", "");
     let mut writer = Writer::new(File::create(&file).unwrap()).unwrap();
@@ -170,7 +174,7 @@ fn a_node_that_does_not_serve_after_a_full_disk_is_a_failed_restart() {
 }
 
 #[test]
-fn catalogues_are_there() {
+fn lists_faults_bugs_and_invariants() {
     let scene = Scene::new();
     for (command, word) in [
         ("faults", "partition-halves"),

@@ -18,14 +18,14 @@ can = ["read", "write"]
 "#;
 
 #[test]
-fn mistakes_in_the_file_have_their_line() {
+fn store_file_errors_include_the_line() {
     let scene = Scene::new();
     let folder = scene.dir.path();
     for (wrong, right, expected) in [
         (
             "\"{binray}\"",
             "\"{binary}\"",
-            "line 8: there is no name {binray} here; there are {binary}",
+            "line 8: unknown placeholder {binray}; available here: {binary}",
         ),
         ("prots", "ports", "unknown field `prots`"),
         (
@@ -33,7 +33,7 @@ fn mistakes_in_the_file_have_their_line() {
             "can = [\"read\", \"write\"]",
             "needs at least \"read\" and \"write\"",
         ),
-        ("format = 2", "format = 1", "it has format 2"),
+        ("format = 2", "format = 1", "the file has format 2"),
     ] {
         fs::write(folder.join("wrong.toml"), STORE.replacen(right, wrong, 1)).expect("written");
         let said = scene.say(&["plan", "--system", "wrong.toml"]);
@@ -43,7 +43,8 @@ fn mistakes_in_the_file_have_their_line() {
     let said = scene.say(&["plan", "--system", "nothing.toml"]);
     assert_eq!(said.code, 2);
     assert!(
-        said.stderr.contains("nothing.toml can't be used"),
+        said.stderr
+            .contains("cannot use the store file nothing.toml"),
         "{}",
         said.stderr
     );

@@ -2,8 +2,8 @@
 
 use keyquake_test_support::Scene;
 
-/// A follower is paused while a key is rotated.
-const AWAY: &str = r#"
+/// A plan that pauses a follower during a key rotation.
+const PAUSED_FOLLOWER: &str = r#"
 format = 1
 seed = 1
 time = "14s"
@@ -22,10 +22,10 @@ name = "register"
 "#;
 
 #[test]
-fn faults_that_exclude_each_other_are_refused_with_their_line() {
+fn conflicting_faults_are_rejected_with_their_line() {
     let scene = Scene::new();
     let way = r#"  { at = "3s", for = "1s", fault = "kill", target = "n1" },"#;
-    let text = AWAY.replace("target = \"follower\"", "target = \"n1\"");
+    let text = PAUSED_FOLLOWER.replace("target = \"follower\"", "target = \"n1\"");
     let second = text
         .lines()
         .find(|line| line.contains("admin"))
@@ -33,6 +33,7 @@ fn faults_that_exclude_each_other_are_refused_with_their_line() {
     let text = text.replace(second, way);
     let said = scene.say(&["run", "--plan", &scene.file("plan.toml", text)]);
     assert_eq!(said.code, 2);
-    let error = "line 7: fault 2 of the schedule (`kill` at 3s) can't be: n1 is held until 11s by fault 1 (`pause`)";
+    let error = "line 7: fault 2 of the schedule (`kill` at 3s) is invalid: \
+                 n1 is in use until 11s by fault 1 (`pause`)";
     assert!(said.stderr.contains(error), "{error}");
 }

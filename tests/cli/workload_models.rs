@@ -1,4 +1,4 @@
-//! Workloads of Jepsen by their models: verdicts, certificates, and what is refused.
+//! Tests the models of Jepsen workloads: their verdicts, their certificates, and the input that they reject.
 
 use keyquake_test_support::Scene;
 
@@ -22,7 +22,7 @@ fn verdicts_have_counts_and_certificates() {
         for model in ["set-full", "eventual-set"] {
             let file = scene.file(name, text);
             let (proof, picture) = (format!("{file}.proof"), format!("{file}.svg"));
-            let outputs = ["--certificate", &proof, "--picture", &picture];
+            let outputs = ["--certificate", &proof, "--diagram", &picture];
             let check = ["check", &file, "--model", model];
             let said = scene.say(&[&check[..], &outputs, &["--json"]].concat());
             assert_eq!(said.code, code, "{}{}", said.stdout, said.stderr);
@@ -50,7 +50,7 @@ fn verdicts_have_counts_and_certificates() {
 }
 
 #[test]
-fn what_a_model_does_not_know_is_refused() {
+fn rejects_operations_and_options_that_a_model_does_not_support() {
     let scene = Scene::new();
     let file = scene.file("h.edn", SET);
     for (options, words) in [

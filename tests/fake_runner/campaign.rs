@@ -34,7 +34,7 @@ pub fn trials_start_until_the_deadline(cli: &FakeCli) {
     for (time, rounds) in [("15m20s", 2), ("15m22s", 3)] {
         let start = cli.time();
         let campaign = cli.run(&format!(
-            "campaign campaign.toml --time {time} --side-by-side 2 --seed 1 --json"
+            "campaign campaign.toml --time {time} --parallel 2 --seed 1 --json"
         ));
         assert_eq!(campaign.code, 0);
         let trials = &campaign.json()["trials"];
@@ -46,7 +46,7 @@ pub fn trials_start_until_the_deadline(cli: &FakeCli) {
 
 pub fn an_inconclusive_trial_is_repeated_alone(cli: &FakeCli) {
     cli.write("campaign.toml", CLEAN);
-    let line = "campaign campaign.toml --time 16m --side-by-side 2 --seed 1 --json";
+    let line = "campaign campaign.toml --time 16m --parallel 2 --seed 1 --json";
     let campaign = cli.run_scripted(line, &[Outcome::Inconclusive]);
     assert_eq!(campaign.code, 0);
     let summary = campaign.json();
@@ -70,7 +70,7 @@ pub fn an_inconclusive_trial_is_repeated_alone(cli: &FakeCli) {
 pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
     cli.write("campaign.toml", CAMPAIGN);
     let start = cli.time();
-    let line = "campaign campaign.toml --time 8h --side-by-side 1 --seed 1 --json";
+    let line = "campaign campaign.toml --time 8h --parallel 1 --seed 1 --json";
     let campaign = cli.run_scripted(line, &[Outcome::Fail; 100]);
     assert_eq!(campaign.code, 3);
     let summary = campaign.json();
@@ -79,7 +79,7 @@ pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
     assert_eq!(trials["all"], trials["failed"]);
     // Without backoff there would be 180 attempts.
     assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
-    let reason = "in a row could not be run, the last one because: scripted failure";
+    let reason = "consecutive trials failed to run; last error: scripted failure";
     assert_contains(string(&summary["lacks"][0]), reason);
     // The campaign gives up at the first failure after 5% of its time.
     let minutes = cli.time().duration_since(start).as_mins();
@@ -95,12 +95,9 @@ pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
     // There are more failures than the limit of six, but never six in a row.
     let mut script = [Outcome::Fail; 8];
     script[5] = Outcome::ByPlan;
-    let line = "campaign campaign.toml --time 51m --side-by-side 1 --seed 1 --json";
+    let line = "campaign campaign.toml --time 51m --parallel 1 --seed 1 --json";
     let summary = cli.run_scripted(line, &script).json();
     assert_eq!(summary["trials"]["failed"], 7);
     assert_eq!(summary["trials"]["valid"], 3);
-    assert_contains(
-        string(&summary["lacks"][0]),
-        "7 of 10 trials could not be run",
-    );
+    assert_contains(string(&summary["lacks"][0]), "7 of 10 trials failed to run");
 }

@@ -30,7 +30,7 @@ fn write_gate_with_accepted_bug(cli: &FakeCli) {
     );
     assert_eq!(cli.run(GATE).code, 1);
     // Earlier versions gave this ID to all stale reads.
-    let accept = "findings accept F-taq6 --because issue-1 --until 2100-01-01 --known known.toml";
+    let accept = "findings accept F-taq6 --reason issue-1 --until 2100-01-01 --known known.toml";
     assert_eq!(cli.run(accept).code, 0);
 }
 
@@ -38,7 +38,7 @@ pub fn shards_of_a_gate_have_one_verdict(cli: &FakeCli) {
     write_clean_gate(cli, "");
     let unshared = cli.run("gate gate.toml --shard 1/2");
     assert_eq!(unshared.code, 2);
-    assert_contains(&unshared.stderr, "give --share too");
+    assert_contains(&unshared.stderr, "--shard requires --share");
 
     let run_shard = |shard: &str| {
         let output = cli.run(&format!(
@@ -69,7 +69,7 @@ pub fn shards_of_a_gate_have_one_verdict(cli: &FakeCli) {
     }
 
     // A plan that has a result does not run again.
-    assert_contains(&run_shard("1/2").stderr, "has run before");
+    assert_contains(&run_shard("1/2").stderr, "already ran as");
     assert_eq!(merge().json()["trials"], *trials);
 }
 
@@ -120,7 +120,7 @@ pub fn each_seeded_bug_fails_the_gate(cli: &FakeCli) {
     let plans =
         bugs.map(|(bug, source, _)| add_plan(cli, &format!("{bug}.toml"), source, Some(bug)));
     cli.write("gate.toml", &format!("format = 1\n{}", plans.concat()));
-    let gate = cli.run(&format!("{GATE} --side-by-side 3"));
+    let gate = cli.run(&format!("{GATE} --parallel 3"));
     assert_eq!(gate.code, 1);
     let report = gate.json();
     assert_eq!(array(&report["trials"]).len(), bugs.len());
@@ -140,7 +140,7 @@ pub fn each_seeded_bug_fails_the_gate(cli: &FakeCli) {
 }
 
 pub fn plans_beyond_the_time_limit_are_missing(cli: &FakeCli) {
-    let line = format!("{GATE} --side-by-side 1");
+    let line = format!("{GATE} --parallel 1");
     write_clean_gate(cli, "[gate]\nlimit = \"31s\"\n");
     assert_eq!(cli.run(&line).code, 0);
 
@@ -149,14 +149,17 @@ pub fn plans_beyond_the_time_limit_are_missing(cli: &FakeCli) {
     assert_ne!(gate.code, 0);
     let report = gate.json();
     assert_eq!(problems(&report), [("missing", "b.toml")]);
-    assert_contains(string(&report["problems"][0]["text"]), "raise `limit`");
+    assert_contains(string(&report["problems"][0]["text"]), "increase `limit`");
 }
 
 pub fn an_inconclusive_plan_is_repeated_once(cli: &FakeCli) {
     write_clean_gate(cli, "");
     let recovered = cli.run_scripted(GATE, &[Outcome::Inconclusive]);
     assert_eq!(recovered.code, 0);
-    assert_contains(&recovered.stderr, "is inconclusive; it is repeated alone");
+    assert_contains(
+        &recovered.stderr,
+        "is inconclusive; repeating it in isolation",
+    );
     assert_eq!(run_folders(&cli.path("runs")).len(), 3);
 
     let script = [
@@ -172,7 +175,7 @@ pub fn an_inconclusive_plan_is_repeated_once(cli: &FakeCli) {
 
 pub fn a_plan_that_cannot_run_fails_the_gate(cli: &FakeCli) {
     write_clean_gate(cli, "");
-    let gate = cli.run_scripted(&format!("{GATE} --side-by-side 1"), &[Outcome::Fail]);
+    let gate = cli.run_scripted(&format!("{GATE} --parallel 1"), &[Outcome::Fail]);
     assert_ne!(gate.code, 0);
     let report = gate.json();
     assert_eq!(problems(&report), [("missing", "a.toml")]);

@@ -9,7 +9,7 @@ use crate::end_to_end::{Cli, assert_contains, string};
 use crate::fake_cli::FakeCli;
 
 const COMMAND: &str =
-    "campaign campaign.toml --time 10m --side-by-side 1 --seed 1 --until-found --json";
+    "campaign campaign.toml --time 10m --parallel 1 --seed 1 --until-found --json";
 
 /// Records its environment and its standard input, using only shell builtins.
 const RECORD: &str = r#"

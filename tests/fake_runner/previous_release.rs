@@ -8,7 +8,7 @@ use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
 const GATE: &str = "gate gate.toml --previous-binary old --json";
-const ACCEPT_ALL: &str = "findings accept --all --because issue-1 --known known.toml";
+const ACCEPT_ALL: &str = "findings accept --all --reason issue-1 --known known.toml";
 const LEAK: &str = "F-r2r9";
 
 /// Writes a gate with two plans, and two builds that produce these recordings.
@@ -60,7 +60,7 @@ pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
         "block-pre-existing = true",
     );
     cli.write("new", "recording cleartext-values\nnewer\n");
-    let gate = cli.run(&format!("{GATE} --side-by-side 1"));
+    let gate = cli.run(&format!("{GATE} --parallel 1"));
     assert_eq!(gate.code, 1);
     assert_eq!(problems(&gate.json()), [("finding", LEAK)]);
     assert!(
@@ -96,14 +96,14 @@ pub fn a_previous_release_that_cannot_run_decides_nothing(cli: &FakeCli) {
     assert_eq!(gate.code, 3);
     assert_contains(
         string(&gate.json()["problems"][0]["text"]),
-        "proved nothing 3 times",
+        "was inconclusive 3 times",
     );
     assert_eq!(cli.run(ACCEPT_ALL).code, 0);
     assert_eq!(cli.run(GATE).code, 0);
 
     let missing = cli.run("gate gate.toml --previous-binary missing");
     assert_eq!(missing.code, 2);
-    assert_contains(&missing.stderr, "the previous release can't be used");
+    assert_contains(&missing.stderr, "invalid previous release");
 }
 
 pub fn shards_compare_their_own_plans(cli: &FakeCli) {
@@ -127,7 +127,7 @@ pub fn shards_compare_their_own_plans(cli: &FakeCli) {
 
 pub fn an_incomplete_random_trial_is_replaced(cli: &FakeCli) {
     cli.write("gate.toml", "format = 1\n[gate]\nrandom = 1\n");
-    let line = "gate gate.toml --json --side-by-side 1";
+    let line = "gate gate.toml --json --parallel 1";
     let gate = cli.run_scripted(line, &[Outcome::Inconclusive]);
     assert_eq!(gate.code, 0);
     assert_eq!(array(&gate.json()["trials"]).len(), 2);

@@ -41,15 +41,15 @@ fn shrink(cli: &FakeCli, options: &str) -> (String, Vec<&'static str>) {
 }
 
 pub fn shrink_keeps_the_fault_that_the_bug_needs(cli: &FakeCli) {
-    let (_, faults) = shrink(cli, "--side-by-side 2");
+    let (_, faults) = shrink(cli, "--parallel 2");
     assert_eq!(faults, ["partition-one"]);
 }
 
 pub fn shrink_stops_at_its_time_limit(cli: &FakeCli) {
-    let (stdout, faults) = shrink(cli, "--side-by-side 6 --time 10s");
+    let (stdout, faults) = shrink(cli, "--parallel 6 --time 10s");
     assert_eq!(faults, ["pause", "partition-one", "kill"]);
     // Six trials start before the limit. The ten that measure the final rate are exempt from it.
-    assert_contains(&stdout, "16 trials were made in all");
+    assert_contains(&stdout, "total trials: 16\n");
 }
 
 pub fn replay_counts_the_trials_that_reproduce_the_finding(cli: &FakeCli) {
@@ -60,7 +60,7 @@ pub fn replay_counts_the_trials_that_reproduce_the_finding(cli: &FakeCli) {
         Outcome::Valid,
         Outcome::Valid,
     ];
-    let line = format!("replay {id} --side-by-side 3 --json");
+    let line = format!("replay {id} --parallel 3 --json");
     let rate = cli
         .run_scripted(&format!("{line} --times 5"), &script)
         .json();
@@ -72,10 +72,10 @@ pub fn replay_counts_the_trials_that_reproduce_the_finding(cli: &FakeCli) {
 }
 
 pub fn replay_gives_up_after_three_runner_failures(cli: &FakeCli) {
-    let line = format!("replay {} --times 8 --side-by-side 2", store_finding(cli));
+    let line = format!("replay {} --times 8 --parallel 2", store_finding(cli));
     assert_eq!(cli.run_scripted(&line, &[Outcome::Fail; 2]).code, 0);
     let failed = cli.run_scripted(&line, &[Outcome::Fail; 3]);
     assert_eq!(failed.code, 4);
-    let reason = "3 trials had no verdict, the last one because: scripted failure";
+    let reason = "3 consecutive trials had no verdict; last error: scripted failure";
     assert_contains(&failed.stderr, reason);
 }

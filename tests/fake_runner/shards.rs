@@ -27,13 +27,13 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(first.code, 0);
     assert_contains(
         &first.stderr,
-        "shard 1/2 (by --shard) of job rate: 0 trials",
+        "shard 1/2 (from --shard) of job rate: 0 trials",
     );
     assert_eq!(first.json()["trials"], 2);
     assert_eq!(first.json()["verdict"], Value::Null);
     let partial = merge();
     assert_eq!(partial.code, 3);
-    assert!(string(&partial.json()["lacks"][0]).starts_with("1 of 2 shards never began (2)"));
+    assert!(string(&partial.json()["lacks"][0]).starts_with("1 of 2 shards never started (2)"));
 
     // This host does not have the finding's run.
     let other = run_shard("2/2", "other");
@@ -51,7 +51,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(fields(&rate), fields(&unsharded));
     assert_contains(
         &cli.run("merge share --job rate").stdout,
-        "came back in 3 of 3 trials",
+        "reproduced in 3 of 3 trials",
     );
 
     // Finished trials do not run again, and count once.
@@ -99,9 +99,9 @@ pub fn missing_results_keep_a_job_from_being_valid(cli: &FakeCli) {
     let crashed = write_session(cli, 2, false, 2);
     let missing = gaps();
     for part in [
-        "1 of 3 shards died: run them again as parts of this job (2)",
-        "1 of 3 shards never began (3)",
-        "2 of 2 trials of shard 2/3 are not in the share any more",
+        "1 of 3 shards died; rerun them as part of this job (2)",
+        "1 of 3 shards never started (3)",
+        "2 of 2 trials of shard 2/3 are no longer in the share",
     ] {
         assert_contains(&missing, part);
     }
@@ -112,7 +112,7 @@ pub fn missing_results_keep_a_job_from_being_valid(cli: &FakeCli) {
     let corrupt = gaps();
     assert_contains(
         &corrupt,
-        "trials-0001.json.zst can't be read: it is damaged",
+        "trials-0001.json.zst: the trial records are corrupt",
     );
     assert!(!corrupt.contains("notes.txt"), "{corrupt}");
 
@@ -167,7 +167,7 @@ pub fn a_gate_that_lost_its_share_must_run_again(cli: &FakeCli) {
     let line = "gate gate.toml --job build-1";
     assert_must_run_again(
         &run_and_lose_share(cli, line),
-        "not all of its results are in",
+        "some results of this shard were not uploaded",
     );
     assert_eq!(cli.run("merge share").code, 3);
     assert_eq!(cli.run(line).code, 0);
@@ -177,7 +177,7 @@ pub fn a_gate_that_lost_its_share_must_run_again(cli: &FakeCli) {
 pub fn a_campaign_that_lost_its_share_must_run_again(cli: &FakeCli) {
     let campaign = "format = 1\ntime = \"5s\"\nshare = \"share\"\n[combine]\nfaults = [\"none\"]\n";
     cli.write("nightly.toml", campaign);
-    let line = "campaign nightly.toml --job build-1 --side-by-side 1 --seed 1 --time 21s";
+    let line = "campaign nightly.toml --job build-1 --parallel 1 --seed 1 --time 21s";
     assert_must_run_again(
         &run_and_lose_share(cli, line),
         "1 trial is not in the share",
@@ -195,9 +195,9 @@ pub fn a_campaign_that_lost_its_share_must_run_again(cli: &FakeCli) {
 pub fn a_stopped_replay_must_run_again(cli: &FakeCli) {
     let id = store_finding(cli);
     cli.write("plan.toml", &format!("{PLAN}[must]\nshow = \"{id}\"\n"));
-    let line = "replay plan.toml --times 2 --side-by-side 1 --share share --job build-1";
+    let line = "replay plan.toml --times 2 --parallel 1 --share share --job build-1";
     let stopped = cli.pause_after(line, 1).signal(Signal::SIGTERM);
-    assert_must_run_again(&stopped, "it was stopped before its end");
+    assert_must_run_again(&stopped, "the shard was stopped before it finished");
     assert_eq!(cli.run("merge share").code, 3);
 
     // The finished trial is not repeated.
@@ -221,7 +221,7 @@ pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
     );
     for (line, directory, suffix, runs, fields) in [
         (
-            "campaign nightly.toml --side-by-side 1 --seed 1 --time 21s --job a",
+            "campaign nightly.toml --parallel 1 --seed 1 --time 21s --job a",
             "jobs/a",
             "/session.json",
             Some("runs"),

@@ -9,7 +9,7 @@ use keyquake_test_support::manual::{NOT_RUN, blocks, commands};
 use super::{pages, root};
 
 #[test]
-fn commands_that_are_not_run_stand_on_a_page() {
+fn skipped_commands_appear_in_the_manual() {
     let pages = pages();
     let shown: Vec<_> = pages.iter().flat_map(|(_, text)| commands(text)).collect();
     for (text, _) in NOT_RUN {
@@ -19,9 +19,9 @@ fn commands_that_are_not_run_stand_on_a_page() {
     assert!(shown.len() >= 40, "{} commands are shown", shown.len());
 }
 
-/// Checks commands within sentences, comments and other files too.
+/// Also covers commands in inline code, in comments and in the contents of files.
 #[test]
-fn options_of_all_commands_are_known() {
+fn documented_options_exist() {
     let scene = Scene::new();
     let mut helps = BTreeMap::new();
     let mut unknown = Vec::new();
@@ -52,7 +52,7 @@ fn options_of_all_commands_are_known() {
     assert!(unknown.is_empty(), "{}", unknown.join("\n"));
 }
 
-/// The text after the word `keyquake` in any code of a page.
+/// Returns the arguments after each `keyquake` in the code blocks and inline code of a page.
 fn mentioned(page: &str) -> Vec<String> {
     let mut code = commands(page)
         .into_iter()
@@ -83,9 +83,9 @@ fn mentioned(page: &str) -> Vec<String> {
     found
 }
 
-/// Plans for real stores need builds that tests don't have. So each must be refused for the missing program only.
+/// These plans need builds of real stores, which the tests don't have. The missing binary must be the only error.
 #[test]
-fn plans_of_the_track_record_can_be_run() {
+fn track_record_plans_are_valid() {
     let folder = root().join("docs/plans/track-record");
     for entry in std::fs::read_dir(folder).expect("the plans") {
         let path = entry.expect("an entry").path();
@@ -98,7 +98,11 @@ fn plans_of_the_track_record_can_be_run() {
             "{}",
             said.stderr
         );
-        assert!(is_named(&path), "the page names no {}", path.display());
+        assert!(
+            is_named(&path),
+            "docs/track-record.md does not link to {}",
+            path.display()
+        );
     }
 }
 

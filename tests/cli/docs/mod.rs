@@ -1,15 +1,13 @@
-//! The manual is true: its links, options and generated tables match the program.
+//! Checks that the links, options and generated tables of the manual match the binary.
 
 mod commands;
 mod reasons;
 mod tables;
 
-use std::path::{Path, PathBuf};
-
 use keyquake_test_support::manual::pages;
 use keyquake_test_support::root;
 
-/// The part of a link that leads to a heading, as GitHub makes it.
+/// Returns the anchor that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let text = heading.trim_start_matches('#').trim().to_lowercase();
     let is_kept = |letter: &char| letter.is_alphanumeric() || " -_".contains(*letter);
@@ -20,26 +18,24 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn links_lead_to_headings() {
-    let pages = pages();
+fn link_anchors_exist() {
     let mut dead = Vec::new();
-    for (path, text) in &pages {
+    for (path, text) in pages() {
         let links = text
             .split("](")
             .skip(1)
-            .filter_map(|rest| rest.split(')').next());
+            .filter_map(|rest| rest.split(')').next())
+            .filter(|link| !link.contains("://"));
         for (file, wanted) in links.filter_map(|link| link.split_once('#')) {
-            // Pages have different names, so the file name in the link identifies the page.
-            let name = Path::new(file).file_name().or(path.file_name());
-            let is_meant = |(other, _): &&(PathBuf, String)| {
-                other.file_name() == name && (!file.is_empty() || other == path)
-            };
-            let heads = pages
-                .iter()
-                .filter(is_meant)
-                .flat_map(|(_, text)| text.lines());
-            let mut heads = heads.filter(|line| line.starts_with('#'));
-            if !heads.any(|line| anchor(line) == wanted) {
+            // Several pages are called README.md, so the link must be resolved relative to its page.
+            let mut target = root().join(&path);
+            if !file.is_empty() {
+                target.pop();
+                target.push(file);
+            }
+            let target = std::fs::read_to_string(target).unwrap_or_default();
+            let mut headings = target.lines().filter(|line| line.starts_with('#'));
+            if !headings.any(|line| anchor(line) == wanted) {
                 dead.push(format!("{}: {file}#{wanted}", path.display()));
             }
         }

@@ -1,14 +1,14 @@
-//! The page on inconclusive verdicts quotes the reasons that the program prints.
+//! Checks that the reasons quoted in `docs/inconclusive.md` exist in the source code.
 
 use std::path::Path;
 
 use super::root;
 
-const FOLDERS: [&str; 5] = ["src", "campaigns", "checker", "nemesis", "runner"];
+const SOURCE_DIRS: [&str; 5] = ["src", "campaigns", "checker", "nemesis", "runner"];
 
-/// All sources in a folder as one text, with the lines of each string joined.
+/// Appends all Rust sources below a directory to `text`, and joins the continuation lines of string literals.
 fn sources(folder: &Path, text: &mut String) {
-    for entry in std::fs::read_dir(folder).expect("a folder") {
+    for entry in std::fs::read_dir(folder).expect("a directory") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             sources(&path, text);
@@ -26,8 +26,8 @@ fn quoted_reasons_are_in_the_sources() {
     let page = root().join("docs/inconclusive.md");
     let page = std::fs::read_to_string(page).expect("the page");
     let mut text = String::new();
-    for folder in FOLDERS {
-        sources(&root().join(folder), &mut text);
+    for dir in SOURCE_DIRS {
+        sources(&root().join(dir), &mut text);
     }
     let rows = page.lines().filter(|line| line.starts_with("| "));
     let cells = rows.filter_map(|row| row.split(" | ").next());
@@ -42,6 +42,6 @@ fn quoted_reasons_are_in_the_sources() {
         .collect();
     assert!(
         unknown.is_empty(),
-        "docs/inconclusive.md quotes reasons that the program doesn't print: {unknown:?}"
+        "docs/inconclusive.md quotes reasons that are not in the sources: {unknown:?}"
     );
 }

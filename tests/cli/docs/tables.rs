@@ -1,5 +1,5 @@
-//! Tables of the manual that come from the program: options, calls, invariants, bugs. They stand
-//! between two marks. `scripts/tables.sh` writes them anew.
+//! Checks the tables of the manual that are generated from the binary: options, subcommands, invariants and seeded
+//! bugs. Each table is enclosed in two marker comments, and `scripts/tables.sh` regenerates them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -7,28 +7,41 @@ use std::path::Path;
 use keyquake_workloads::Workload;
 use serde_json::Value;
 
-use super::{pages, root};
+use super::{anchor, pages, root};
 use keyquake_test_support::{CommandOutput, Scene};
 
-/// Commands that repeat a finding. The options of all of them have a table of their own.
+/// The commands that reproduce a finding. The options that all of them have are listed in a separate table.
 const REPEATING: [&str; 3] = ["replay", "shrink", "bisect"];
 const COMMON_TITLE: &str = "replay, shrink and bisect";
 const MARK: &str = ": written by scripts/tables.sh -->\n";
 
+/// The indentation of a long option in clap's help. Lines that continue a description are indented further.
+const OPTION_INDENT: usize = 6;
+
+/// The cells of a table row.
+type Row = Vec<String>;
+
+/// The options that the earlier tables of a page describe, each with a link to the section of its table.
+type ListedOptions = BTreeMap<Row, String>;
+
 #[test]
-fn tables_are_those_of_the_program() {
+fn generated_tables_are_up_to_date() {
     let mut count = 0;
     let mut outdated = Vec::new();
     for (path, text) in pages() {
         let mut page = String::new();
         let mut rest = text.as_str();
+        let mut listed_options = ListedOptions::new();
         while let Some((before, after)) = rest.split_once(MARK) {
-            let (_, name) = before.rsplit_once("<!-- ").expect("a mark has a beginning");
+            let (_, name) = before.rsplit_once("<!-- ").expect("the start of a marker");
             let end = format!("<!-- end of {name} -->");
             let at = after
                 .find(&end)
                 .unwrap_or_else(|| panic!("{}: no {end}", path.display()));
-            page += &format!("{before}{MARK}\n{}\n", table(name));
+            page += before;
+            let heading = page.lines().rfind(|line| line.starts_with("##"));
+            let section = anchor(heading.unwrap_or_default());
+            page += &format!("{MARK}\n{}\n", table(name, &section, &mut listed_options));
             rest = &after[at..];
             count += 1;
         }
@@ -44,36 +57,81 @@ fn tables_are_those_of_the_program() {
     let is_written = std::env::var_os("KEYQUAKE_WRITE_TABLES").is_some();
     assert!(
         outdated.is_empty() || is_written,
-        "the program says something else than {}; run scripts/tables.sh",
+        "the tables in {} are out of date; run scripts/tables.sh",
         outdated.join(", ")
     );
 }
 
-/// The table of that name, as Markdown.
-fn table(name: &str) -> String {
+/// Returns the table with this name as Markdown. `section` is the anchor of the heading above it.
+fn table(name: &str, section: &str, listed_options: &mut ListedOptions) -> String {
     match name.split_once(" of ") {
-        Some(("options", COMMON_TITLE)) => markdown(&["option", "means"], common_options()),
-        Some(("options", command)) => {
-            let mut rows = options(command);
-            if REPEATING.contains(&command) {
-                let common = common_options();
-                rows.retain(|row| !common.contains(row));
-            }
-            markdown(&["option", "means"], rows)
+        Some(("options", title)) => {
+            let link = format!("[{title}](#{section})");
+            options_table(own_options(title), &link, listed_options)
         }
         Some(("flags", command)) => {
             let mut rows = options(command);
-            rows.retain(|row| !row[1].starts_with("Accepted, without effect"));
-            markdown(&["flag", "means"], rows)
+            rows.retain(|row| !row[1].starts_with("Accepted but ignored"));
+            markdown(&["Flag", "Description"], rows)
         }
-        Some(("calls", command)) => markdown(&["call", "does"], calls(command)),
+        Some(("calls", command)) => markdown(&["Command", "Description"], calls(command)),
         _ => catalogue(name),
     }
 }
 
-/// The entries of `keyquake NAME --json`.
+/// Returns the options that belong in the table with this title.
+fn own_options(title: &str) -> Vec<Row> {
+    if title == COMMON_TITLE {
+        return common_options();
+    }
+    let mut rows = options(title);
+    if REPEATING.contains(&title) {
+        let common = common_options();
+        rows.retain(|row| !common.contains(row));
+    }
+    rows
+}
+
+/// Renders a table of options. Options that an earlier table describes with the same text are replaced by a link to
+/// that table. The others are added to `listed_options` with `link`.
+fn options_table(rows: Vec<Row>, link: &str, listed_options: &mut ListedOptions) -> String {
+    let mut new_rows = Vec::new();
+    let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for row in rows {
+        if let Some(earlier) = listed_options.get(&row) {
+            let names = shared.entry(earlier.clone()).or_default();
+            names.push(row[0].clone());
+        } else {
+            listed_options.insert(row.clone(), link.to_owned());
+            new_rows.push(row);
+        }
+    }
+    let mut parts = Vec::new();
+    if !new_rows.is_empty() {
+        parts.push(markdown(&["Option", "Description"], new_rows));
+    }
+    for (earlier, names) in shared {
+        parts.push(format!("Shared with {earlier}: {}.\n", names.join(", ")));
+    }
+    parts.join("\n")
+}
+
+#[test]
+fn shared_options_are_described_once() {
+    let row = |option: &str, help: &str| vec![option.to_owned(), help.to_owned()];
+    let mut listed_options = ListedOptions::new();
+    let first = vec![row("--a", "same"), row("--b", "one")];
+    options_table(first, "first", &mut listed_options);
+    let second = vec![row("--a", "same"), row("--b", "another")];
+    assert_eq!(
+        options_table(second, "second", &mut listed_options),
+        "| Option | Description |\n|---|---|\n| --b | another |\n\nShared with first: --a.\n"
+    );
+}
+
+/// Returns the entries of `keyquake NAME --json`.
 fn listed(name: &str) -> Vec<Value> {
-    serde_json::from_str(&said(&[name, "--json"])).expect("a list")
+    serde_json::from_str(&stdout_of(&[name, "--json"])).expect("a list")
 }
 
 fn catalogue(name: &str) -> String {
@@ -82,8 +140,12 @@ fn catalogue(name: &str) -> String {
     let entries = entries.iter();
     match name {
         "invariants" => {
-            let row = |one| vec![format!("`{}`", text(one, "id")), text(one, "meaning")];
-            markdown(&["id", "holds when"], entries.map(row).collect())
+            let row = |one| {
+                let id = text(one, "id");
+                let name = keyquake_invariants::name(&id).expect("a known invariant");
+                vec![format!("`{id}`"), name.to_owned(), text(one, "meaning")]
+            };
+            markdown(&["ID", "Name", "Holds if"], entries.map(row).collect())
         }
         "bugs" => {
             let plans = plans_of_bugs();
@@ -93,18 +155,18 @@ fn catalogue(name: &str) -> String {
                 vec![
                     format!("`{name}`"),
                     text(one, "does"),
-                    text(one, "breaks"),
+                    keyquake_invariants::label(&text(one, "breaks")),
                     plans,
                 ]
             };
-            let heads = ["bug", "what the store does wrong", "breaks", "plan"];
+            let heads = ["Bug", "Effect", "Violates", "Plans"];
             markdown(&heads, entries.map(row).collect())
         }
         _ => panic!("there is no table `{name}`"),
     }
 }
 
-/// Links to the plans that show each bug, from `docs/matrix.toml`.
+/// Returns links to the plans that expose each bug, according to `docs/matrix.toml`.
 fn plans_of_bugs() -> BTreeMap<String, String> {
     let text = std::fs::read_to_string(root().join("docs/matrix.toml")).expect("the table");
     let table: toml::Table = text.parse().expect("TOML");
@@ -123,22 +185,26 @@ fn plans_of_bugs() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The page has its own short words for them; `keyquake faults` prints all of it.
+/// These tables are written by hand, because the descriptions in `keyquake faults` are too long for them.
 #[test]
 fn every_fault_and_step_has_a_row() {
-    let page = std::fs::read_to_string(root().join("docs/faults.md")).expect("the page");
-    let entries = listed("faults");
-    let names = entries.iter().filter_map(|entry| entry["name"].as_str());
-    let missing: Vec<_> = names
-        .filter(|name| !page.contains(&format!("\n| `{name}` |")))
-        .collect();
-    assert!(
-        missing.is_empty(),
-        "docs/faults.md has no row for {missing:?}"
-    );
+    let mut missing = Vec::new();
+    for entry in listed("faults") {
+        let name = entry["name"].as_str().expect("a name");
+        let path = if entry["step"] == true {
+            "docs/operator-steps.md"
+        } else {
+            "docs/faults.md"
+        };
+        let page = std::fs::read_to_string(root().join(path)).expect(path);
+        if !page.contains(&format!("\n| `{name}` |")) {
+            missing.push(format!("{path} has no row for `{name}`"));
+        }
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
-/// That table of workloads is written by hand.
+/// The table of workloads is written by hand.
 #[test]
 fn every_workload_has_a_row() {
     let page = std::fs::read_to_string(root().join("docs/command-line.md")).expect("the page");
@@ -150,7 +216,7 @@ fn every_workload_has_a_row() {
     );
 }
 
-/// Invariants called SELF-… are about the suite, and no store breaks them.
+/// The `SELF-` invariants check keyquake itself, so no store can violate them.
 #[test]
 fn every_invariant_of_a_store_has_a_seeded_bug() {
     let texts = |list: &str, field: &str| {
@@ -163,63 +229,114 @@ fn every_invariant_of_a_store_has_a_seeded_bug() {
     assert_eq!(invariants, texts("bugs", "breaks"));
 }
 
-/// The options that all repeating commands have.
-fn common_options() -> Vec<Vec<String>> {
+/// Returns the options that all commands in [`REPEATING`] have.
+fn common_options() -> Vec<Row> {
     let [first, others @ ..] = REPEATING.map(options);
-    let is_common = |row: &Vec<String>| others.iter().all(|rows| rows.contains(row));
+    let is_common = |row: &Row| others.iter().all(|rows| rows.contains(row));
     first.into_iter().filter(is_common).collect()
 }
 
-/// The options in a command's help, without `--results` and `--json`, which most commands have.
-fn options(command: &str) -> Vec<Vec<String>> {
-    let help = said(&[command, "-h"]);
-    let (_, listed) = help.split_once("Options:\n").expect("it has options");
-    let mut rows: Vec<Vec<String>> = Vec::new();
-    for line in listed.lines().map(str::trim) {
-        let (option, means) = if line.starts_with("--") {
-            line.split_once("  ").unwrap_or((line, ""))
-        } else {
-            // Clap puts the help of a long option on the next line.
-            if let Some(row) = rows.last_mut().filter(|row| row[1].is_empty()) {
-                row[1] = in_words(line);
-            }
-            continue;
-        };
-        let option = option.split("[=").next().unwrap_or_default();
-        rows.push(vec![
-            format!("`{}`", option.replace(['<', '>'], "")),
-            in_words(means.trim()),
-        ]);
-    }
-    let is_own = |row: &Vec<String>| !["`--results DIR`", "`--json`"].contains(&row[0].as_str());
-    rows.retain(is_own);
+/// Returns the options in a command's help, except for those that almost all commands have.
+fn options(command: &str) -> Vec<Row> {
+    let mut rows = parse_options(&stdout_of(&[command, "-h"]));
+    let ubiquitous = ["`--results DIR`", "`--json`", "`-h, --help`"];
+    rows.retain(|row| !ubiquitous.contains(&row[0].as_str()));
     rows
 }
 
-/// Rewrites clap's brackets, such as `[default: 3]`.
+/// Parses the `Options:` section of clap's help.
+fn parse_options(help: &str) -> Vec<Row> {
+    let (_, section) = help.split_once("Options:\n").expect("a list of options");
+    let mut entries: Vec<(&str, String)> = Vec::new();
+    for line in section.lines().filter(|line| !line.trim().is_empty()) {
+        let text = line.trim();
+        let indent = line.len() - line.trim_start().len();
+        if indent == 0 {
+            break;
+        }
+        if indent <= OPTION_INDENT {
+            let (option, description) = text.split_once("  ").unwrap_or((text, ""));
+            entries.push((option, description.to_owned()));
+        } else {
+            // Clap moves the description of a long option to the next line, and wraps the help of `keyquake node`.
+            let (_, description) = entries.last_mut().expect("an option comes first");
+            description.push(' ');
+            description.push_str(text);
+        }
+    }
+    let mut rows = Vec::new();
+    for (option, description) in entries {
+        let option = option.split("[=").next().unwrap_or_default();
+        rows.push(vec![
+            format!("`{}`", option.replace(['<', '>'], "")),
+            in_words(description.trim()),
+        ]);
+    }
+    rows
+}
+
+#[test]
+fn wrapped_descriptions_are_not_cut_off() {
+    let lines = [
+        "Options:",
+        "      --groups <GROUPS>",
+        "          Overrides [cluster] and",
+        "          --address [default:",
+        "          none]",
+        "      --port <N>  The port [default: \"\"]",
+        "",
+        "Exit codes: 0 success",
+    ];
+    assert_eq!(
+        parse_options(&lines.join("\n")),
+        [
+            [
+                "`--groups GROUPS`",
+                "Overrides [cluster] and --address (default: none)"
+            ],
+            ["`--port N`", "The port"],
+        ]
+    );
+}
+
+/// Rewrites the annotations that clap appends to a description, such as `[default: 3]`, and keeps other brackets.
 fn in_words(help: &str) -> String {
-    help.replace(" [default: \"\"]", "")
+    let start = [" [default: ", " [possible values: "]
+        .into_iter()
+        .filter_map(|annotation| help.find(annotation))
+        .min();
+    let (description, annotations) = help.split_at(start.unwrap_or(help.len()));
+    let annotations = annotations
+        .replace(" [default: \"\"]", "")
         .replace(" [default: false]", "")
         .replace("] [possible values: ", "; one of ")
         .replace("[possible values: ", "(one of ")
         .replace("[default: ", "(default: ")
-        .replace(']', ")")
+        .replace(']', ")");
+    format!("{description}{annotations}")
 }
 
-/// The subcommands of a command, with their required arguments.
-fn calls(command: &str) -> Vec<Vec<String>> {
-    let help = said(&[command, "-h"]);
-    let (_, listed) = help.split_once("Commands:\n").expect("it has calls");
-    let (listed, _) = listed.split_once("\n\n").expect("options come after them");
+/// Returns the subcommands of a command, with their required arguments.
+fn calls(command: &str) -> Vec<Row> {
+    let help = stdout_of(&[command, "-h"]);
+    let (_, listed) = help
+        .split_once("Commands:\n")
+        .expect("a list of subcommands");
+    let (listed, _) = listed.split_once("\n\n").expect("the end of the list");
     let row = |line: &str| {
-        let (call, _) = line.trim().split_once("  ").expect("a call and its help");
+        let (call, _) = line
+            .trim()
+            .split_once("  ")
+            .expect("a name and a description");
         let words: &[&str] = match call {
             "help" => return None,
             "kek" => &[command, "kek", "new", "-h"],
             _ => &[command, call, "-h"],
         };
-        let help = said(words);
-        let (does, usage) = help.split_once("\n\nUsage: keyquake ").expect("its usage");
+        let help = stdout_of(words);
+        let (does, usage) = help
+            .split_once("\n\nUsage: keyquake ")
+            .expect("a usage line");
         let usage = usage
             .lines()
             .next()
@@ -232,7 +349,8 @@ fn calls(command: &str) -> Vec<Vec<String>> {
     listed.lines().filter_map(row).collect()
 }
 
-fn said(words: &[&str]) -> String {
+/// Runs a command that must succeed, and returns its standard output.
+fn stdout_of(words: &[&str]) -> String {
     let said = Scene::new()
         .keyquake(words)
         .output()
@@ -242,8 +360,8 @@ fn said(words: &[&str]) -> String {
     said.stdout
 }
 
-fn markdown(heads: &[&str], rows: Vec<Vec<String>>) -> String {
-    let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
+fn markdown(heads: &[&str], rows: Vec<Row>) -> String {
+    let line = |cells: Row| format!("| {} |\n", cells.join(" | "));
     let mut table = line(heads.iter().map(|&head| head.to_owned()).collect());
     table += &format!("|{}\n", "---|".repeat(heads.len()));
     for row in rows {

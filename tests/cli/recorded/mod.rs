@@ -153,7 +153,7 @@ fn without_causes(verdict: &Value) -> String {
     facts::of_verdict(&verdict)
 }
 
-/// What the binary under test derives from a run.
+/// The results that the binary under test derives from a run.
 struct Recomputed {
     exit_code: i32,
     verdict: Value,

@@ -19,7 +19,7 @@ bug = ["kek-in-log"]
 "#;
 
 /// Has time for two concurrent trials, but not for a third.
-pub const COMMAND: &str = "campaign campaign.toml --time 21s --side-by-side 2 --seed 1 --json";
+pub const COMMAND: &str = "campaign campaign.toml --time 21s --parallel 2 --seed 1 --json";
 
 /// Expects [`CAMPAIGN`] in `campaign.toml`, and no trials that count.
 pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
@@ -56,7 +56,7 @@ pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
         assert_contains(&report.stdout, part);
     }
 
-    let accept = format!("findings accept {id} --because issue-1 --known known.toml");
+    let accept = format!("findings accept {id} --reason issue-1 --known known.toml");
     assert_eq!(cli.run(&accept).code, 0);
     let second = cli.run(COMMAND);
     assert_eq!(second.code, 0);

@@ -50,7 +50,7 @@ pub fn a_build_is_compared_with_the_last_release(cli: &impl Cli) {
     cli.write("gate.toml", &format!("{gate}{a}"));
     let second = cli.run("gate gate.toml --json");
     assert_eq!(second.code, 1);
-    assert_contains(&second.stderr, "a.toml is valid; it is repeated alone");
+    assert_contains(&second.stderr, "a.toml is valid; repeating it in isolation");
     let expected = [("missing", "b.toml"), ("slower", "a.toml")];
     assert_eq!(problems(&second.json()), expected);
 }

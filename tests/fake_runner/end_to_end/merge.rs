@@ -20,7 +20,7 @@ bug = ["kek-in-log"]
 
 pub fn a_shard_uploads_its_results_and_another_host_merges_them(cli: &impl Cli) {
     cli.write("nightly.toml", CAMPAIGN);
-    let mut command = cli.command("campaign nightly.toml --time 22s --side-by-side 1");
+    let mut command = cli.command("campaign nightly.toml --time 22s --parallel 1");
     // The second task of a Slurm array of two.
     command
         .env("SLURM_ARRAY_TASK_ID", "1")
@@ -31,7 +31,7 @@ pub fn a_shard_uploads_its_results_and_another_host_merges_them(cli: &impl Cli) 
     assert_eq!(shard.code, 1);
     assert_contains(
         &shard.stderr,
-        "shard 1/2 (by SLURM_ARRAY_TASK_ID) of job nightly-77",
+        "shard 1/2 (from SLURM_ARRAY_TASK_ID) of job nightly-77",
     );
 
     let merge = "merge share --results merged --json";
@@ -40,7 +40,7 @@ pub fn a_shard_uploads_its_results_and_another_host_merges_them(cli: &impl Cli) 
     let report = merged.json();
     let job = &report["jobs"][0];
     assert_eq!(job["trials"]["all"], 1);
-    assert_eq!(job["lacks"][0], "1 of 2 shards never began (2)");
+    assert_eq!(job["lacks"][0], "1 of 2 shards never started (2)");
     assert_eq!(job["shards"][0]["state"], "done");
 
     // The merged results have the same finding and run as the host that ran the trial.

@@ -60,16 +60,19 @@ fn replay(cli: &impl Cli, id: &str) {
     fs::remove_dir_all(run).expect("the run exists");
 
     let without_bug = cli.run(&format!("replay {id} --release 6b --times 1"));
-    let hint = format!("try      it may be rare: `keyquake replay {id} --until-found`");
+    let hint = format!("try      the finding may be rare; `keyquake replay {id} --until-found`");
     assert_contains(&without_bug.stdout, &hint);
 }
 
 fn shrink(cli: &impl Cli, id: &str) {
     // The default concurrency depends on the host, and affects how the 40 trials are spent.
-    let shrink = format!("shrink {id} --trials 40 --side-by-side 6 --out small.toml");
+    let shrink = format!("shrink {id} --trials 40 --parallel 6 --out small.toml");
     assert_eq!(cli.run(&shrink).code, 0);
     let plan = cli.read("small.toml");
-    assert!(plan.starts_with(&format!("# Shows {id} in ")), "{plan}");
+    assert!(
+        plan.starts_with(&format!("# Reproduces {id} in ")),
+        "{plan}"
+    );
     assert!(!plan.contains("faults"), "{plan}");
     assert_eq!(plan.matches("[[workloads]]").count(), 1, "{plan}");
     let replay = cli.run("replay small.toml --times 1 --json");
@@ -79,14 +82,14 @@ fn shrink(cli: &impl Cli, id: &str) {
 
     let again = cli.run(&shrink);
     assert_eq!(again.code, 2);
-    assert_contains(&again.stderr, "is there already");
+    assert_contains(&again.stderr, "already exists");
 }
 
 fn bisect(cli: &impl Cli, id: &str) {
     let introduced = cli.run(&format!("bisect {id} --release 6b,6c,6d,6e --json"));
     assert_eq!(introduced.json()["first"], "6d");
     // In reverse order, the bug looks as if it was fixed.
-    let fixed = cli.run(&format!("bisect {id} --mended --release 6e,6d,6c --json"));
+    let fixed = cli.run(&format!("bisect {id} --fixed --release 6e,6d,6c --json"));
     assert_eq!(fixed.json()["first_without"], "6c");
 }
 

@@ -25,19 +25,19 @@ pub struct Config {
     pub script: Vec<Outcome>,
 }
 
-/// How a trial ends.
+/// The outcome of a trial.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub enum Outcome {
-    /// With the recording that matches the plan's seeded bug, release and faults.
+    /// Returns the recording that matches the plan's seeded bug, release and faults.
     ByPlan,
-    /// With a valid run, even if the plan has a bug.
+    /// Returns a valid run, even if the plan has a bug.
     Valid,
-    /// With an inconclusive run.
+    /// Returns an inconclusive run.
     Inconclusive,
-    /// With an error and no run directory.
+    /// Returns an error, and creates no run directory.
     Fail,
-    /// Not an outcome: the next trial to start creates [`pause_file`], and waits until it is deleted or the trial is
-    /// stopped. No simulated time passes meanwhile.
+    /// Pauses instead of ending a trial. The next trial to start creates [`pause_file`], and waits until the file is
+    /// deleted or the trial is stopped. No simulated time passes meanwhile.
     Pause,
 }
 

@@ -21,12 +21,12 @@ pub use self::subnet::LoopbackSubnet;
 /// The exit code of an inconclusive verdict.
 pub const INCONCLUSIVE: i32 = 3;
 
-/// A results root of one test.
+/// The temporary working directory of one test. Its results are stored in `runs`.
 pub struct Scene {
     pub dir: TempDir,
 }
 
-/// What a finished command wrote, and its exit code.
+/// The exit code and output of a finished command.
 pub struct CommandOutput {
     pub code: i32,
     pub stdout: String,
@@ -42,11 +42,11 @@ impl Default for Scene {
 impl Scene {
     pub fn new() -> Scene {
         Scene {
-            dir: tempfile::tempdir().expect("a temporary folder"),
+            dir: tempfile::tempdir().expect("a temporary directory"),
         }
     }
 
-    /// The command that runs the binary, with its results in this scene.
+    /// Builds a `keyquake` command that runs in this scene and stores its results there.
     pub fn keyquake(&self, words: &[&str]) -> Command {
         let mut command = Command::new(binary());
         command
@@ -56,7 +56,7 @@ impl Scene {
         command
     }
 
-    /// Runs the binary to its end.
+    /// Runs `keyquake` with these arguments, and waits for it to exit.
     pub fn say(&self, words: &[&str]) -> CommandOutput {
         CommandOutput::heard(self.keyquake(words))
     }
@@ -86,14 +86,14 @@ impl Scene {
         })
     }
 
-    /// The folder of the only run.
+    /// Returns the directory of the only stored run.
     pub fn run_folder(&self) -> PathBuf {
         let mut runs = run_folders(&self.dir.path().join("runs"));
-        assert_eq!(runs.len(), 1, "one run is stored: {runs:?}");
+        assert_eq!(runs.len(), 1, "expected exactly one run: {runs:?}");
         runs.remove(0)
     }
 
-    /// Writes a file and gives its path as an argument.
+    /// Writes a file, and returns its path for use as an argument.
     pub fn file(&self, name: &str, content: impl AsRef<[u8]>) -> String {
         let path = self.dir.path().join(name);
         std::fs::write(&path, content).expect("a file in the scene");
@@ -102,7 +102,7 @@ impl Scene {
 }
 
 impl CommandOutput {
-    /// Runs a command to its end, and prints it with what it says.
+    /// Runs a command until it exits, and prints the command and its output for the test log.
     pub fn heard(mut command: Command) -> CommandOutput {
         let said = CommandOutput::of(command.output().expect("keyquake starts"));
         let words: Vec<_> = command
@@ -126,13 +126,13 @@ impl CommandOutput {
         }
     }
 
-    /// Standard output as JSON.
+    /// Parses the standard output as JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).expect("standard output is one JSON document")
     }
 }
 
-/// Sends a process a signal.
+/// Sends a signal to a child process. `name` is an option of `kill`, such as `-TERM`.
 pub fn signal(child: &Child, name: &str) {
     // The shell's builtin is available where the `kill` binary is not installed.
     let status = Command::new("sh")
@@ -141,7 +141,7 @@ pub fn signal(child: &Child, name: &str) {
     assert!(status.expect("sh runs").success());
 }
 
-/// The binary under test.
+/// Returns the path of the binary under test.
 pub fn binary() -> &'static Path {
     // Cargo puts test executables into `deps`, one level below the binaries.
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -152,7 +152,7 @@ pub fn binary() -> &'static Path {
     &BINARY
 }
 
-/// The root of the repository.
+/// Returns the root of the repository.
 pub fn root() -> &'static Path {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
     manifest.ancestors().nth(2).expect("the workspace root")
@@ -163,10 +163,10 @@ pub fn docs(relative: &str) -> String {
     root().join("docs").join(relative).display().to_string()
 }
 
-/// Returns the path of a program in `PATH`.
+/// Returns the path of an executable in `PATH`.
 ///
 /// # Panics
-/// If it is missing. `./test` skips the tests that need a missing program, so that they never count as passed.
+/// Panics if the executable is missing. `./test` skips the tests that need it, so that they never count as passed.
 pub fn require_program(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
@@ -175,7 +175,7 @@ pub fn require_program(name: &str) -> PathBuf {
         .unwrap_or_else(|| panic!("this test needs `{name}` in PATH; run it with ./test --live"))
 }
 
-/// The ID and reason of each inconclusive invariant of a stored run.
+/// Returns the ID and reason of each inconclusive invariant of a stored run.
 fn inconclusive_reasons(run: &Path) -> Vec<String> {
     let verdict = std::fs::read(run.join("verdict.json")).unwrap_or_default();
     let verdict: Value = serde_json::from_slice(&verdict).unwrap_or_default();
@@ -186,37 +186,37 @@ fn inconclusive_reasons(run: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Folders of runs below a results root.
+/// Returns the run directories in a results directory.
 pub fn run_folders(root: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(root) else {
         return Vec::new();
     };
-    let folders = entries.map(|entry| entry.expect("a readable folder").path());
+    let folders = entries.map(|entry| entry.expect("a readable directory").path());
     folders
         .filter(|path| path.join("run.json").exists())
         .collect()
 }
 
-/// The verdict of an invariant in a judgement.
+/// Returns the verdict of one invariant from the JSON output of a check.
 pub fn verdict_of<'a>(judgement: &'a Value, id: &str) -> &'a str {
     let invariants = judgement["invariants"]
         .as_array()
-        .expect("a judgement has invariants");
+        .expect("a list of invariants");
     let found = invariants.iter().find(|invariant| invariant["id"] == id);
     found
         .and_then(|invariant| invariant["verdict"].as_str())
-        .unwrap_or_else(|| panic!("{id} was judged: {judgement}"))
+        .unwrap_or_else(|| panic!("{id} was not checked: {judgement}"))
 }
 
-/// Anomalies that an invariant's findings name.
+/// Returns the anomaly name of each finding of an invariant.
 pub fn anomalies_of(judgement: &Value, id: &str) -> Vec<String> {
     let invariants = judgement["invariants"]
         .as_array()
-        .expect("a judgement has invariants");
+        .expect("a list of invariants");
     let found = invariants
         .iter()
         .find(|invariant| invariant["id"] == id)
-        .expect("the invariant was judged");
+        .expect("the invariant was checked");
     let findings = found["findings"]
         .as_array()
         .expect("an invariant has findings");
@@ -226,7 +226,7 @@ pub fn anomalies_of(judgement: &Value, id: &str) -> Vec<String> {
         .collect()
 }
 
-/// Processes with this results root in their arguments, which a run has left behind.
+/// Returns the processes that are still running with `root` in their command line.
 pub fn leftovers(root: &Path) -> Vec<String> {
     let needle = root.to_string_lossy().into_owned().into_bytes();
     let contains = |bytes: &[u8]| bytes.windows(needle.len()).any(|window| window == needle);

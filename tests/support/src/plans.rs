@@ -7,7 +7,7 @@ use crate::Scene;
 /// The line of `[cluster]` that selects the reference store.
 pub const REFERENCE: &str = "system = \"reference\"";
 
-/// Returns a plan with a register workload on three nodes. `cluster` holds further lines of `[cluster]`.
+/// Returns a plan with a register workload on three nodes. `cluster` contains additional lines for `[cluster]`.
 pub fn registers(time: &str, faults: &str, cluster: &str) -> String {
     format!(
         "format = 1\nseed = 7\ntime = \"{time}\"\nfaults = [{faults}]\n\

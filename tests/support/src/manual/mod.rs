@@ -8,10 +8,10 @@ use std::process::Command;
 pub use self::not_run::NOT_RUN;
 use crate::root;
 
-/// The pages of the manual, as (path below the root, text).
+/// Returns the path and text of each page of the manual. Paths are relative to the repository root.
 pub fn pages() -> Vec<(PathBuf, String)> {
-    let entries = std::fs::read_dir(root().join("docs")).expect("the manual is there");
-    let names = entries.map(|entry| entry.expect("a readable folder").file_name());
+    let entries = std::fs::read_dir(root().join("docs")).expect("the docs directory");
+    let names = entries.map(|entry| entry.expect("a readable directory").file_name());
     let mut paths: Vec<_> = names.map(|name| Path::new("docs").join(name)).collect();
     paths.push("README.md".into());
     paths.push("CONTRIBUTING.md".into());
@@ -25,7 +25,7 @@ pub fn pages() -> Vec<(PathBuf, String)> {
     paths.into_iter().map(read).collect()
 }
 
-/// A block of code on a page.
+/// A fenced code block on a page.
 pub struct Block<'a> {
     pub language: &'a str,
     pub lines: Vec<&'a str>,
@@ -49,14 +49,14 @@ pub fn blocks(page: &str) -> Vec<Block<'_>> {
     blocks
 }
 
-/// A command on a page, and its exit code.
+/// A command on a page, and its expected exit code.
 #[derive(Debug)]
 pub struct Shown {
     pub text: String,
     pub code: i32,
 }
 
-/// The commands of a page, in order. A command may span several lines.
+/// Returns the commands of a page in order. A command may span several lines.
 pub fn commands(page: &str) -> Vec<Shown> {
     let mut shown = Vec::new();
     for block in blocks(page).iter().filter(|block| block.language == "sh") {
@@ -87,7 +87,7 @@ pub fn commands(page: &str) -> Vec<Shown> {
                 text.push('\n');
             }
         }
-        assert_eq!(text, "", "a command without its end");
+        assert_eq!(text, "", "the block ends in an incomplete command");
     }
     shown.retain(|command| !command.text.trim().is_empty());
     shown

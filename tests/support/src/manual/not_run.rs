@@ -4,7 +4,7 @@
 pub const NOT_RUN: &[(&str, &str)] = &[
     (
         "cargo install --locked --path .",
-        "the program is built already",
+        "the binary is already built",
     ),
     (
         "cargo run --release -- run --scenario rollout",
@@ -14,43 +14,46 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "cargo run --release -- run --scenario rollout --bug epoch-restarts",
         "`scenarios` runs it with the binary that is already built",
     ),
-    ("./test", "this test is part of it"),
-    ("keyquake crash-points rotate-storage", "takes some minutes"),
+    ("./test", "it would run this test recursively"),
+    (
+        "keyquake crash-points rotate-storage",
+        "takes several minutes",
+    ),
     (
         "keyquake gate gate.toml",
-        "takes a minute; `gate` runs shorter ones",
+        "takes a minute; `trials` runs a shorter gate",
     ),
     (
         "keyquake gate gate.toml --shard 3/8 --share /mnt/gates --job build-123",
-        "needs that folder; `gate` splits one",
+        "needs a shared directory; `fake_runner` shards a gate",
     ),
     (
         "keyquake merge /mnt/gates --job build-123",
-        "needs that folder; `gate` merges one",
+        "needs a shared directory; `fake_runner` merges a gate",
     ),
     (
         "keyquake findings pin F-3k9q issue-123.toml",
-        "needs that finding; `fake_runner` keeps one",
+        "needs an existing finding; `fake_runner` pins a finding",
     ),
     (
         "keyquake replay issue-123.toml --times 200 --shard 3/8 --share /mnt/replays --job issue-123",
-        "needs that folder; `fake_runner` splits one",
+        "needs a shared directory; `fake_runner` shards a replay",
     ),
     (
         "keyquake merge /mnt/replays --job issue-123",
-        "needs that folder; `fake_runner` merges one",
+        "needs a shared directory; `fake_runner` tests merging",
     ),
     (
         "keyquake campaign nightly.toml --time 8h --shard 1/2 --share /mnt/nights",
-        "takes the night; `fake_runner` runs short ones",
+        "takes hours; `fake_runner` runs short campaigns",
     ),
     (
         "keyquake campaign nightly.toml --time 8h --shard 2/2 --share /mnt/nights",
-        "takes the night; `fake_runner` runs short ones",
+        "takes hours; `fake_runner` runs short campaigns",
     ),
     (
         "keyquake merge /mnt/nights --results merged",
-        "needs that folder; `fake_runner` merges one",
+        "needs a shared directory; `fake_runner` tests merging",
     ),
     (
         "keyquake run --groups 2 --workload append,bank --faults kill,operator --encryption storage",
@@ -63,19 +66,19 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ("sbatch slurm.sh", "needs Slurm"),
     (
         "keyquake merge share --results merged",
-        "needs that job; `fake_runner` merges one",
+        "needs that job; `fake_runner` tests merging",
     ),
     (
         "keyquake serve --results merged",
-        "does not end; `serve` asks for its pages",
+        "never exits; `serve` requests its pages",
     ),
     (
         "keyquake gate gate.toml --previous-binary ./previous",
-        "it needs two builds; tests/fake_runner/previous_release.rs runs it",
+        "needs two builds; tests/fake_runner/previous_release.rs runs it",
     ),
     (
         "keyquake gate gate.toml --save-baseline",
-        "the example names no baseline; `gate` writes one",
+        "the example names no baseline; `fake_runner` saves a baseline",
     ),
     (
         "keyquake run --plan docs/plans/whole-life.toml",
@@ -83,56 +86,57 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ),
     (
         "keyquake campaign nightly.toml --time 8h",
-        "takes the night; `campaign` runs a short one",
+        "takes hours; `trials` runs a short campaign",
     ),
-    ("keyquake serve", "does not end; `serve` asks for its pages"),
+    ("keyquake serve", "never exits; `serve` requests its pages"),
     (
         "keyquake findings show F-3k9q",
-        "needs that finding; `campaign` shows one",
+        "needs an existing finding; `fake_runner` shows a finding",
     ),
     (
         "keyquake findings show F-3k9q --markdown > issue.md",
-        "needs that finding; `campaign` shows one",
+        "needs an existing finding; `fake_runner` shows a finding",
     ),
     (
-        "keyquake findings accept F-3k9q --because \"issue 123\" --until 2027-03-01",
-        "needs that finding; `campaign` accepts one",
+        "keyquake findings accept F-3k9q --reason \"issue 123\" --until 2027-03-01",
+        "needs an existing finding; `fake_runner` accepts a finding",
     ),
     (
         "keyquake replay F-3k9q --times 20",
-        "needs that finding; `repeat` replays one",
+        "needs an existing finding; `fake_runner` tests replays",
     ),
     (
         "keyquake replay F-3k9q --exact",
-        "needs that finding; `exact` replays one",
+        "needs an existing finding; `exact` replays a finding",
     ),
     (
         "keyquake run --plan plan.toml --exact 17",
-        "needs that plan; `exact` runs one",
+        "needs that plan; `exact` runs another plan",
     ),
     (
         "keyquake look F-3k9q --at 4247ms",
-        "needs that finding; `exact` looks into a run",
+        "needs an existing finding; `exact` opens a shell in a run",
     ),
     (
         "echo 'nodes; grep -h leader logs/*' | keyquake look F-3k9q --at 4247ms",
-        "needs that finding; `exact` looks into a run",
+        "needs an existing finding; `exact` opens a shell in a run",
     ),
     (
         "keyquake replay F-3k9q --exact --from 3.9s --times 20",
-        "needs that finding, and takes some minutes",
+        "needs an existing finding, and takes several minutes",
     ),
     (
         "keyquake shrink F-3k9q",
-        "needs that finding; `repeat` shrinks one",
+        "needs an existing finding; `fake_runner` shrinks a plan",
     ),
     (
         "keyquake bisect F-3k9q --binary 6a=./store-6a --binary 6b=./store-6b --binary head=./store",
-        "needs that finding; `repeat` bisects one",
+        "needs an existing finding; `fake_runner` bisects releases",
     ),
     (
-        "keyquake bisect F-3k9q --mended --binary 3.5.0=./etcd-3.5.0 --binary 3.5.5=./etcd-3.5.5 --binary 3.7.4=./etcd-3.7.4",
-        "needs that finding; `repeat` bisects one",
+        "keyquake bisect F-3k9q --fixed --binary 3.5.0=./etcd-3.5.0 --binary 3.5.5=./etcd-3.5.5 \
+         --binary 3.7.4=./etcd-3.7.4",
+        "needs an existing finding; `fake_runner` bisects releases",
     ),
     (
         "keyquake bisect F-3k9q --good v1.2 --bad main --build 'git checkout -q {rev} && go build -o {out} .'",
@@ -140,27 +144,27 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ),
     (
         "keyquake findings pin F-3k9q plans/issue-123.toml --on 6d --valid-from 6f",
-        "needs that finding; `repeat` keeps one",
+        "needs an existing finding; `fake_runner` pins a finding",
     ),
     (
         "keyquake replay plans/issue-123.toml --release 6f",
-        "needs that plan; `repeat` replays one",
+        "needs that plan; `fake_runner` tests replays",
     ),
     (
         "keyquake matrix --clean",
-        "takes the night; `matrix` runs a part",
+        "takes hours; `matrix` runs a subset",
     ),
     (
         "keyquake matrix --runs 1 --clean --out docs/matrix.md",
-        "takes the night; `matrix` runs a part",
+        "takes hours; `matrix` runs a subset",
     ),
     (
         "scripts/peers.sh",
-        "needs the other checkers, and a quarter of an hour",
+        "needs the other checkers, and takes 15 minutes",
     ),
     (
         "cargo fuzz run --fuzz-dir .fuzz TARGET .fuzz/corpus/TARGET .fuzz/seeds/TARGET",
-        "needs cargo-fuzz, and does not end",
+        "needs cargo-fuzz, and never exits",
     ),
     (
         "keyquake run --system elastickv --binary ./elastickv --workload listing,queue",
@@ -188,19 +192,10 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ),
     (
         "keyquake run --plan docs/plans/track-record/compacted.toml --binary ./elastickv",
-        "needs a build with that bug; the next test reads the plan",
+        "needs a build with that bug; `docs::commands` validates the plan",
     ),
     (
         "keyquake run --plan docs/plans/real-disks.toml --binary ./elastickv",
         "takes 70 s, and needs a build of elastickv",
     ),
-    (
-        "cp -a --sparse=always results/runs/RUN copy",
-        "needs that run",
-    ),
-    (
-        "printf x | dd of=copy/nodes/n1/fsm.db/000015.sst bs=1 seek=166080 conv=notrunc",
-        "needs that run",
-    ),
-    ("keyquake audit copy", "needs that run"),
 ];
