@@ -32,7 +32,9 @@ pub async fn make(
     });
     let (nodes, folder, journal) = (nodes.collect(), folder.to_owned(), journal.clone());
     let made = tokio::task::spawn_blocking(move || Disks::make(&journal, &folder, nodes, kind));
-    let made = made.await.map_err(|_| anyhow!("the suite is shutting down"))?;
+    let made = made
+        .await
+        .map_err(|_| anyhow!("the suite is shutting down"))?;
     Ok(Some(Arc::new(made?)))
 }
 

@@ -33,8 +33,9 @@ impl Docker {
         if let Err(error @ ClockError::UnsupportedArch(_)) = check_clocks()
             && plan.needs_clocks()
         {
-            let cause =
-                anyhow!("clock faults are unavailable: {error}; remove the `clock` fault from the plan");
+            let cause = anyhow!(
+                "clock faults are unavailable: {error}; remove the `clock` fault from the plan"
+            );
             return Err(RunError::plan(cause).into());
         }
         if (plan.cluster.disk.is_some() || plan.needs_power()) && engine.holds_suite().await? {
@@ -102,7 +103,8 @@ impl Docker {
 
     pub async fn make_network(&self) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
         let named = self.run.as_ref();
-        let (run, containers) = named.ok_or_else(|| anyhow!("the containers have not been assigned to a run"))?;
+        let (run, containers) =
+            named.ok_or_else(|| anyhow!("the containers have not been assigned to a run"))?;
         let made = containers.start(self.images.clone(), run).await?;
         Ok((made.runtime, made.network))
     }

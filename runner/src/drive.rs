@@ -236,7 +236,10 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
             let operator = running.operator.as_ref();
             let setup = operator.and_then(|operator| operator.setup(&now).ok());
             if setup.is_some_and(|setup| !rollout.would_serve(spec.index, setup)) {
-                let text = format!("not restarting {}, because it would refuse to start or halt again", spec.id);
+                let text = format!(
+                    "not restarting {}, because it would refuse to start or halt again",
+                    spec.id
+                );
                 running.observer.note(&text);
                 continue;
             }

@@ -53,7 +53,9 @@ impl RunError {
 
     /// Returns the error for a run that was stopped before the cluster started serving.
     pub(crate) fn stopped() -> RunError {
-        let cause = anyhow!("the run was stopped before the cluster was ready, so there is nothing to check");
+        let cause = anyhow!(
+            "the run was stopped before the cluster was ready, so there is nothing to check"
+        );
         RunError::new(RunErrorKind::Stopped, cause)
     }
 

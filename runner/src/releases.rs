@@ -16,8 +16,9 @@ impl Releases for RunningCluster {
         let Some(expected) = self.releases.get(release) else {
             return Err(format!("no digest was recorded for release {release}"));
         };
-        let unseen =
-            |error: &dyn std::fmt::Display| format!("failed to determine what {} is running: {error}", node.id);
+        let unseen = |error: &dyn std::fmt::Display| {
+            format!("failed to determine what {} is running: {error}", node.id)
+        };
         let running = self.cluster.running(node.index).await;
         let (what, digest) = match running.map_err(|error| unseen(&error))? {
             Running::Program(path) => ("binary", digest(path).await.map_err(|e| unseen(&e))?),

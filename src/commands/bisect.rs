@@ -72,7 +72,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
             beginning.learn(at, build.tally);
         }
         let likeliest = beginning.likeliest();
-        if likeliest.1 >= SURE || session.trials.are_over() {
+        if likeliest.1 >= SURE || session.trials.is_exhausted() {
             break likeliest;
         }
         let next = beginning.next();

@@ -66,8 +66,8 @@ pub async fn final_reads(
         let state = queue.lock();
         total.reads += state.reads;
         for (key, read) in queue.keys.clone().zip(&state.read) {
-            if read {
-                total.keys_read += 1
+            if *read {
+                total.keys_read += 1;
             } else {
                 total.keys_unread.push((position, key))
             }

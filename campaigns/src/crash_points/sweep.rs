@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use keyquake_invariants::Invariant;
 use keyquake_judge::Verdict;
 use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
-use keyquake_trials::may_be_spoilt;
+use keyquake_trials::may_be_load_induced;
 use keyquake_trials::planned::PlannedTrials;
 use keyquake_trials::progress::say;
 use keyquake_trials::results::StoredResults;
@@ -131,12 +131,12 @@ impl TrialQueue for Sweep<'_> {
         // A node that is starved of CPU does not serve in time.
         let is_late =
             !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
-        let is_spoilt = is_late || may_be_spoilt(point.verdict, anomalies);
+        let is_load_induced = is_late || may_be_load_induced(point.verdict, anomalies);
         // A violation is a bug regardless of where the node crashed.
-        let is_bug = point.verdict == Some(Verdict::Violated) && !is_spoilt;
+        let is_bug = point.verdict == Some(Verdict::Violated) && !is_load_induced;
         let is_missed = !point.hit && !is_bug && *alone < ALONE;
         Some(CrashRun {
-            is_doubtful: is_missed || (is_spoilt && !was_alone),
+            is_doubtful: is_missed || (is_load_induced && !was_alone),
             point,
             folder: Some(run.folder.path().to_owned()),
         })

@@ -17,7 +17,7 @@ use keyquake_trials::planned::PlannedTrials;
 use keyquake_trials::progress::say;
 use keyquake_trials::title::title;
 use keyquake_trials::work_dir::keep;
-use keyquake_trials::{JobShard, TrialNote, TrialRecord, clock, may_be_spoilt};
+use keyquake_trials::{JobShard, TrialNote, TrialRecord, clock, may_be_load_induced};
 
 use super::baseline::Baseline;
 use super::result::{GateResult, RANDOM, digest};
@@ -142,7 +142,7 @@ impl GateQueue<'_> {
     }
 
     /// Returns whether host load could explain all unaccepted findings of a trial.
-    fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
+    fn may_be_load_induced(&mut self, trial: &TrialRecord) -> bool {
         let today = clock::local().date();
         let known = self.known.read();
         let is_open = |one: &&FindingOccurrence| !known.accepts(one, &trial.sightings, today);
@@ -150,7 +150,7 @@ impl GateQueue<'_> {
             .map(|one| one.anomaly.as_str())
             .collect();
         let is_accepted = open.is_empty() && !trial.sightings.is_empty();
-        !is_accepted && may_be_spoilt(trial.verdict, open.into_iter())
+        !is_accepted && may_be_load_induced(trial.verdict, open.into_iter())
     }
 }
 
@@ -225,11 +225,11 @@ impl TrialQueue for GateQueue<'_> {
             is_replaced: false,
         };
         let was_beside = result.trial.note.side_by_side > 1;
-        let is_spoilt = was_beside && self.may_be_spoilt(&result.trial);
+        let is_load_induced = was_beside && self.may_be_load_induced(&result.trial);
         let verdict = result.trial.verdict;
         let is_slow =
             verdict == Some(Verdict::Valid) && self.baseline.is_slower(&result, self.slower);
-        let is_repeated = trial.first.is_none() && (is_spoilt || is_slow);
+        let is_repeated = trial.first.is_none() && (is_load_induced || is_slow);
         let verdict = verdict.map_or("has no verdict".to_owned(), |verdict| {
             format!("is {verdict}")
         });
@@ -307,15 +307,15 @@ mod tests {
         let baseline = Baseline::default();
         let mut queue = queue(&baseline, None);
         queue.known = KnownFile::open(Some(path)).unwrap();
-        let mut is_spoilt = |found: &[&str]| queue.may_be_spoilt(&trial("1", found));
-        assert!(!is_spoilt(&["CONV row-missing"]));
-        assert!(is_spoilt(&["CONV row-missing", "unavailable"]));
-        assert!(!is_spoilt(&[
+        let mut is_load_induced = |found: &[&str]| queue.may_be_load_induced(&trial("1", found));
+        assert!(!is_load_induced(&["CONV row-missing"]));
+        assert!(is_load_induced(&["CONV row-missing", "unavailable"]));
+        assert!(!is_load_induced(&[
             "CONV row-missing",
             "unavailable",
             "DUR lost-write"
         ]));
-        assert!(is_spoilt(&["unavailable"]));
+        assert!(is_load_induced(&["unavailable"]));
     }
 
     #[test]

@@ -121,7 +121,7 @@ impl Problem {
 }
 
 impl ProblemKind {
-    /// Whether the problem is named after a finding, and not after a plan.
+    /// Returns whether a finding ID, rather than the name of a plan, identifies a problem of this kind.
     pub fn is_finding(self) -> bool {
         matches!(self, Self::Finding | Self::Regression | Self::Undecided)
     }

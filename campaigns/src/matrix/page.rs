@@ -10,7 +10,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut page = format!(
         "# Detection matrix\n\n\
-         Each [seeded bug](reference-store.md#seeded-bugs) of the reference store runs under the plans that must\n\
+         Each [seeded bug](seeded-bugs.md) of the reference store runs under the plans that must\n\
          detect it. A bug counts as found if its invariant is violated. Generated on {cores} cores by:\n\n\
          ```sh\n{command}\n```\n\n"
     );

@@ -8,7 +8,7 @@ use keyquake_findings::FindingContext;
 use keyquake_judge::Verdict;
 use keyquake_runner::RunErrorKind;
 use keyquake_trials::engine::{EndedTrial, Trial};
-use keyquake_trials::may_be_spoilt;
+use keyquake_trials::may_be_load_induced;
 use serde::{Deserialize, Serialize};
 
 use super::cells::Cell;
@@ -49,7 +49,7 @@ impl CellRun {
                 CellRun {
                     is_doubtful: ended.side_by_side > 1
                         && is_unexpected
-                        && may_be_spoilt(Some(judgement.verdict), anomalies),
+                        && may_be_load_induced(Some(judgement.verdict), anomalies),
                     result,
                     folder: Some(run.folder.path().to_owned()),
                 }

@@ -86,7 +86,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
             Cut::Entry(at) => {
                 entries[at] = false;
                 if plan.faults[at].call().is_some() {
-                    // Also remove the entries that this call triggers.
+                    // The faults that this call triggers can never start without it, so remove them too.
                     let behind = plan.faults[at + 1..].iter();
                     let triggered = behind.take_while(|fault| fault.when.is_some());
                     entries[at + 1..][..triggered.count()].fill(false);

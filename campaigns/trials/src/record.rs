@@ -194,14 +194,14 @@ mod tests {
 
     #[test]
     fn load_explains_only_timing_anomalies() {
-        let is_spoilt = |verdict, anomalies: &[&'static str]| {
+        let is_load_induced = |verdict, anomalies: &[&'static str]| {
             may_be_load_induced(verdict, anomalies.iter().copied())
         };
-        assert!(is_spoilt(Some(Verdict::Violated), &["unavailable"]));
-        assert!(is_spoilt(Some(Verdict::Inconclusive), &[]));
-        assert!(is_spoilt(None, &[]));
+        assert!(is_load_induced(Some(Verdict::Violated), &["unavailable"]));
+        assert!(is_load_induced(Some(Verdict::Inconclusive), &[]));
+        assert!(is_load_induced(None, &[]));
         let both = ["unavailable", "lost-write"];
-        assert!(!is_spoilt(Some(Verdict::Violated), &both));
-        assert!(!is_spoilt(Some(Verdict::Valid), &[]));
+        assert!(!is_load_induced(Some(Verdict::Violated), &both));
+        assert!(!is_load_induced(Some(Verdict::Valid), &[]));
     }
 }

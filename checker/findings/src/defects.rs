@@ -265,7 +265,7 @@ pub(crate) fn causes<'a>(
         let mut path = vec![at];
         while let Some(cause) = cause_of[path[path.len() - 1]] {
             if path.contains(&cause) {
-                // In a longer cycle, the earliest group is also the cause.
+                // The findings follow from each other in a cycle, so choose the earliest as the root cause.
                 path.push(path.iter().copied().min().unwrap_or(at));
                 break;
             }

@@ -118,7 +118,7 @@ impl Invariant {
             }
             Self::Dur => "every acknowledged write is still present after all faults are healed",
             Self::Avail => {
-                "after a fault is healed, operations succeed again within the recovery limit and are as fast as \
+                "after a fault is healed, operations succeed again within the recovery bound and are as fast as \
                  before"
             }
             Self::Err => "an operation that returned a definite error had no effect",

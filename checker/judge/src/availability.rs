@@ -23,8 +23,8 @@ use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Checker, Run, Workload, inconclusive, seconds, valid, violated};
 use crate::service::Service;
 use crate::service_stop::{SHOWN, Scope, ServiceKind, ServiceStop};
-use crate::wording::count;
 use crate::unserved_majority;
+use crate::wording::count;
 
 const ID: Invariant = Invariant::Avail;
 
@@ -105,7 +105,11 @@ impl<'a> ObservedService<'a> {
     fn event(&mut self, event: &Event) {
         self.service.event(event);
         let has_started = |next: &FaultFreePeriod| event.index() >= next.from;
-        while self.fault_free.get(self.recoveries.len()).is_some_and(has_started) {
+        while self
+            .fault_free
+            .get(self.recoveries.len())
+            .is_some_and(has_started)
+        {
             self.recoveries.push(Default::default());
         }
         let period = self.recoveries.len().checked_sub(1);
@@ -208,7 +212,9 @@ impl<'a> ObservedService<'a> {
                 );
                 inconclusive(ID, reason)
             } else if checked == 0 {
-                let reason = format!("No fault-free period was long enough to check recovery (the run had {periods})");
+                let reason = format!(
+                    "No fault-free period was long enough to check recovery (the run had {periods})"
+                );
                 inconclusive(ID, reason)
             } else {
                 let (longest, outages) = (seconds(longest), by_design(run.events));
@@ -282,7 +288,10 @@ pub(crate) fn not_served_in_objects(
     let is_covered = |kind: ServiceKind, stop: &ServiceStop| {
         let anywhere = Scope::Kind(ServiceKind { node: None, ..kind });
         let reported = (anywhere, &stop.command);
-        kind.node.is_some() && stops.iter().any(|stop| (stop.scope, &stop.command) == reported)
+        kind.node.is_some()
+            && stops
+                .iter()
+                .any(|stop| (stop.scope, &stop.command) == reported)
     };
     let findings = stops.iter().filter_map(|stop| match stop.scope {
         Scope::Kind(kind)
@@ -372,7 +381,13 @@ impl Default for Recovery {
 }
 
 impl Recovery {
-    fn take(&mut self, event: &Event, period: &FaultFreePeriod, workload: Workload, deadline_ns: u64) {
+    fn take(
+        &mut self,
+        event: &Event,
+        period: &FaultFreePeriod,
+        workload: Workload,
+        deadline_ns: u64,
+    ) {
         let Recovery::Waiting(tried) = self else {
             return;
         };
@@ -437,7 +452,9 @@ fn not_recovered(
     let attempts = count(tried.len(), "attempt");
     let tries = format!("although no fault was active ({attempts})");
     let explanation = match (cause, last_ns) {
-        (Some(Cause { fault, description }), Some(last)) if fault.is_none() || fault != period.fault => {
+        (Some(Cause { fault, description }), Some(last))
+            if fault.is_none() || fault != period.fault =>
+        {
             format!(
                 "no {name} operation succeeded after {}, when {description}. The outage continued for {bound} \
                  after {} at {since}, {tries}",
@@ -492,7 +509,8 @@ fn not_served(
         0 => "since the start of the run".to_owned(),
         last_ns => {
             let cause = cause::between(run, last_ns, stop.until_ns);
-            let cause = cause.map_or_else(String::new, |cause| format!(", when {}", cause.description));
+            let cause =
+                cause.map_or_else(String::new, |cause| format!(", when {}", cause.description));
             format!("after {}{cause}", seconds(last_ns))
         }
     };

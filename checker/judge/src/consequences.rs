@@ -50,7 +50,8 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     for finding in findings_of(invariants, &[Invariant::Avail]) {
         let first = finding.ops.first().and_then(|op| operations.get(op));
         let since = first.map(|operation| operation.invocation.time_ns);
-        let was_never_lifted = |barrier: &&Barrier| since.is_some_and(|at| barrier.was_never_lifted(run, at));
+        let was_never_lifted =
+            |barrier: &&Barrier| since.is_some_and(|at| barrier.was_never_lifted(run, at));
         if let Some(barrier) = barriers.iter().find(was_never_lifted) {
             at_barriers.push(explained_by(finding, &barrier.describe()));
         }
@@ -61,8 +62,8 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
 
 /// Returns the invocation indices of the operations that [`add`] needs.
 pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
-    let findings =
-        findings_of(invariants, &Invariant::OF_CLIENTS).chain(findings_of(invariants, &[Invariant::Avail]));
+    let findings = findings_of(invariants, &Invariant::OF_CLIENTS)
+        .chain(findings_of(invariants, &[Invariant::Avail]));
     findings
         .flat_map(|finding| finding.ops.iter().copied())
         .collect()
@@ -80,8 +81,8 @@ fn occurred_before(
         let ended = operations.get(op).and_then(|op| op.pair.complete);
         ended.is_some_and(|at| run.time_at(at) < barrier.from_ns)
     };
-    let mut same =
-        findings_of(invariants, &Invariant::OF_CLIENTS).filter(|finding| finding.anomaly == anomaly);
+    let mut same = findings_of(invariants, &Invariant::OF_CLIENTS)
+        .filter(|finding| finding.anomaly == anomaly);
     same.any(|finding| !finding.ops.is_empty() && finding.ops.iter().all(was_over))
 }
 

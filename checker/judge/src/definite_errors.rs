@@ -29,7 +29,10 @@ pub(crate) struct ErrorCheck {
 impl Checker for ErrorCheck {
     fn check_keys(&mut self, run: &Run<'_>) {
         let writes = Writes::of(run);
-        self.failed_writes += run.operations().filter(|one| is_failed_write(run, one)).count();
+        self.failed_writes += run
+            .operations()
+            .filter(|one| is_failed_write(run, one))
+            .count();
         let mut reported: FxHashSet<Put> = FxHashSet::default();
         // The longest list scanned so far for each key. A read of a prefix of it does not need to be scanned again.
         let mut scanned: FxHashMap<Key, &[Value]> = FxHashMap::default();

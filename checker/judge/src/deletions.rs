@@ -62,7 +62,9 @@ pub(crate) fn check(id: Invariant, path: &Path) -> io::Result<InvariantVerdict> 
     let mut keys: BTreeMap<u64, DeletedKey> = BTreeMap::new();
     let mut open: HashMap<u32, (ObjectEntry, Value)> = HashMap::new();
     let mut take = |invocation: (ObjectEntry, Value), response: Option<&ObjectEntry>| {
-        let key = keys.entry(invocation.0.key.unwrap_or_default()).or_default();
+        let key = keys
+            .entry(invocation.0.key.unwrap_or_default())
+            .or_default();
         key.is_single |= invocation.0.function.starts_with("put");
         key.operations.extend(operation(&invocation, response));
     };
@@ -108,11 +110,16 @@ fn operation(
         ("delete", Some(true)) => (Change::Delete, KeyObservation::NonEmpty),
         ("delete", Some(false)) => (Change::Nothing, KeyObservation::Elements(vec![])),
         ("delete", None) => (Change::Delete, KeyObservation::Nothing),
-        ("contains", Some(is_there)) => (Change::Nothing, KeyObservation::Contains(element, is_there)),
+        ("contains", Some(is_there)) => {
+            (Change::Nothing, KeyObservation::Contains(element, is_there))
+        }
         _ => match &result {
             Value::Array(elements) => {
                 let elements = elements.iter().filter_map(Value::as_u64);
-                (Change::Nothing, KeyObservation::Elements(elements.collect()))
+                (
+                    Change::Nothing,
+                    KeyObservation::Elements(elements.collect()),
+                )
             }
             Value::Number(size) => (Change::Nothing, KeyObservation::Size(size.as_u64()?)),
             _ => return None,
@@ -187,8 +194,12 @@ impl DeletedKey {
         for operation in &self.operations {
             let at = operation.span.start;
             let thin_air = match &operation.observation {
-                KeyObservation::Elements(elements) => elements.iter().find(|one| !added.contains(one)),
-                KeyObservation::Contains(element, true) => Some(element).filter(|one| !added.contains(one)),
+                KeyObservation::Elements(elements) => {
+                    elements.iter().find(|one| !added.contains(one))
+                }
+                KeyObservation::Contains(element, true) => {
+                    Some(element).filter(|one| !added.contains(one))
+                }
                 _ => None,
             };
             if let Some(element) = thin_air {
@@ -312,7 +323,8 @@ fn explain(
 
 fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict {
     let operations = || keys.values().flat_map(|key| &key.operations);
-    let observations = operations().filter(|one| !matches!(one.observation, KeyObservation::Nothing));
+    let observations =
+        operations().filter(|one| !matches!(one.observation, KeyObservation::Nothing));
     let observations = observations.count();
     let deletions =
         operations().filter(|one| matches!(one.change, Change::Replace(_) | Change::Delete));
@@ -339,11 +351,12 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
     });
     let findings: Vec<Finding> = findings.collect();
     match (findings.is_empty(), observations) {
-        (false, _) => violated(id, format!("Inconsistent with the deletions; checked {summary}"), findings),
-        (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
-        (true, _) => valid(
+        (false, _) => violated(
             id,
-            format!("Consistent with the deletions: {summary}"),
+            format!("Inconsistent with the deletions; checked {summary}"),
+            findings,
         ),
+        (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
+        (true, _) => valid(id, format!("Consistent with the deletions: {summary}")),
     }
 }

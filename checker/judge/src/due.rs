@@ -49,7 +49,8 @@ impl<'a> DueTimes<'a> {
 
 impl<'a> DueCursor<'a> {
     pub fn at(&mut self, now_ns: u64) -> Option<DueTime<'a>> {
-        let is_over = |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| until < now_ns);
+        let is_over =
+            |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| until < now_ns);
         while let [first, left @ ..] = self.left.fault_free
             && is_over(first)
         {

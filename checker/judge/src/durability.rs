@@ -97,7 +97,10 @@ impl DurabilityCheck {
             return inconclusive(ID, reason);
         }
         if self.keys == 0 {
-            return inconclusive(ID, "No write was acknowledged, so none could be lost".to_owned());
+            return inconclusive(
+                ID,
+                "No write was acknowledged, so none could be lost".to_owned(),
+            );
         }
         valid(ID, format!("No lost writes: {summary}"))
     }

@@ -37,7 +37,7 @@ pub struct Expectations {
     pub untried: Option<String>,
     /// Whether some workloads record their operations in object histories ([`crate::judge_objects`]).
     pub has_objects: bool,
-    pub terminating_faults: EndingFaults,
+    pub terminating_faults: TerminatingFaults,
     /// The effect of each fault on the cluster, by name. The effect of a fault or step that is not listed is unknown.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
     /// The periods in which nodes had wrong clocks, with the offsets.
@@ -92,9 +92,9 @@ pub struct WrongClock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEffect {
     /// Its nodes are unreachable for the others, which elect a leader among themselves.
-    TakesAway,
+    DisablesNodes,
     /// Its nodes are slow, return errors or are only intermittently reachable. One of them may still be the leader.
-    Hampers,
+    DegradesNodes,
     /// It cuts the links that are listed in its facts.
     CutsLinks,
     /// Its nodes have wrong clocks, and otherwise run normally.
@@ -115,13 +115,13 @@ pub struct MemberChange {
 
 /// The names of the faults that terminate nodes. After such a fault is healed, its nodes must serve again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EndingFaults {
+pub struct TerminatingFaults {
     /// The faults that always terminate their nodes.
     pub always: Vec<&'static str>,
     pub sometimes: Vec<&'static str>,
 }
 
-impl EndingFaults {
+impl TerminatingFaults {
     /// Returns whether a fault of this kind may terminate its nodes.
     pub(crate) fn may_terminate(&self, kind: &str) -> bool {
         self.always.contains(&kind) || self.sometimes.contains(&kind)
@@ -130,7 +130,7 @@ impl EndingFaults {
 
 impl Expectations {
     /// Returns default thresholds, which suit runs of 30 seconds or more.
-    pub fn new(terminating_faults: EndingFaults) -> Self {
+    pub fn new(terminating_faults: TerminatingFaults) -> Self {
         Expectations {
             min_ok_per_workload: 100,
             min_contended_per_workload: 1,

@@ -123,7 +123,8 @@ impl FaultFreePeriods {
                     if self.active.remove(&Disturbance::Fault(fault.fault))
                         && self.active.is_empty()
                     {
-                        let start_event = format!("fault {} ({}) was healed", fault.fault, fault.name);
+                        let start_event =
+                            format!("fault {} ({}) was healed", fault.fault, fault.name);
                         self.begin(event, start_event, Some(fault.fault));
                     }
                 }

@@ -89,8 +89,7 @@ pub(crate) fn split_verdict<E>(
     };
     whole.findings = Vec::from_iter(parts.into_iter().flat_map(|(_, part)| part.findings));
     if whole.verdict == Verdict::Violated {
-        let reason =
-            "Cross-group consistency cannot be checked, because there are violations within a group";
+        let reason = "Cross-group consistency cannot be checked, because there are violations within a group";
         return both(inconclusive, reason);
     }
     let as_of = |invariant: Invariant, verdict: InvariantVerdict| InvariantVerdict {

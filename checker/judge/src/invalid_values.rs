@@ -19,7 +19,9 @@ pub(crate) fn name(run: &Run<'_>, finding: Finding) -> Finding {
         return finding;
     }
     let is_named = |op: u64| finding.ops.contains(&op);
-    let mut named = run.operations().filter(|one| is_named(one.invocation.index));
+    let mut named = run
+        .operations()
+        .filter(|one| is_named(one.invocation.index));
     let note = named.find_map(|one| one.response?.error.as_deref());
     let mut finding = without_sentinel(finding.clone());
     if let Some((_, message)) = note.and_then(|note| note.split_once(": ")) {
@@ -30,7 +32,9 @@ pub(crate) fn name(run: &Run<'_>, finding: Finding) -> Finding {
 
 /// Replaces the sentinel in a finding's explanation. Use this if the clients' notes are not available.
 pub(crate) fn without_sentinel(finding: Finding) -> Finding {
-    let explanation = finding.explanation.replace(&RECORDED.to_string(), DESCRIPTION);
+    let explanation = finding
+        .explanation
+        .replace(&RECORDED.to_string(), DESCRIPTION);
     Finding {
         explanation,
         ..finding

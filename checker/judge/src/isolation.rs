@@ -168,10 +168,7 @@ fn verdict(outcome: &Outcome) -> InvariantVerdict {
         grouped(counts.seen),
     );
     match &outcome.decision {
-        Decision::Valid => valid(
-            ID,
-            format!("Strict serializable: {summary}"),
-        ),
+        Decision::Valid => valid(ID, format!("Strict serializable: {summary}")),
         Decision::Undecided { reason } => {
             inconclusive(ID, format!("Undecided: {reason}; checked {summary}"))
         }

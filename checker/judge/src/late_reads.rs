@@ -143,9 +143,7 @@ fn conclude(
                         continue;
                     }
                     let late = seconds(late_ns);
-                    let value = read
-                        .value
-                        .map_or("nil".to_owned(), |one| one.to_string());
+                    let value = read.value.map_or("nil".to_owned(), |one| one.to_string());
                     let text = format!(
                         "a read of key {key} returned {value}, which had been stale for {late} of fault-free time"
                     );

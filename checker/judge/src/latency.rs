@@ -283,7 +283,10 @@ impl Slowdown {
                 "before it",
             ),
             Compared::Leader(node) => {
-                let while_it_led = format!("from {since} on, while {} was the leader,", words::node(node));
+                let while_it_led = format!(
+                    "from {since} on, while {} was the leader,",
+                    words::node(node)
+                );
                 (while_it_led, "under other leaders")
             }
         };

@@ -75,7 +75,7 @@ mod wording;
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
 pub use expectations::{
-    EndingFaults, Expectations, FaultEffect, KeyGroups, MemberChange, WrongClock,
+    Expectations, FaultEffect, KeyGroups, MemberChange, TerminatingFaults, WrongClock,
 };
 pub use finding::{Finding, Location};
 pub use judgement::{

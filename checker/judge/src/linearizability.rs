@@ -11,8 +11,8 @@ use keyquake_record::Leadership;
 
 use crate::certified::{Certified, OPERATIONS_MAX};
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Stats};
 use crate::invalid_values;
+use crate::judgement::{InvariantVerdict, Stats};
 use crate::run::{Checker, Run, Workload, anomalies, first_few, inconclusive, valid, violated};
 use crate::stale_read::{self, StaleRead};
 use crate::wording::{count, grouped};
@@ -51,7 +51,8 @@ impl Checker for Registers {
             match part.outcome {
                 Outcome::Valid { .. } => {}
                 Outcome::Violated { finding, .. } => {
-                    self.violations.push((key, invalid_values::name(run, finding)));
+                    self.violations
+                        .push((key, invalid_values::name(run, finding)));
                 }
                 Outcome::Undecided { reason } => self.undecided.push((key, reason)),
             }
@@ -112,7 +113,8 @@ impl Registers {
                 Some(read) if !leaders.is_empty() => read.add_to(finding.into(), leaders),
                 _ => finding.into(),
             };
-            let findings: Vec<crate::Finding> = violations.iter().zip(findings).map(with_details).collect();
+            let findings: Vec<crate::Finding> =
+                violations.iter().zip(findings).map(with_details).collect();
             return violated(ID, reason, findings);
         }
         if !self.undecided.is_empty() {
@@ -120,10 +122,7 @@ impl Registers {
             let reason = format!("Undecided: {}; checked {summary}", first_few(&reasons));
             return inconclusive(ID, reason);
         }
-        valid(
-            ID,
-            format!("Linearizable: {summary}"),
-        )
+        valid(ID, format!("Linearizable: {summary}"))
     }
 }
 

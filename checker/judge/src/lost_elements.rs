@@ -48,7 +48,8 @@ pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
         let Some((invocation, argument)) = open.remove(&entry.process) else {
             continue;
         };
-        let (Some(key), Some(node), Kind::Ok) = (invocation.key, invocation.node, entry.kind) else {
+        let (Some(key), Some(node), Kind::Ok) = (invocation.key, invocation.node, entry.kind)
+        else {
             continue;
         };
         if let Some(element) = argument.as_u64() {

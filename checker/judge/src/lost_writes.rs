@@ -62,7 +62,10 @@ pub(crate) fn add(judgement: &mut Judgement, never_stored: &[(Key, Value)], even
     judgement.merge(InvariantVerdict {
         id: Invariant::Dur.into(),
         verdict: Verdict::Violated,
-        reason: format!("{} never reached any disk", count(total, "acknowledged write")),
+        reason: format!(
+            "{} never reached any disk",
+            count(total, "acknowledged write")
+        ),
         findings: findings.collect(),
     });
 }

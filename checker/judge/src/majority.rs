@@ -241,7 +241,11 @@ impl Majorities {
             && !self.restarting_faults.contains(&&*kind)
             && matches!(
                 effect,
-                Some(FaultEffect::TakesAway | FaultEffect::Hampers | FaultEffect::SkewsClocks)
+                Some(
+                    FaultEffect::DisablesNodes
+                        | FaultEffect::DegradesNodes
+                        | FaultEffect::SkewsClocks
+                )
             );
         if fault.step == FaultStep::Healed {
             self.active.remove(&fault.fault);
@@ -266,8 +270,8 @@ impl Majorities {
             Some(FaultEffect::SkewsClocks) if self.is_for_probe && !stalls => {
                 Disturbance::WrongClocks
             }
-            Some(FaultEffect::TakesAway) => Disturbance::Unreachable(fault.nodes.clone()),
-            Some(FaultEffect::Hampers | FaultEffect::SkewsClocks) => {
+            Some(FaultEffect::DisablesNodes) => Disturbance::Unreachable(fault.nodes.clone()),
+            Some(FaultEffect::DegradesNodes | FaultEffect::SkewsClocks) => {
                 Disturbance::Degraded(fault.nodes.clone())
             }
             Some(FaultEffect::CutsLinks)

@@ -72,11 +72,7 @@ fn operations(
         want(workload.ok_reads, of_kind, "successful read");
         want(workload.ok_writes, of_kind, "successful write");
         let contended = expectations.min_contended_per_workload;
-        want(
-            workload.contended,
-            contended,
-            "contended operation",
-        );
+        want(workload.contended, contended, "contended operation");
     }
 }
 
@@ -107,10 +103,7 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
     // The fault took effect, but the effect ended or did not last long enough.
     let was_lost = |taken: &[FaultStep]| taken.contains(&effective) && taken.contains(&lost);
     blame(&was_lost, "did not stay in effect long enough");
-    blame(
-        &|taken| !taken.contains(&FaultStep::Healed),
-        "did not heal",
-    );
+    blame(&|taken| !taken.contains(&FaultStep::Healed), "did not heal");
     problems.extend(expectations.untried.clone());
     if let Some(planned) = expectations.planned_faults {
         let missing: Vec<u32> = (0..planned)
@@ -119,7 +112,11 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
         if !missing.is_empty() {
             problems.push(format!(
                 "The run ended before planned {} {}; let the run finish",
-                if missing.len() == 1 { "fault" } else { "faults" },
+                if missing.len() == 1 {
+                    "fault"
+                } else {
+                    "faults"
+                },
                 first_few(&missing)
             ));
         }

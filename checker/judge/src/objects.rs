@@ -241,7 +241,8 @@ impl ObjectHistory {
                     &expectations.key_groups,
                 )?)
             };
-            let across = groups::split_verdict(&mut verdict, self.workload, &groups, recheck, open)?;
+            let across =
+                groups::split_verdict(&mut verdict, self.workload, &groups, recheck, open)?;
             let across = across.into_iter().map(|one| self.locate(one));
             judged.invariants.extend(across);
         }

@@ -40,14 +40,18 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     let mut checkers = checkers(context.due(), expectations);
     history.each(|event| {
         let event = reopened(event);
-        checkers.iter_mut().for_each(|checker| checker.event(&event));
+        checkers
+            .iter_mut()
+            .for_each(|checker| checker.event(&event));
     })?;
     let mut frame = context.run(&survey.frame);
     if let Some(error) = survey.malformed.clone() {
         frame.pairs = Err(error);
     } else if let Some(events) = history.in_memory().filter(|_| !survey.is_reopened) {
         let run = context.run(events);
-        checkers.iter_mut().for_each(|checker| checker.check_keys(&run));
+        checkers
+            .iter_mut()
+            .for_each(|checker| checker.check_keys(&run));
     } else {
         for part in survey.keys.parts(held) {
             let events = history.select(|op| keys(&op.action).any(|key| part.contains(&key)))?;
@@ -55,7 +59,9 @@ pub(crate) fn check<H: Recorded + ?Sized>(
                 keys: Some(&part),
                 ..context.run(&events)
             };
-            checkers.iter_mut().for_each(|checker| checker.check_keys(&run));
+            checkers
+                .iter_mut()
+                .for_each(|checker| checker.check_keys(&run));
         }
     }
     let mut certified = Vec::new();

@@ -25,12 +25,12 @@ pub(crate) fn check(run: &Run<'_>) -> Vec<InvariantVerdict> {
 
 fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
     let tally = Tally::of(run, id);
-    let outcomes = count(tally.allowed + tally.unknown + tally.findings.len(), "outcome");
+    let outcomes = count(
+        tally.allowed + tally.unknown + tally.findings.len(),
+        "outcome",
+    );
     match (tally.findings.len(), tally.unknown) {
-        (0, 0) => valid(
-            id,
-            format!("{outcomes} as expected: {}", tally.describe()),
-        ),
+        (0, 0) => valid(id, format!("{outcomes} as expected: {}", tally.describe())),
         (0, unknown) => inconclusive(
             id,
             format!("Could not determine {unknown} of {outcomes}; see the list of faults"),

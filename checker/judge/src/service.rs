@@ -142,7 +142,11 @@ impl<'a> Service<'a> {
     }
 
     pub fn finish(mut self, leaders: &[Leadership]) -> Interruptions {
-        let changed = self.due.fault_free.iter().filter(|period| period.fault.is_some());
+        let changed = self
+            .due
+            .fault_free
+            .iter()
+            .filter(|period| period.fault.is_some());
         let changes: Vec<u64> = changed.map(|period| period.since_ns).collect();
         self.stops.extend(self.unserved.stops);
         Interruptions {
@@ -160,7 +164,8 @@ impl<'a> Service<'a> {
         self.stalls.operation(op);
         self.latency.operation(op, self.period);
         let now_ns = op.time_ns;
-        let is_over = |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| now_ns > until);
+        let is_over =
+            |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| now_ns > until);
         if self.period.is_none_or(is_over) {
             return;
         }

@@ -85,9 +85,9 @@ fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
         update => replaced(update),
     };
     old.is_some()
-        && operations
-            .iter()
-            .any(|one| one.invocation.index >= last.invocation.index && replaced(one.action()) == old)
+        && operations.iter().any(|one| {
+            one.invocation.index >= last.invocation.index && replaced(one.action()) == old
+        })
 }
 
 /// Returns the names of the faults that were active at this time or shortly before, in the order in which they
@@ -211,10 +211,7 @@ impl StaleRead {
     fn role(&self, leaders: &[Leadership]) -> (ReaderRole, String) {
         let known = leaders.partition_point(|one| one.since_ns <= self.responded_ns);
         let Some((leader, before)) = leaders[..known].split_last() else {
-            return (
-                ReaderRole::Unknown,
-                "whose role is unknown".to_owned(),
-            );
+            return (ReaderRole::Unknown, "whose role is unknown".to_owned());
         };
         let led_ns = self.responded_ns - leader.since_ns;
         let elected = if led_ns < NEW_NS {

@@ -95,7 +95,11 @@ impl<'a> UnservedTime<'a> {
                 continue;
             }
             let is_over = attempts.take(entry, fault_free_ns) > self.bound_ns;
-            if is_fault_free && is_over && attempts.tried.count >= TRIED_MIN && !attempts.is_reported {
+            if is_fault_free
+                && is_over
+                && attempts.tried.count >= TRIED_MIN
+                && !attempts.is_reported
+            {
                 attempts.is_reported = true;
                 self.stops.push(ServiceStop {
                     scope: Scope::Kind(service),
@@ -111,7 +115,8 @@ impl<'a> UnservedTime<'a> {
 
     /// Returns the total fault-free time up to `now_ns`, and whether `now_ns` is in a fault-free period.
     fn fault_free_time(&mut self, now_ns: u64) -> (u64, bool) {
-        let length = |period: &FaultFreePeriod, now_ns| period.service_due_ns(now_ns, self.bound_ns);
+        let length =
+            |period: &FaultFreePeriod, now_ns| period.service_due_ns(now_ns, self.bound_ns);
         while let Some(next) = self
             .fault_free
             .get(self.started)
@@ -122,7 +127,11 @@ impl<'a> UnservedTime<'a> {
             }
             self.started += 1;
         }
-        let Some(period) = self.started.checked_sub(1).map(|last| &self.fault_free[last]) else {
+        let Some(period) = self
+            .started
+            .checked_sub(1)
+            .map(|last| &self.fault_free[last])
+        else {
             return (0, false);
         };
         let is_fault_free = period.until_ns.is_none_or(|until| now_ns <= until);

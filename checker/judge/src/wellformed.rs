@@ -52,10 +52,7 @@ impl Checks {
             );
             return inconclusive(ID, reason);
         }
-        valid(
-            ID,
-            format!("Well-formed and complete: {events}"),
-        )
+        valid(ID, format!("Well-formed and complete: {events}"))
     }
 }
 
@@ -94,7 +91,8 @@ impl Checks {
         let (index, time) = (event.index(), event.time_ns());
         if let Some((last_index, last_time)) = self.last {
             if index <= last_index {
-                let explanation = format!("event {index} is out of order: it follows event {last_index}");
+                let explanation =
+                    format!("event {index} is out of order: it follows event {last_index}");
                 self.add(Anomaly::IndexOrder, Vec::new(), explanation);
             }
             if time < last_time {

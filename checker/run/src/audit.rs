@@ -124,6 +124,10 @@ mod tests {
             serde_json::json!({"node": "n2", "file": "nodes/n2/fsm.db", "log_index": 75});
         assert_eq!(place, expected);
         found.also.push(written(4, 8));
-        assert_eq!(in_run(&found, "/runs/a/").key, None, "the locations have different keys");
+        assert_eq!(
+            in_run(&found, "/runs/a/").key,
+            None,
+            "the locations have different keys"
+        );
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use elle_rs::history::FaultStep;
 use keyquake_judge::{
-    EndingFaults, Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, WrongClock,
+    Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, TerminatingFaults,
+    WrongClock,
 };
 use keyquake_nemesis::{FAULTS, FaultKind, planned_clock_change};
 use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
@@ -16,7 +17,7 @@ use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
 
 /// Returns the expectations that apply to every history, regardless of the plan.
 pub fn general_expectations() -> Expectations {
-    let mut ending = EndingFaults::default();
+    let mut ending = TerminatingFaults::default();
     for kind in FAULTS.iter().filter(|kind| kind.may_terminate_nodes()) {
         let names = if kind.terminates_nodes {
             &mut ending.always
@@ -41,8 +42,8 @@ fn effect(kind: &FaultKind) -> FaultEffect {
         _ if kind.step => FaultEffect::Step,
         _ if kind.needs_clocks => FaultEffect::SkewsClocks,
         _ if kind.needs_links => FaultEffect::CutsLinks,
-        Some(_) => FaultEffect::TakesAway,
-        None => FaultEffect::Hampers,
+        Some(_) => FaultEffect::DisablesNodes,
+        None => FaultEffect::DegradesNodes,
     }
 }
 

@@ -92,7 +92,9 @@ pub fn build(
     objects: &[ObjectHistory],
     judgement: &Judgement,
 ) -> anyhow::Result<Report> {
-    let plan = folder.read_plan().context("failed to read the plan for the report")?;
+    let plan = folder
+        .read_plan()
+        .context("failed to read the plan for the report")?;
     // Only runs with encryption keys record processes. Other runs have no key evidence to show.
     let evidence = folder.read_evidence()?;
     let evidence = evidence.filter(|evidence| !evidence.loads.is_empty());

@@ -306,8 +306,10 @@ impl Files {
         let nodes = [&one, &other].map(|slot| self.nodes.known(&slot.folder, &slot.name));
         changes::exchange(&one.path(), &other.path())?;
         let slots = [other.clone(), one.clone()];
-        for (node, slot) in nodes.iter().flatten().zip(&slots) {
-            node.named(&slot.folder, &slot.name);
+        for (node, slot) in nodes.iter().zip(&slots) {
+            if let Some(node) = node {
+                node.named(&slot.folder, &slot.name);
+            }
         }
         let change = Change::Exchanged(one, other);
         self.changed(changes, change, &slots[0].folder, nodes[0].as_ref())?;

@@ -115,7 +115,7 @@ impl Agent {
     }
 
     /// Changes the clocks of every process of the node.
-    pub(crate) async fn order_clocks(&self, order: ClockCommand) -> io::Result<ClockState> {
+    pub(crate) async fn control_clocks(&self, order: ClockCommand) -> io::Result<ClockState> {
         match self.socket.ask(Request::Clocks(order)).await? {
             Answer::Clocks(state) => Ok(state),
             other => Err(unexpected(&other)),

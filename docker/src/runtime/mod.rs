@@ -279,13 +279,13 @@ impl Runtime for ContainerRuntime {
         }
     }
 
-    async fn order_clocks(
+    async fn control_clocks(
         &self,
         node: &str,
         order: ClockCommand,
     ) -> Result<ClockState, RuntimeError> {
         let (_, sandbox) = self.up(node, "given new clocks")?;
-        let ordered = sandbox.agent.order_clocks(order).await;
+        let ordered = sandbox.agent.control_clocks(order).await;
         ordered.map_err(io(node, "change the clocks of"))
     }
 

@@ -258,7 +258,7 @@ impl Collector {
         let running = running.filter(|node| matches!(status(node), NodeStatus::Running { .. }));
         let answers_of = running.map(|&node| {
             let (operator, time_ns) = (&self.shared.operator, self.shared.now_ns());
-            async move { (node, time_ns, operator.raw_answers(node).await) }
+            async move { (node, time_ns, operator.raw_responses(node).await) }
         });
         let mut answers = Vec::new();
         for (node, time_ns, given) in join_all(answers_of).await {

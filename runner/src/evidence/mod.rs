@@ -159,7 +159,8 @@ impl Evidence {
 
 fn create_evidence_dir(run: &Path) -> anyhow::Result<()> {
     let folder = run.join("evidence");
-    std::fs::create_dir_all(&folder).with_context(|| format!("failed to create {}", folder.display()))
+    std::fs::create_dir_all(&folder)
+        .with_context(|| format!("failed to create {}", folder.display()))
 }
 
 /// Writes the evidence of a run without encryption keys, which only has evidence from the end of the run.

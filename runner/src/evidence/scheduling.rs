@@ -20,7 +20,7 @@ use crate::running_cluster::RunningCluster;
 const SOURCE: &str = "/proc/PID/task/TID/schedstat";
 const WINDOW: Duration = Duration::from_secs(1);
 /// A node is starved if one of its threads waits for a CPU for more than this percentage of a window.
-const STARVED_ABOVE: u64 = 80;
+const STARVED_ABOVE: u64 = 50;
 /// Above this percentage, latencies are not compared with those of other periods.
 const BUSY_ABOVE: u64 = 35;
 /// The delay counters don't advance while a VM is paused or a control group is throttled. A window that lasts this long
@@ -158,7 +158,7 @@ mod tests {
         let mut windows = DelayWindows::default();
         let mut from_ns = 0;
         // The last window is three times as long as it should be.
-        for (seconds, percent) in [(1, 0), (1, 95), (1, 85), (1, 60), (1, 10), (3, 0)] {
+        for (seconds, percent) in [(1, 0), (1, 95), (1, 85), (1, 40), (1, 10), (3, 0)] {
             let until_ns = from_ns + seconds * SECOND;
             windows.add(StarvedTime { from_ns, until_ns }, SECOND * percent / 100);
             from_ns = until_ns;

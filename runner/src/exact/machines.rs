@@ -116,9 +116,13 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
         .chain(on_path.iter().map(|one| (None, one)));
     for (number, (release, source)) in all.enumerate() {
         let ImageSource::Program(path) = source else {
-            bail!("exact runs do not support container images; pass the store's binary with --binary");
+            bail!(
+                "exact runs do not support container images; pass the store's binary with --binary"
+            );
         };
-        let name = path.file_name().context("the path of a binary must end in a file name")?;
+        let name = path
+            .file_name()
+            .context("the path of a binary must end in a file name")?;
         let inside = PathBuf::from(format!("/store/{number}")).join(name);
         programs.push(program(release, path, inside)?);
     }
@@ -176,9 +180,6 @@ mod tests {
         assert_eq!(packed[1].inside, Path::new("/store/0/sleep"));
         let adapter = "command = [\"python3\"], can = [\"read\", \"write\"]";
         let error = programs(adapter).unwrap_err().to_string();
-        assert!(
-            error.contains("sleeper also needs an adapter"),
-            "{error}"
-        );
+        assert!(error.contains("sleeper also needs an adapter"), "{error}");
     }
 }

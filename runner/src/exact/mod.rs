@@ -88,7 +88,9 @@ impl RunBackend for ExactRuns {
         plan.check().map_err(RunError::plan)?;
         let programs = programs(plan, options).map_err(RunError::plan)?;
         let mut seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
-        let seed = seeds.next().context("there are no seeds left for another exact run")?;
+        let seed = seeds
+            .next()
+            .context("there are no seeds left for another exact run")?;
         drop(seeds);
         self.make(seed, plan, &programs, options)
     }
@@ -129,7 +131,10 @@ impl ExactRuns {
             Err(_) if options.stop.is_stopped() => return Err(RunError::stopped()),
             Err(_) if last > limit => {
                 let seconds = limit.as_secs();
-                return Err(anyhow!("the exact run did not finish within {seconds} s of virtual time").into());
+                return Err(anyhow!(
+                    "the exact run did not finish within {seconds} s of virtual time"
+                )
+                .into());
             }
             ended => ended?,
         };

@@ -86,7 +86,7 @@ fn result(action: &Action) -> String {
             value: Some(value), ..
         } => format!("value {value} was found"),
         Action::Cas { swapped, .. } => {
-            if swapped {
+            if *swapped {
                 "it was set".to_owned()
             } else {
                 "it was not set".to_owned()

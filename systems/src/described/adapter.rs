@@ -1,7 +1,7 @@
 //! Clients implemented by an adapter, which is an external process that reads operations as JSON lines and writes
 //! responses.
 //!
-//! One adapter process serves all clients of a run. `docs/your-store.md` specifies the protocol.
+//! One adapter process serves all clients of a run. `docs/store-file.md` specifies the protocol.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};

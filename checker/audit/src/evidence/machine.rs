@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 /// How much processes on the host had to wait for a CPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineLoad {
-    /// The source of the measurements, which is `/proc/pressure/cpu` if the kernel provides it.
+    /// The source of the measurements. Earlier versions recorded the CPU pressure of the whole host.
     pub source: String,
-    /// The percentage of the run during which some process was waiting for a CPU.
+    /// The percentage of the run during which the most delayed thread of a node was waiting for a CPU.
     pub waiting_percent: u64,
-    /// The periods in which CPU pressure exceeded 80%, oldest first.
+    /// The periods in which that share exceeded 80%, oldest first.
     pub starved: Vec<StarvedTime>,
-    /// The periods in which CPU pressure exceeded 50%. Empty in runs recorded by earlier versions.
+    /// The periods in which it exceeded 35%. Empty in runs recorded by earlier versions.
     #[serde(default)]
     pub busy: Vec<StarvedTime>,
 }

@@ -347,9 +347,9 @@ pub fn copy_dir(from: &Path, to: &Path) {
         let path: PathBuf = entry.unwrap().path();
         let target = to.join(path.file_name().unwrap());
         if path.is_dir() {
-            copy_dir(&path, &target)
+            copy_dir(&path, &target);
         } else {
-            drop(keyquake_audit::copy_sparse(&path, &target).unwrap())
+            keyquake_audit::copy_sparse(&path, &target).unwrap();
         }
     }
 }

@@ -2,8 +2,6 @@
 
 use std::rc::Rc;
 
-use rustc_hash::FxHashMap;
-
 use super::answers::{self, Response};
 use super::keys::{EntryData, INTERPRETATIONS, Interpretation, object_and_steps, split};
 use super::operation::{Effect, NIL, Number, Operation};
@@ -11,6 +9,7 @@ use crate::certificate::Certificate;
 use crate::history::stream::{
     Kind, ReadError, Reader, Shape, Symbols, Token, Value, is_status, known, value_in,
 };
+use rustc_hash::FxHashMap;
 
 pub(super) struct History {
     parts: FxHashMap<Number, Vec<Operation>>,

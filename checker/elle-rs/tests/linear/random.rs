@@ -93,7 +93,7 @@ pub fn answer(model: ModelName, state: &State, act: &mut Act, rng: &mut ChaCha8R
             let mut state = state.clone();
             for (write, register, value) in steps {
                 let here = &mut state[*register as usize];
-                if write {
+                if *write {
                     *here = value.unwrap_or(-1)
                 } else {
                     *value = seen(*here)

@@ -58,7 +58,9 @@ pub(super) fn read(path: &Path) -> io::Result<BTreeMap<Key, QueueHistory>> {
             ended_ns,
             kind,
         };
-        let queue = queues.entry(invocation.key.unwrap_or_default()).or_default();
+        let queue = queues
+            .entry(invocation.key.unwrap_or_default())
+            .or_default();
         let value = invocation.value();
         let number = value["message"].as_u64().unwrap_or_default();
         match &*invocation.function {

@@ -137,7 +137,10 @@ impl<'a> QueueCheck<'a> {
 
     fn sent_once(&mut self, number: u64, message: &MessageHistory) {
         let key = self.key;
-        let first_ns = message.sends.first().map_or(u64::MAX, |send| send.started_ns);
+        let first_ns = message
+            .sends
+            .first()
+            .map_or(u64::MAX, |send| send.started_ns);
         for (position, _) in &message.deliveries {
             let receive = self.receive(*position).operation;
             if receive.ended_ns < first_ns {
@@ -153,7 +156,8 @@ impl<'a> QueueCheck<'a> {
             let [first, second] = [first, second].map(|position| self.receive(position).operation);
             let skew_ns = skew_ns(self.clocks, send.started_ns, second.ended_ns);
             if second.ended_ns.saturating_add(skew_ns) < send.started_ns + DEDUPLICATION_NS {
-                let text = format!("FIFO queue {key} delivered message {number} under two different IDs");
+                let text =
+                    format!("FIFO queue {key} delivered message {number} under two different IDs");
                 self.report(Anomaly::DuplicateMessage, &[*send, first, second], text);
             }
         }
@@ -229,7 +233,10 @@ impl<'a> QueueCheck<'a> {
         let mut groups: BTreeMap<u64, Vec<Occupant>> = BTreeMap::new();
         for (&number, message) in &queue.messages {
             if let (Some(group), Some(&send)) = (message.group, sent(message)) {
-                let started = message.acknowledgements.iter().map(|(one, _)| one.started_ns);
+                let started = message
+                    .acknowledgements
+                    .iter()
+                    .map(|(one, _)| one.started_ns);
                 let leaves_ns = started.min().unwrap_or(u64::MAX);
                 groups.entry(group).or_default().push(Occupant {
                     number,

@@ -6,8 +6,8 @@ use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
-    OpenOperation, History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated,
-    small_expectations, on, read, write,
+    History, MILLISECOND, OpenOperation, append, assert_inconclusive, assert_valid,
+    assert_violated, on, read, small_expectations, write,
 };
 
 fn with_fault() -> History {
@@ -32,7 +32,8 @@ fn holds_when_operations_succeed_again() {
     assert_valid(&judgement, "AVAIL");
     let reason = &on(&judgement, "AVAIL").reason;
     assert!(
-        reason.starts_with("Served in 2 fault-free periods") && reason.contains("slowest recovery 0.1 s"),
+        reason.starts_with("Served in 2 fault-free periods")
+            && reason.contains("slowest recovery 0.1 s"),
         "{reason}"
     );
 }
@@ -329,7 +330,10 @@ fn detects_a_slowdown() {
         run_clients(&mut history, 4_000, 100_000, after);
         history.judged()
     };
-    for (after, what) in [((&[1][..], 150), "n2 became"), ((&ALL, 800), "the store became")] {
+    for (after, what) in [
+        ((&[1][..], 150), "n2 became"),
+        ((&ALL, 800), "the store became"),
+    ] {
         let judgement = judged(0, after);
         assert_violated(&judgement, "AVAIL", &["slower"]);
         let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
@@ -374,9 +378,9 @@ fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64
             let (begun, is_held) = waits(history, number);
             history.wait(18);
             if is_held {
-                held.push(begun)
+                held.push(begun);
             } else {
-                drop(history.end(&begun, Kind::Ok))
+                history.end(&begun, Kind::Ok);
             }
         }
         for begun in held {
@@ -433,7 +437,10 @@ fn detects_a_slow_leader() {
     let judgement = judged(Vec::new());
     assert_violated(&judgement, "AVAIL", &["slower"]);
     let explanation = &on(&judgement, "AVAIL").findings[0].explanation;
-    assert!(explanation.contains("while n2 was the leader"), "{explanation}");
+    assert!(
+        explanation.contains("while n2 was the leader"),
+        "{explanation}"
+    );
     // A host that was busy at that time explains the slowdown.
     let busy = StarvedTime {
         from_ns: 3_900 * MILLISECOND,

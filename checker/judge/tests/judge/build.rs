@@ -8,7 +8,8 @@ use elle_rs::history::{
 };
 use elle_rs::verify::verify;
 use keyquake_judge::{
-    Certified, EndingFaults, Expectations, InvariantVerdict, Judgement, Verdict, judge, judge_file,
+    Certified, Expectations, InvariantVerdict, Judgement, TerminatingFaults, Verdict, judge,
+    judge_file,
 };
 
 /// A history under construction. Each event occurs one millisecond after the previous one.
@@ -211,7 +212,7 @@ pub fn small_expectations() -> Expectations {
         min_ok_per_workload: 2,
         min_contended_per_workload: 0,
         recovery_bound_ns: 100 * MILLISECOND,
-        ..Expectations::new(EndingFaults {
+        ..Expectations::new(TerminatingFaults {
             always: vec!["kill", "restart"],
             sometimes: vec!["full-disk"],
         })

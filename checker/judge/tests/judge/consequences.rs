@@ -3,7 +3,9 @@
 use elle_rs::history::{Event, FaultStep, Kind};
 use keyquake_judge::Verdict;
 
-use crate::build::{History, append, assert_valid, assert_violated, list, small_expectations, on, read, write};
+use crate::build::{
+    History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
+};
 
 const BARRIER: &str = "ROL-BARRIER";
 const HALT: &str = "ROL-HALT";

@@ -6,8 +6,8 @@ use keyquake_judge::{Expectations, judge};
 use keyquake_record::Leadership;
 
 use crate::build::{
-    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, small_expectations,
-    on, read, write,
+    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, on,
+    read, small_expectations, write,
 };
 
 #[test]
@@ -69,7 +69,10 @@ fn sser_holds() {
         .ok(list(1, &[10, 11]));
     let judgement = history.judged();
     assert_valid(&judgement, "SSER");
-    assert!(judgement.invariant("LIN").is_none(), "LIN should be omitted without registers");
+    assert!(
+        judgement.invariant("LIN").is_none(),
+        "LIN should be omitted without registers"
+    );
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use keyquake_judge::{Expectations, Judgement};
 
-use crate::build::{History, append, assert_valid, assert_violated, list, small_expectations, on, read, write};
+use crate::build::{
+    History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
+};
 
 /// Returns two verdicts: one for a store that forbids stale reads, and one for a store that allows them on a former
 /// leader.

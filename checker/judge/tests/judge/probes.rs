@@ -8,7 +8,8 @@ use keyquake_judge::{Expectations, FaultEffect, Judgement};
 use keyquake_record::{Downtime, Leadership, ProbeGap, ProbeLog, ProbeOperation, StarvedTime};
 
 use crate::build::{
-    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, small_expectations, on,
+    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
+    small_expectations,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -28,9 +29,9 @@ fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
     };
     Expectations {
         fault_effects: vec![
-            ("kill", FaultEffect::TakesAway),
-            ("pause", FaultEffect::TakesAway),
-            ("slow-cpu", FaultEffect::Hampers),
+            ("kill", FaultEffect::DisablesNodes),
+            ("pause", FaultEffect::DisablesNodes),
+            ("slow-cpu", FaultEffect::DegradesNodes),
             ("clock", FaultEffect::SkewsClocks),
             ("admin", FaultEffect::Step),
             ("roll", FaultEffect::Step),

@@ -236,7 +236,11 @@ fn judged(
     };
     simulation.run(end_ms);
     let directory = tempfile::tempdir().unwrap();
-    let history = history("visibility-queue", &directory.path().join("2.jsonl"), "queue");
+    let history = history(
+        "visibility-queue",
+        &directory.path().join("2.jsonl"),
+        "queue",
+    );
     fs::write(&history.path, simulation.text).unwrap();
     let expectations = Expectations {
         wrong_clocks: clocks.to_vec(),

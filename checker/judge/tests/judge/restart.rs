@@ -6,7 +6,7 @@ use keyquake_judge::{MemberChange, Verdict, judge};
 use keyquake_record::FailedProcess;
 
 use crate::build::{
-    History, assert_inconclusive, assert_valid, assert_violated, small_expectations, on, write,
+    History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
 };
 
 /// How released versions recorded an exit without a status.
@@ -105,7 +105,9 @@ fn a_lost_exit_status_is_inconclusive() {
     let restart = on(&judgement, "ROL-RESTART");
     assert_eq!(restart.verdict, Verdict::Inconclusive);
     assert!(
-        restart.reason.contains("The exit status of 1 node was lost"),
+        restart
+            .reason
+            .contains("The exit status of 1 node was lost"),
         "{}",
         restart.reason
     );

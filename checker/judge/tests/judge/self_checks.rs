@@ -6,8 +6,8 @@ use elle_rs::history::{Event, Kind, Phase};
 use keyquake_judge::{Expectations, Verdict, judge};
 
 use crate::build::{
-    History, append, assert_inconclusive, assert_valid, assert_violated, list, small_expectations, on, read,
-    write,
+    History, append, assert_inconclusive, assert_valid, assert_violated, list, on, read,
+    small_expectations, write,
 };
 
 #[test]

@@ -4,7 +4,7 @@ use elle_rs::history::{Action, Key, Kind, Phase, Step, Value};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::build::{OpenOperation, History};
+use crate::build::{History, OpenOperation};
 
 const KEYS: u64 = 5;
 

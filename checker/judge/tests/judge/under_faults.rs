@@ -8,7 +8,8 @@ use keyquake_judge::{Expectations, FaultEffect, MemberChange};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
-    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, small_expectations, on, write,
+    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
+    small_expectations, write,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -18,8 +19,8 @@ const CUT_N1: &str = "cut n1→n2, n2→n1, n1→n3, n3→n1; measured: n1→n2 
 fn planned() -> Expectations {
     Expectations {
         fault_effects: vec![
-            ("kill", FaultEffect::TakesAway),
-            ("slow-cpu", FaultEffect::Hampers),
+            ("kill", FaultEffect::DisablesNodes),
+            ("slow-cpu", FaultEffect::DegradesNodes),
             ("partition-one", FaultEffect::CutsLinks),
         ],
         members: Some(3),

@@ -52,7 +52,7 @@ impl Rollout {
     /// Checks whether an entry that no replica can apply has been committed.
     pub(crate) fn stands_still(&self) -> bool {
         let state = self.state();
-        state.model.as_ref().is_some_and(Model::stands_still)
+        state.model.as_ref().is_some_and(Model::is_stalled)
     }
 }
 

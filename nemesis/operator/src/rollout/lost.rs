@@ -71,7 +71,7 @@ impl Rollout {
             }
             is_lost |= too_few(&lost);
         }
-        (is_lost || model.is_some_and(Model::stands_still)).then_some(lost)
+        (is_lost || model.is_some_and(Model::is_stalled)).then_some(lost)
     }
 }
 

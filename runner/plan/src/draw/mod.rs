@@ -256,7 +256,7 @@ fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultK
         if let Some(name) = all.iter().find(|name| name.step) {
             anyhow::bail!(
                 "`{name}` is an operator step and cannot be generated on its own; use `{OPERATOR}` to generate all \
-                 steps, or write the step in a plan (docs/faults.md)"
+                 steps, or write the step in a plan (docs/operator-steps.md)"
             );
         }
         names.push(all);

@@ -100,7 +100,7 @@ impl MaintenanceSteps {
         };
         let mut steps = Vec::new();
         if let Some(spare) = self.spare {
-            let change = if is_added {
+            let change = if *is_added {
                 MemberChange::Remove
             } else {
                 MemberChange::AddVoter

@@ -46,7 +46,7 @@ impl Membership {
     }
 
     /// Sends a single transfer request to a leader. Returns true if the leader reports success.
-    pub async fn ask_to_transfer(&self, from: u16, to: u16) -> bool {
+    pub async fn request_transfer(&self, from: u16, to: u16) -> bool {
         let [from, to] = [from, to].map(|node| &self.nodes[usize::from(node)]);
         let asked = tokio::time::timeout(TRANSFER_REQUEST_TIMEOUT, hand_over(from, to));
         asked.await.is_ok_and(|answer| answer.is_ok())

@@ -11,7 +11,7 @@ mod leader;
 mod membership;
 mod node;
 mod query;
-mod raw_answers;
+mod raw_responses;
 mod refusal;
 mod reply;
 mod request;

@@ -51,9 +51,9 @@ impl RaftGroups for StoreGroups {
         Membership::at(&self.nodes, port(group)).transfer(to).await
     }
 
-    async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool {
+    async fn request_transfer(&self, group: u16, from: u16, to: u16) -> bool {
         let members = Membership::at(&self.nodes, port(group));
-        members.ask_to_transfer(from, to).await
+        members.request_transfer(from, to).await
     }
 
     async fn split(&self, key: &str) -> Result<String, String> {

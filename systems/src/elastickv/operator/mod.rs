@@ -243,9 +243,9 @@ impl Operator for StoreOperator {
         Some((state, key.map_or(0, |key| key.local_epoch)))
     }
 
-    async fn raw_answers(&self, node: u16) -> Vec<(&'static str, Vec<u8>)> {
+    async fn raw_responses(&self, node: u16) -> Vec<(&'static str, Vec<u8>)> {
         match self.query_client(node) {
-            Ok(client) => client.raw_answers().await,
+            Ok(client) => client.raw_responses().await,
             Err(_) => Vec::new(),
         }
     }

@@ -13,7 +13,7 @@ const RAW_RESPONSE_TIMEOUT: Duration = Duration::from_millis(400);
 impl QueryClient {
     /// Returns the node's responses as encoded protobuf messages, by RPC name. Queries without a response are
     /// omitted.
-    pub async fn raw_answers(&self) -> Vec<(&'static str, Vec<u8>)> {
+    pub async fn raw_responses(&self) -> Vec<(&'static str, Vec<u8>)> {
         let (sidecar, capability) = tokio::join!(
             timeout(RAW_RESPONSE_TIMEOUT, self.sidecar_state()),
             timeout(RAW_RESPONSE_TIMEOUT, self.capability()),
