@@ -18,11 +18,12 @@ use super::catch_up::wait_for_catch_up;
 use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
-use super::evidence::{DelayWatch, Evidence, without_keys};
+use super::evidence::{Evidence, without_keys};
 use super::exits::watch_exits;
 use super::groups::keep_leaders;
 use super::probe::probe;
 use super::running_cluster::RunningCluster;
+use super::scheduling::DelayWatch;
 use crate::observer::RunState;
 
 /// The timeout for reading back all keys at the end of the run.

@@ -23,6 +23,7 @@ mod probe;
 mod rehearsal;
 mod releases;
 mod running_cluster;
+mod scheduling;
 mod service;
 mod stop;
 

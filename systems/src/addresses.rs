@@ -146,7 +146,7 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains(&format!("port 127.0.0.1:{taken} (resp of n2) is taken")),
+            error.contains(&format!("port 127.0.0.1:{taken} (resp of n2) is in use")),
             "{error}"
         );
     }

@@ -86,7 +86,7 @@ pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilitie
 
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
-    #[error("unknown store `{name}`; use one of {known}, or the path of a store file", known = .known.join(", "))]
+    #[error("unknown store `{name}`; expected one of {known}, or the path of a store file", known = .known.join(", "))]
     UnknownSystem {
         name: String,
         known: Vec<&'static str>,

@@ -77,7 +77,7 @@ fn rejects_invalid_share_shard_and_job() {
         (&["--shard", "4/3"][..], "more than the number of shards"),
         (
             &["--share", "/none/such/folder"],
-            "is neither an existing directory nor s3://",
+            "failed to create the share directory",
         ),
         (&["--job", "a/b"], "letters, digits"),
     ] {

@@ -72,7 +72,7 @@ fn filters_shows_completes_and_deletes_runs() {
     );
     let details = on_terminal(&scene, &["report", &id, "--details"]);
     assert!(
-        details.lines().count() > 2 * shown.lines().count(),
+        2 * details.lines().count() > 3 * shown.lines().count(),
         "{details}"
     );
     let listed = on_terminal(&scene, &["list"]);

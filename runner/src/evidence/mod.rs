@@ -10,7 +10,6 @@
 mod collect;
 mod copy;
 mod requests;
-mod scheduling;
 mod watch;
 
 use std::fmt::Display;
@@ -27,7 +26,6 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 pub use self::requests::Requests;
-pub use self::scheduling::DelayWatch;
 
 use self::collect::Collector;
 use super::environment::Environment;
