@@ -283,7 +283,8 @@ fn doubt(read: &Transactions, outcome: &Outcome) -> Option<String> {
         return Some(torn.to_string());
     }
     if store.is_empty() {
-        let reason = "the history has no client operations, so it proves nothing about the store";
+        let reason =
+            "the history has no operations from clients, so it proves nothing about the store";
         return Some(reason.to_owned());
     }
     if outcome.counts.committed == 0 {

@@ -104,7 +104,7 @@ pub(super) fn nothing(
     let reason = match told {
         Answers { seen: true, anything: true, .. } => return None,
         _ if operations.read == 0 => {
-            "the history has no client operations, so it proves nothing about the store".to_owned()
+            "the history has no operations from clients, so it proves nothing about the store".to_owned()
         }
         Answers { answered: false, .. } => format!(
             "no operation was acknowledged ({} invoked); the clients may never have reached the store",

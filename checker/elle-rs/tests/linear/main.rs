@@ -56,7 +56,7 @@ fn is_silent(report: &Report) -> bool {
         "nothing was read",
         "all reads returned the initial state",
         "no operation was acknowledged",
-        "has no client operations",
+        "has no operations from clients",
     ];
     report.certificate().is_none() && reasons.iter().any(|words| reason.contains(words))
 }

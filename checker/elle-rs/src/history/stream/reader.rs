@@ -415,7 +415,9 @@ impl Reader {
                  add a newline and check again"
             ),
             None if syntax_error.is_some() => {
-                format!("the history is truncated in the middle of a value on line {line}")
+                format!(
+                    "the history is truncated in the middle of a value on line {line} (a torn write)"
+                )
             }
             None => return Ok(false),
         };
