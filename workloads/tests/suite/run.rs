@@ -54,7 +54,7 @@ fn in_all_ways(number: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
         _ if number.is_multiple_of(13) => {
             ready(Completion::Info(Rejected("lost").with("no answer"))).boxed()
         }
-        _ if number.is_multiple_of(101) => async { panic!("told to panic") }.boxed(),
+        _ if number.is_multiple_of(101) => async { panic!("injected panic") }.boxed(),
         _ if number.is_multiple_of(103) => {
             let another = Action::Write { key: 9, value: 9 };
             ready(Completion::Ok(another)).boxed()
@@ -181,7 +181,7 @@ async fn misbehaving_clients_make_well_formed_histories() {
     };
     assert!(count_errors(Kind::Info, "timeout: no response within 50ms") > 0);
     assert!(count_errors(Kind::Info, "lost: ") > 0);
-    assert!(count_errors(Kind::Info, "client-bug: panicked: told to panic") > 0);
+    assert!(count_errors(Kind::Info, "client-bug: panicked: injected panic") > 0);
     assert!(count_errors(Kind::Info, "client-bug: the request was ") > 0);
     assert_eq!(
         count_errors(Kind::Fail, "refused: ") as u64,

@@ -94,7 +94,7 @@ fn stuck_replica_violates_convergence() {
     let moving = check(Some(60), true, None);
     assert_eq!(moving.verdict, Verdict::Inconclusive, "{}", moving.reason);
     assert_eq!(check(None, false, None).verdict, Verdict::Inconclusive);
-    let halted = check(Some(60), false, Some("it can't go on"));
+    let halted = check(Some(60), false, Some("it cannot continue"));
     assert_eq!(halted.verdict, Verdict::Valid);
     // CPU starvation excuses a replica only if it covers most of the wait, as opposed to most of the run.
     for (from_s, until_s, expected) in [(0, 30, Verdict::Violated), (30, 45, Verdict::Inconclusive)]
@@ -139,9 +139,9 @@ fn reports_member_that_does_not_serve() {
     };
     assert_eq!(check(None), []);
     assert_eq!(check(service_with(None)), []);
-    let silent = &check(service_with(Some("no answer within 1 s")))[0];
+    let silent = &check(service_with(Some("no response within 1 s")))[0];
     assert_eq!(silent.anomaly, "member-unserved");
-    let expected = "n2 is running but does not serve clients over grpc (no answer within 1 s)";
+    let expected = "n2 is running but does not serve clients over grpc (no response within 1 s)";
     assert!(silent.explanation.starts_with(expected), "{silent}");
     let down = &check(Some(MemberService {
         ended: Some("exited with code 1".to_owned()),

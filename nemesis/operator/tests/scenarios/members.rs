@@ -17,7 +17,7 @@ use crate::actors::{
 use crate::stage::{Fixture, block_on};
 
 /// A mock store with three members that adds a node without contacting it. A joining node starts on the release
-/// `newcomer`.
+/// `joining_node`.
 struct Members {
     now: Mutex<BTreeSet<u16>>,
     joining_node: &'static str,
@@ -117,12 +117,12 @@ pub fn replaced() {
     block_on(async {
         let fixture = serving(&kind, 3).await;
         let before = pid(&fixture, 2);
-        let (records, outcomes) = changed(&fixture, "newcomer", MemberChange::Replace).await;
+        let (records, outcomes) = changed(&fixture, "joining-node", MemberChange::Replace).await;
         assert_eq!(records.states(), HELD);
         let served = "ROL-MEMBER: replace n3: serves";
         assert_eq!(outcomes, ["ROL-MEMBER: remove n3: accepted", served]);
         assert_ne!(pid(&fixture, 2), before);
-        assert!(log_since_start(&fixture, 2).contains("serving as newcomer"));
+        assert!(log_since_start(&fixture, 2).contains("serving as joining-node"));
         fixture.end().await;
     });
 }
@@ -154,7 +154,7 @@ pub fn refused() {
                 "the store file does not define `promote`; add its requests to [members]",
             ),
         ] {
-            let (records, _) = changed(&fixture, "newcomer", change).await;
+            let (records, _) = changed(&fixture, "joining-node", change).await;
             assert_eq!(records.states(), INEFFECTIVE);
             assert_eq!(records.evidence(FaultStep::Ineffective), expected);
         }
