@@ -24,6 +24,9 @@ pub struct RunInfo {
     pub command: String,
     /// The store under test, as it is named in plans.
     pub system: String,
+    /// The variant of the store's configuration, if the plan selects one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
     /// The seeded bugs that were enabled in the reference store. Runs from before this field existed list them only
     /// in the plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -169,6 +172,15 @@ impl RunInfo {
         match self.nodes.get(usize::from(node)) {
             Some(info) => info.id.clone(),
             None => format!("n{}", u32::from(node) + 1),
+        }
+    }
+
+    /// Returns the store with its releases and its variant, if any: `NAME RELEASE, variant VARIANT`.
+    pub fn store_label(&self) -> String {
+        let store = format!("{} {}", self.system, self.releases());
+        match &self.variant {
+            Some(variant) => format!("{store}, variant {variant}"),
+            None => store,
         }
     }
 

@@ -79,7 +79,10 @@ impl Environment {
         started: Instant,
     ) -> anyhow::Result<Environment> {
         let (results, sources) = (&options.results, &options.programs);
-        let system = system_of(plan.cluster.system, sources.files(docker.is_some()));
+        let system = system_of(
+            plan.cluster.configured_system(),
+            sources.files(docker.is_some()),
+        );
         let system_options = SystemOptions {
             release: Some(plan.cluster.release.clone()),
             node_releases: plan.cluster.releases.clone(),

@@ -32,6 +32,7 @@ pub fn run_info(
         seed: plan.seed,
         command: repeat_command(dir, binaries),
         system: plan.cluster.system.to_string(),
+        variant: plan.cluster.variant.clone(),
         bugs: plan.cluster.bugs.clone(),
         groups: Some(plan.cluster.groups).filter(|groups| *groups > 1),
         nodes: specs

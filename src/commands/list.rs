@@ -109,8 +109,7 @@ fn verdict(run: &ListedRun) -> String {
 fn store(info: Option<&RunInfo>) -> String {
     info.map_or_else(String::new, |info| {
         let bugs = info.seeded_bugs().map(|bugs| format!(", {bugs}"));
-        let (system, releases) = (&info.system, info.releases());
-        format!("{system} {releases}{}", bugs.unwrap_or_default())
+        format!("{}{}", info.store_label(), bugs.unwrap_or_default())
     })
 }
 

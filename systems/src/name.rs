@@ -60,6 +60,14 @@ impl SystemName {
         }
     }
 
+    /// Returns the store as it is configured under a variant, or `None` if there is no such variant.
+    pub fn with_variant(self, variant: &str) -> Option<SystemName> {
+        match self {
+            SystemName::Described(store) => store.with_variant(variant).map(SystemName::Described),
+            _ => None,
+        }
+    }
+
     /// Returns true if the store's clients use an adapter.
     pub fn has_adapter(self) -> bool {
         matches!(self, SystemName::Described(store) if store.file().clients.command.is_some())

@@ -240,6 +240,22 @@ pub trait System: Send + Sync {
         false
     }
 
+    /// Returns true if the store can encrypt its disks.
+    fn has_encryption(&self) -> bool {
+        false
+    }
+
+    /// Returns the names of the store's other configurations, in alphabetical order.
+    fn variants(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the faults or fault families that the store does not promise to survive, each with the reason. With a
+    /// variant, the result also has those that only apply under that variant.
+    fn unpromised_faults(&self, _variant: Option<&str>) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
     /// Returns true if the store can run several Raft groups.
     fn has_raft_groups(&self) -> bool {
         false

@@ -62,7 +62,7 @@ fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
 /// Returns the expectations for a run of this plan.
 pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
     let observed = run.observations.clone();
-    let system = keyquake_systems::system(plan.cluster.system);
+    let system = keyquake_systems::system(plan.cluster.configured_system());
     Expectations {
         recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
         max_backoff_ns: system.max_backoff().as_nanos() as u64,

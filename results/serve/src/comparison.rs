@@ -49,11 +49,7 @@ pub fn facts_of(
         });
     };
     if let Some(info) = info {
-        add(
-            "Run",
-            "store",
-            format!("{} {}", info.system, info.releases()),
-        );
+        add("Run", "store", info.store_label());
         add("Run", "began", super::layout::minute(info.started));
     }
     if let Some(judgement) = judgement {

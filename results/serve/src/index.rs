@@ -278,9 +278,12 @@ fn facets(
 fn text(id: &str, info: Option<&RunInfo>, facets: &BTreeSet<(Facet, String)>) -> String {
     let mut text = id.to_lowercase();
     let facets = facets.iter().map(|(_, value)| value.as_str());
-    let info = info
-        .into_iter()
-        .flat_map(|info| info.bugs.iter().chain([&info.system, &info.runtime]));
+    let info = info.into_iter().flat_map(|info| {
+        info.bugs
+            .iter()
+            .chain(&info.variant)
+            .chain([&info.system, &info.runtime])
+    });
     for term in facets.chain(info.map(String::as_str)) {
         text.push(' ');
         text.push_str(&term.to_lowercase());

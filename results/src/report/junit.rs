@@ -25,6 +25,9 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
     ] {
         suite.add_property((name, value.as_str()));
     }
+    if let Some(variant) = &run.variant {
+        suite.add_property(("variant", variant.as_str()));
+    }
     suite.add_test_cases(
         judgement
             .invariants

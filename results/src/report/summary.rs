@@ -73,7 +73,13 @@ impl Summary {
             (proven, all) => format!("{proven} of {} proven", counted(all as u64, "fault")),
         };
         let bugs = run.seeded_bugs().map(|bugs| format!(", {bugs}"));
-        let about = format!("{faults}, seed {}{}", run.seed, bugs.unwrap_or_default());
+        let variant = run.variant.as_ref().map(|name| format!(", variant {name}"));
+        let about = format!(
+            "{faults}, seed {}{}{}",
+            run.seed,
+            variant.unwrap_or_default(),
+            bugs.unwrap_or_default()
+        );
         let invariants = judgement
             .invariants
             .iter()

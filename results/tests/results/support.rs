@@ -38,6 +38,7 @@ pub fn run_info(seed: u64) -> RunInfo {
             "keyquake run --seed {seed} --time 30s --nodes 3 --workload register,append --faults kill,pause,partition"
         ),
         system: "reference".to_owned(),
+        variant: None,
         bugs: Vec::new(),
         nodes: (1..=3)
             .map(|n| NodeInfo {

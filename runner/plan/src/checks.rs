@@ -14,7 +14,7 @@ impl Plan {
     /// Describes the first mistake in the plan and how to fix it.
     pub fn check(&self) -> anyhow::Result<()> {
         self.validate()?;
-        let system = keyquake_systems::system(self.cluster.system);
+        let system = keyquake_systems::system(self.cluster.configured_system());
         for workload in &self.workloads {
             workload.check_against(system.capabilities(workload.protocol))?;
         }

@@ -14,6 +14,7 @@ pub mod names;
 mod releases;
 mod runtime;
 pub mod untried;
+mod variant;
 pub mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +78,9 @@ pub struct Plan {
 pub struct ClusterPlan {
     /// The store under test.
     pub system: SystemName,
+    /// The variant of the store's configuration, as named in its store file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
     /// The number of nodes, which are named n1, n2, ….
     pub nodes: u16,
     /// The number of spare nodes that `member` steps can add. They are numbered after the members.
@@ -134,6 +138,7 @@ impl ClusterPlan {
     pub fn new(system: SystemName, nodes: u16) -> Self {
         Self {
             system,
+            variant: None,
             nodes,
             spares: 0,
             collide: false,
@@ -304,6 +309,7 @@ impl Plan {
             !self.cluster.collide || spares > 0,
             "`collide` applies to the first spare node, but there is none; add `spares = 1`"
         );
+        variant::check(&self.cluster)?;
         groups::check(self)?;
         let all = nodes + spares;
         ensure!(

@@ -3,14 +3,40 @@
 use std::path::PathBuf;
 
 use keyquake_cluster::{NodeAddresses, node_name};
+use keyquake_operator::CATALOGUE;
 
 use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, StoreFile, Task};
 use super::launch::launch;
-use super::names::{NodeText, names};
+use super::names::{BUILT_IN_NAMES, NodeText, names};
 use super::text::{Names, fill};
 
 /// Validates a store file. `text` is its source, which is used to find the line of an unknown placeholder.
 pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> {
+    check_configuration(file, text)?;
+    for (name, variant) in &file.variants {
+        let in_variant = |error: String| format!("[variants.{name}]: {error}");
+        if !is_identifier(name) {
+            let error = "the name must consist of lowercase letters, digits and `-`";
+            return Err(in_variant(error.to_owned()));
+        }
+        let mut overridden = variant.values.keys();
+        if let Some(value) = overridden.find(|value| !file.values.contains_key(*value)) {
+            return Err(in_variant(format!(
+                "`{value}` has no default; add it to [values]"
+            )));
+        }
+        check_configuration(&file.with_variant(variant), text).map_err(in_variant)?;
+    }
+    Ok(())
+}
+
+fn is_identifier(text: &str) -> bool {
+    let is_allowed = |one: char| one.is_ascii_lowercase() || one.is_ascii_digit() || one == '-';
+    !text.is_empty() && text.chars().all(is_allowed)
+}
+
+/// Validates everything in a store file except its variants.
+fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), String> {
     let ensure = |holds: bool, error: &str| if holds { Ok(()) } else { Err(error.to_owned()) };
     if file.format != FORMAT {
         return Err(format!(
@@ -18,17 +44,12 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
             file.format
         ));
     }
-    let is_identifier = |identifier: &String| {
-        let mut chars = identifier.chars();
-        !identifier.is_empty()
-            && chars.all(|one| one.is_ascii_lowercase() || one.is_ascii_digit() || one == '-')
-    };
     ensure(
         is_identifier(&file.name),
         "`name` must consist of lowercase letters, digits and `-`",
     )?;
     ensure(
-        !file.ports.is_empty() && file.ports.iter().all(is_identifier),
+        !file.ports.is_empty() && file.ports.iter().all(|port| is_identifier(port)),
         "`ports` must list the names of a node's ports in lowercase, for example [\"client\"]",
     )?;
     let is_command = |argv: &Vec<String>| argv.first().is_some_and(|first| !first.is_empty());
@@ -42,6 +63,8 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
         "a name in [files] must not contain `/`, because all files of a node are in one directory, {files}",
     )?;
     check_clients(file)?;
+    check_values(file)?;
+    check_unpromised_faults(file)?;
     if let Some(LeaderQuery { itself, names, .. }) = &file.leader {
         ensure(
             itself.is_some() != names.is_some(),
@@ -70,6 +93,40 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
             .map_or_else(String::new, |line| format!("line {line}: "));
         format!("{line}unknown placeholder {{{name}}}; available here: {known}")
     })
+}
+
+/// Rejects a name in `[values]` that no template could refer to, because a variant would then have no effect.
+fn check_values(file: &StoreFile) -> Result<(), String> {
+    for name in file.values.keys() {
+        if !is_identifier(name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
+            return Err(format!(
+                "`{name}` in [values] must start with a letter and consist of lowercase letters, digits and `-`"
+            ));
+        }
+        if BUILT_IN_NAMES.contains(&name.as_str())
+            || file.ports.contains(name)
+            || file.all.contains_key(name)
+        {
+            return Err(format!(
+                "`{name}` in [values] is already a placeholder; choose another name"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn check_unpromised_faults(file: &StoreFile) -> Result<(), String> {
+    for (fault, reason) in &file.promises.may_not_survive {
+        if let Err(error) = CATALOGUE.family(fault) {
+            return Err(format!("`may-not-survive` in [promises]: {error}"));
+        }
+        if reason.trim().is_empty() {
+            return Err(format!(
+                "`may-not-survive` in [promises] needs a reason for `{fault}`"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn check_clients(file: &StoreFile) -> Result<(), String> {

@@ -41,6 +41,9 @@ pub struct StoreFile {
     /// Placeholders that join one string per node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all: BTreeMap<String, Joined>,
+    /// Placeholders with a fixed value, which a variant can override.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub values: BTreeMap<String, String>,
     /// Files that a node needs at startup, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, FileText>,
@@ -59,6 +62,59 @@ pub struct StoreFile {
     /// How members are added and removed, if the store supports that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Members>,
+    /// Other configurations of the store that a plan can select, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variants: BTreeMap<String, StoreVariant>,
+}
+
+impl StoreFile {
+    /// Returns this file with the settings and guarantees of a variant.
+    pub(super) fn with_variant(&self, variant: &StoreVariant) -> StoreFile {
+        let variant = variant.clone();
+        let mut file = self.clone();
+        file.start.command.extend(variant.args);
+        file.values.extend(variant.values);
+        let promises = &mut file.promises;
+        promises.reads = variant.promises.reads.unwrap_or(promises.reads);
+        promises.changes = variant.promises.changes.unwrap_or(promises.changes);
+        promises
+            .may_not_survive
+            .extend(variant.promises.may_not_survive);
+        file
+    }
+}
+
+/// Another configuration of the store, given as its differences from the rest of the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct StoreVariant {
+    /// Arguments that are appended to the command of every node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub args: Vec<String>,
+    /// Overrides for the file's `values`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub values: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "VariantPromises::is_default")]
+    pub promises: VariantPromises,
+}
+
+/// The guarantees that differ under a variant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct VariantPromises {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reads: Option<Reads>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Changes>,
+    /// Faults that the store may not survive, in addition to those that the file names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub may_not_survive: BTreeMap<String, String>,
+}
+
+impl VariantPromises {
+    fn is_default(&self) -> bool {
+        *self == VariantPromises::default()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -209,11 +265,14 @@ pub enum Can {
 }
 
 /// The store's guarantees, including what it deliberately does not guarantee.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Promises {
     pub reads: Reads,
     pub changes: Changes,
+    /// The faults or fault families that the store does not promise to survive, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub may_not_survive: BTreeMap<String, String>,
 }
 
 impl Promises {

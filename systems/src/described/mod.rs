@@ -13,8 +13,11 @@ mod maintenance;
 mod members;
 mod names;
 mod store;
+#[cfg(test)]
+mod tests;
 mod text;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -231,7 +234,7 @@ impl System for DescribedSystem {
         if options.snapshot_every.is_some() {
             return Err(SystemError::NoSnapshots(name));
         }
-        if options.encryption && file.encryption.is_none() {
+        if options.encryption && !self.has_encryption() {
             return Err(SystemError::NoEncryption(name));
         }
         let dir = absolute(dir)?;
@@ -448,6 +451,20 @@ impl System for DescribedSystem {
 
     fn stall_recovery(&self) -> Duration {
         self.file().stall_recovery
+    }
+
+    fn variants(&self) -> Vec<String> {
+        self.file().variants.keys().cloned().collect()
+    }
+
+    fn unpromised_faults(&self, variant: Option<&str>) -> BTreeMap<String, String> {
+        let varied = variant.and_then(|name| self.store.with_variant(name));
+        let file = varied.unwrap_or(self.store).file();
+        file.promises.may_not_survive.clone()
+    }
+
+    fn has_encryption(&self) -> bool {
+        self.file().encryption.is_some()
     }
 
     fn takes_snapshots(&self) -> bool {

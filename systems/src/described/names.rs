@@ -11,6 +11,19 @@ use super::text::{Names, fill};
 /// The subdirectory of a run that contains the files written for the nodes.
 pub(super) const FILES: &str = "files";
 
+/// The placeholders that keyquake defines for every store file.
+pub(super) const BUILT_IN_NAMES: &[&str] = &[
+    "id",
+    "ip",
+    "data",
+    "files",
+    "binary",
+    "majority",
+    "encryption",
+    "key",
+    "previous-key",
+];
+
 /// The values of a node that templates in a store file can use.
 #[derive(Clone)]
 pub(super) struct NodeText {
@@ -73,7 +86,8 @@ pub(super) fn names(
 ) -> Result<Names, String> {
     let node = &nodes[index];
     let members = || nodes.iter().filter(|node| node.is_member);
-    let mut names = node.public();
+    let mut names = file.values.clone();
+    names.extend(node.public());
     for other in nodes {
         names.extend(other.names_as(&other.id));
     }

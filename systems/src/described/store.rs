@@ -49,7 +49,7 @@ impl Store {
         Store::parse(&text, path.parent()).map_err(failed)
     }
 
-    fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
+    pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
         let mut file: StoreFile = toml::from_str(text)
             .map_err(|error| text_file::with_short_lines(&error.to_string()))?;
         check(&file, Some(text))?;
@@ -74,6 +74,12 @@ impl Store {
             kept.push(file);
             file
         }))
+    }
+
+    /// Returns the store as it is configured under a variant, or `None` if there is no such variant.
+    pub(crate) fn with_variant(self, name: &str) -> Option<Store> {
+        let variant = self.0.variants.get(name)?;
+        Some(Store::keep(self.0.with_variant(variant)))
     }
 
     pub(crate) fn file(self) -> &'static StoreFile {

@@ -112,6 +112,10 @@ impl System for Elastickv {
         true
     }
 
+    fn has_encryption(&self) -> bool {
+        true
+    }
+
     fn has_raft_groups(&self) -> bool {
         true
     }

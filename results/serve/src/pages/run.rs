@@ -97,7 +97,7 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
             }
             @if let Some(info) = &run.info {
                 dl.facts {
-                    dt { "Store" } dd { (info.system) " " (info.releases()) @if let Some(bugs) = info.seeded_bugs() { ", " (bugs) } }
+                    dt { "Store" } dd { (info.store_label()) @if let Some(bugs) = info.seeded_bugs() { ", " (bugs) } }
                     dt { "Started" } dd { (minute(info.started)) }
                     @if let Some(early) = &info.ended_early { dt { "Stopped early" } dd { (early) } }
                 }

@@ -143,7 +143,7 @@ fn row(run: &Arc<IndexedRun>, more: &Markup) -> Markup {
             }
             td {
                 @if let Some(info) = &run.info {
-                    (info.system) " " (info.releases())
+                    (info.store_label())
                     @if let Some(bugs) = info.seeded_bugs() { span.meaning { (bugs) } }
                 }
             }

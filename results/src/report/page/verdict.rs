@@ -16,7 +16,7 @@ pub fn header(view: &View) -> Markup {
         header {
             h1 { "keyquake run " span.mono { (run.id) } }
             p.subject {
-                (run.system) " " (run.releases()) ", " (counted(run.nodes.len() as u64, "node"))
+                (run.store_label()) ", " (counted(run.nodes.len() as u64, "node"))
                 @if let Some(groups) = run.groups { " in " (groups) " Raft groups" }
                 ", " (run.network.kind) ", seed " (run.seed)
                 @if let Some(bugs) = run.seeded_bugs() { ", " strong { (bugs) } }

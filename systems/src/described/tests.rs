@@ -1,0 +1,108 @@
+//! Tests of the settings in a store file, from its text to the specs of its nodes.
+
+use std::path::Path;
+
+use keyquake_cluster::{NetworkKind, NodeSpec};
+
+use super::store::Store;
+use crate::{Programs, SystemName, SystemOptions, system, system_of};
+
+const STORE: &str = r#"
+format = 1
+name = "example"
+ports = ["client"]
+start = { program = "example", command = ["{binary}", "--sync={sync}"] }
+clients = { speaks = "redis" }
+values = { sync = "always" }
+
+[promises]
+changes = "at-leader"
+may-not-survive.clock = "it uses leases"
+
+[variants.fast]
+args = ["--cache={data}"]
+values = { sync = "never" }
+promises.reads = "latest-at-leader"
+promises.may-not-survive.disk = "it does not sync"
+"#;
+
+fn parse(text: &str) -> Result<SystemName, String> {
+    Store::parse(text, None).map(SystemName::Described)
+}
+
+/// Returns the specs of two nodes.
+fn specs(name: SystemName) -> Vec<NodeSpec> {
+    let binaries = Programs {
+        images: true,
+        ..Programs::NONE
+    };
+    let (network, options) = (NetworkKind::Namespace, SystemOptions::default());
+    system_of(name, binaries)
+        .prepare(2, Path::new("/run"), &network, &options)
+        .unwrap()
+}
+
+#[test]
+fn variant_changes_command_and_promises() {
+    let name = parse(STORE).unwrap();
+    let fast = name.with_variant("fast").unwrap();
+    assert_eq!(specs(name)[0].launch.args, ["--sync=always"]);
+    assert_eq!(
+        specs(fast)[1].launch.args,
+        ["--sync=never", "--cache=/run/nodes/n2"]
+    );
+    assert!(!system(name).reads_late_at_followers());
+    assert!(system(fast).reads_late_at_followers() && system(fast).changes_at_leader_only());
+    assert_eq!(system(name).variants(), ["fast"]);
+    assert_eq!(name.with_variant("slow"), None);
+}
+
+#[test]
+fn variant_adds_unpromised_faults() {
+    let store = system(parse(STORE).unwrap());
+    let faults = |variant| Vec::from_iter(store.unpromised_faults(variant).into_keys());
+    assert_eq!(faults(None), ["clock"]);
+    assert_eq!(faults(Some("fast")), ["clock", "disk"]);
+}
+
+#[test]
+fn nats_syncs_every_write_except_with_default_durability() {
+    let syncs = |name| {
+        let nodes = specs(name);
+        let mut files = nodes[0].launch.files.iter();
+        files.any(|file| file.text.contains("sync_interval: always"))
+    };
+    let nats: SystemName = "nats".parse().unwrap();
+    assert!(syncs(nats) && !syncs(nats.with_variant("default-durability").unwrap()));
+}
+
+#[test]
+fn rejects_invalid_settings() {
+    for (right, wrong, expected) in [
+        (
+            "{data}",
+            "{dta}",
+            "[variants.fast]: line 14: unknown placeholder {dta}",
+        ),
+        ("sync = \"never\"", "snc = \"\"", "`snc` has no default"),
+        (
+            "sync = \"always\"",
+            "client = \"\"",
+            "already a placeholder",
+        ),
+        ("variants.fast", "variants.Fast", "lowercase"),
+        ("survive.clock", "survive.clok", "unknown fault `clok`"),
+        ("survive.disk", "survive.dsk", "unknown fault `dsk`"),
+        ("it uses leases", "", "needs a reason for `clock`"),
+    ] {
+        let error = parse(&STORE.replace(right, wrong)).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn variants_survive_embedding_in_a_plan() {
+    let name = parse(STORE).unwrap();
+    let text = toml::to_string(&name).unwrap();
+    assert_eq!(toml::from_str::<SystemName>(&text).unwrap(), name);
+}
