@@ -50,7 +50,7 @@ pub struct Launch {
 pub struct LaunchFile {
     pub path: PathBuf,
     pub text: String,
-    /// Whether to write the file only before the first start, because the node modifies it.
+    /// Whether to write the file only before the first start, for example because the node modifies it.
     pub once: bool,
 }
 
@@ -67,6 +67,12 @@ impl Launch {
             let new = file.path.with_extension("new");
             fs::write(&new, &file.text)?;
             fs::rename(new, &file.path)?;
+            if file.once {
+                // The file is never written again, so a simulated power loss must not truncate it.
+                for path in file.path.ancestors().take(2) {
+                    fs::File::open(path)?.sync_all()?;
+                }
+            }
         }
         Ok(())
     }

@@ -68,6 +68,11 @@ impl SystemName {
         }
     }
 
+    /// Returns true if the store's nodes are queried with commands.
+    pub fn has_query_commands(self) -> bool {
+        matches!(self, SystemName::Described(store) if store.has_query_commands())
+    }
+
     /// Returns true if the store's clients use an adapter.
     pub fn has_adapter(self) -> bool {
         matches!(self, SystemName::Described(store) if store.file().clients.command.is_some())

@@ -89,6 +89,10 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
         !system.has_adapter(),
         "the VM of an exact run contains only the store's binary, but {system} also needs an adapter"
     );
+    ensure!(
+        !system.has_query_commands(),
+        "the VM of an exact run contains only the store's binary, but {system} also needs the commands of its queries"
+    );
     let binary = |release: Option<&str>, path: &Path, inside: PathBuf| -> anyhow::Result<Program> {
         let path = std::path::absolute(path)?;
         Ok(Program {

@@ -9,19 +9,34 @@ use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::Value as Json;
 
-use super::file::{NodeQuery, Pairs};
+use super::command;
+use super::file::{NodeQuery, Pairs, StoreFile};
 use super::text::{Names, fill};
 use crate::resp::{Command, Connection};
 use crate::{addresses, errors, http};
 
-/// Sends a query and returns the response as JSON. A response that is not valid JSON becomes a string.
+/// The minimum timeout for a command, which has to start a process before it can contact the node.
+const COMMAND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// Sends a query and returns the response as JSON. An HTTP response that is not valid JSON becomes a string.
 pub(super) async fn ask(
     query: &NodeQuery,
+    file: &StoreFile,
     first_port: &str,
     node: &NodeSpec,
     names: &Names,
     within: Duration,
 ) -> Result<Json, ClientError> {
+    if let Some(argv) = &query.command {
+        let argv = argv
+            .iter()
+            .map(|arg| filled(arg, names))
+            .collect::<Result<Vec<_>, _>>()?;
+        let output = command::run(&argv, file.working_dir(), within.max(COMMAND_TIMEOUT_MIN))
+            .await
+            .map_err(|error| Rejected("unknown").with(error))?;
+        return Ok(parse_output(&output));
+    }
     let pending = async {
         match (&query.url, &query.redis) {
             (Some(url), _) => over_http(&filled(url, names)?, query, names, within).await,
@@ -33,6 +48,15 @@ pub(super) async fn ask(
         }
     };
     errors::within(within, pending).await
+}
+
+/// Parses the output of a command. Anything but a JSON object or array becomes an array of lines, so that a pointer
+/// can select a line.
+fn parse_output(output: &str) -> Json {
+    match serde_json::from_str::<Json>(output) {
+        Ok(parsed @ (Json::Object(_) | Json::Array(_))) => parsed,
+        _ => Json::Array(output.lines().map(|line| Json::from(line.trim())).collect()),
+    }
 }
 
 /// Fills in a template. Its placeholders were validated when the store file was read.
@@ -147,6 +171,18 @@ mod tests {
             (found("/members/127.0.0.1/ID"), found("/members/2382/ID")),
             (None, None)
         );
+    }
+
+    #[test]
+    fn command_output_is_json_or_lines() {
+        for (output, pointer, expected) in [
+            ("{\"role\": \"leader\"}", "/role", "leader"),
+            ("Zxid: 0x1\r\nMode: leader", "/Mode:", "Mode: leader"),
+            ("2", "/0", "2"),
+        ] {
+            let found = part(&parse_output(output), pointer);
+            assert_eq!(found.as_deref(), Some(expected));
+        }
     }
 
     #[test]

@@ -60,7 +60,7 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     let is_file = |name: &String| !name.is_empty() && !name.contains('/') && name != "..";
     ensure(
         file.files.keys().all(is_file),
-        "a name in [files] must not contain `/`, because all files of a node are in one directory, {files}",
+        "a name in [files] must not contain `/`, because files are written directly to {files} or {data}",
     )?;
     check_clients(file)?;
     check_values(file)?;
@@ -74,9 +74,18 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     }
     for (location, query) in queries(file) {
         let port = query.port.as_ref();
+        let kinds = [
+            query.url.is_some(),
+            query.redis.is_some(),
+            query.command.is_some(),
+        ];
         ensure(
-            query.url.is_some() != query.redis.is_some(),
-            &format!("{location} needs either `url` or `redis`"),
+            kinds.into_iter().filter(|is_set| *is_set).count() == 1,
+            &format!("{location} needs exactly one of `url`, `redis` and `command`"),
+        )?;
+        ensure(
+            query.command.as_ref().is_none_or(is_command),
+            &format!("{location} has an empty command"),
         )?;
         ensure(
             port.is_none_or(|port| file.ports.contains(port)),
@@ -186,15 +195,24 @@ fn queries(file: &StoreFile) -> Vec<(String, &NodeQuery)> {
     ready.chain(leader).chain(tasks).chain(find).collect()
 }
 
+/// Returns true if any query runs a command.
+pub(super) fn has_query_commands(file: &StoreFile) -> bool {
+    queries(file)
+        .iter()
+        .any(|(_, query)| query.command.is_some())
+}
+
 /// Returns the parts of a query that may contain placeholders.
 fn texts(query: &NodeQuery) -> impl Iterator<Item = &String> {
-    query.url.iter().chain(&query.send)
+    let args = query.command.iter().flatten();
+    query.url.iter().chain(&query.send).chain(args)
 }
 
 /// Fills in every template for a dummy cluster. The error holds an unknown placeholder and the list of known ones.
 fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     let nodes = (0..2).map(|index| NodeText {
         id: node_name(index),
+        number: index + 1,
         addresses: NodeAddresses {
             ip: [127, 0, 0, 1].into(),
             ports: file.ports.iter().map(|port| (port.clone(), 1)).collect(),
@@ -210,7 +228,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         Err(name) => {
             return Err((
                 name,
-                "{id}, {ip} and the ports, because this template is expanded for each node"
+                "{id}, {number}, {ip} and the ports, because this template is expanded for each node"
                     .to_owned(),
             ));
         }

@@ -1,7 +1,7 @@
 //! The store file format (version 1), which describes a store.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keyquake_operator::MemberChange;
@@ -22,7 +22,7 @@ pub struct StoreFile {
     /// A short description of the store for the help text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
-    /// The working directory of adapter commands, which is the directory of the file.
+    /// The working directory of adapters and other commands, which is the directory of the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<PathBuf>,
     /// The names of a node's ports.
@@ -68,6 +68,11 @@ pub struct StoreFile {
 }
 
 impl StoreFile {
+    /// Returns the directory in which adapters, tasks and queries run their commands.
+    pub(super) fn working_dir(&self) -> &Path {
+        self.folder.as_deref().unwrap_or(Path::new("."))
+    }
+
     /// Returns this file with the settings and guarantees of a variant.
     pub(super) fn with_variant(&self, variant: &StoreVariant) -> StoreFile {
         let variant = variant.clone();
@@ -151,7 +156,7 @@ pub struct Joined {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct FileText {
     pub text: String,
     /// Written instead of `text` for every node except the first.
@@ -163,9 +168,12 @@ pub struct FileText {
     /// Whether to write the file only before the first start, because the store modifies it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub once: bool,
+    /// Whether the file is in the node's data directory instead of `{files}`. This implies `once`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_data: bool,
 }
 
-/// A request to a node, either over HTTP or as a Redis command.
+/// A request to a node, which is an HTTP request, a Redis command or a command that runs on this host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeQuery {
@@ -176,6 +184,9 @@ pub struct NodeQuery {
     pub send: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis: Option<Vec<String>>,
+    /// A command whose output is the response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<Vec<String>>,
     /// The port for `redis`. Defaults to the first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<String>,

@@ -30,10 +30,17 @@ pub(super) fn launch(
             0 => file.alone.as_ref().filter(|_| is_alone),
             _ => file.others.as_ref(),
         };
+        let node = &nodes[index];
+        let dir = if file.in_data {
+            &node.data_dir
+        } else {
+            &node.files
+        };
         Ok(LaunchFile {
-            path: nodes[index].files.join(name),
+            path: dir.join(name),
             text: fill(text.unwrap_or(&file.text), &names)?,
-            once: file.once,
+            // Rewriting a file in the data directory would fail while a fault keeps the disk full or broken.
+            once: file.once || file.in_data,
         })
     });
     let env = file

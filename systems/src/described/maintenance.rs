@@ -1,15 +1,13 @@
 //! Maintenance as defined by the store file: key rotation and tasks. Membership changes are in [`super::members`].
 
-use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::{Maintenance, MemberRequests};
-use tokio::process::Command;
 
 use super::ask::{ask, part};
+use super::command;
 use super::file::{Lookup, StoreFile, Task};
 use super::launch::launch;
 use super::names::{NodeText, key_text, names};
@@ -81,9 +79,16 @@ impl FileMaintenance {
         node: &NodeSpec,
         names: &Names,
     ) -> Result<Result<Names, String>, String> {
-        let response = ask(&lookup.ask, &self.file.ports[0], node, names, TASK_TIMEOUT)
-            .await
-            .map_err(|error| error.text)?;
+        let response = ask(
+            &lookup.ask,
+            self.file,
+            &self.file.ports[0],
+            node,
+            names,
+            TASK_TIMEOUT,
+        )
+        .await
+        .map_err(|error| error.text)?;
         let found = lookup.names.iter().map(|(name, pointer)| {
             let pointer = fill(pointer, names).map_err(unknown)?;
             let found = part(&response, &pointer);
@@ -105,9 +110,16 @@ impl FileMaintenance {
             names.extend(self.look_up(first, node, &names).await??);
         }
         if let Some(query) = &task.ask {
-            let response = ask(query, &self.file.ports[0], node, &names, TASK_TIMEOUT)
-                .await
-                .map_err(|error| error.text)?;
+            let response = ask(
+                query,
+                self.file,
+                &self.file.ports[0],
+                node,
+                &names,
+                TASK_TIMEOUT,
+            )
+            .await
+            .map_err(|error| error.text)?;
             return Ok(shortened(response.to_string()));
         }
         let argv: Result<Vec<_>, _> = task
@@ -116,8 +128,8 @@ impl FileMaintenance {
             .flatten()
             .map(|arg| fill(arg, &names))
             .collect();
-        let dir = self.file.folder.as_deref().unwrap_or(Path::new("."));
-        command(&argv.map_err(unknown)?, dir).await
+        let argv = argv.map_err(unknown)?;
+        command::run(&argv, self.file.working_dir(), TASK_TIMEOUT).await
     }
 }
 
@@ -168,24 +180,6 @@ impl Maintenance for FileMaintenance {
     }
 }
 
-/// Runs a command to completion and returns its output.
-async fn command(argv: &[String], dir: &Path) -> Result<String, String> {
-    let (program, argv) = argv.split_first().ok_or("the task's command is empty")?;
-    let mut command = Command::new(program);
-    command.args(argv).current_dir(dir);
-    command.stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(TASK_TIMEOUT, command.output())
-        .await
-        .map_err(|_| format!("the command timed out after {TASK_TIMEOUT:?}"))?
-        .map_err(|error| format!("failed to start {program}: {error}"))?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if output.status.success() {
-        Ok(text(&output.stdout))
-    } else {
-        Err(format!("{}: {}", output.status, text(&output.stderr)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use keyquake_cluster::{NodeAddresses, node_name};
@@ -199,6 +193,7 @@ mod tests {
         let file = store.unwrap().file();
         let node = |index| NodeText {
             id: node_name(index),
+            number: index + 1,
             addresses: NodeAddresses {
                 ip: [127, 0, 0, 1].into(),
                 ports: file.ports.iter().map(|port| (port.clone(), 7)).collect(),

@@ -7,6 +7,7 @@
 mod adapter;
 mod ask;
 mod check;
+mod command;
 mod file;
 mod launch;
 mod maintenance;
@@ -130,7 +131,7 @@ impl DescribedSystem {
             .iter()
             .flatten()
             .map(|arg| fill(arg, &names).unwrap_or_else(|_| arg.clone()));
-        let dir = self.file().folder.clone().unwrap_or_else(|| ".".into());
+        let dir = self.file().working_dir().to_owned();
         Adapter::new(argv.collect(), dir, log_dir.join("adapter.log"))
     }
 
@@ -201,8 +202,15 @@ impl DescribedSystem {
                     .flat_map(|node| NodeText::of(node).names_as("leader")),
             );
         }
-        let response =
-            ask::ask(&ready.ask, self.client_port(), node, &names, QUERY_TIMEOUT).await?;
+        let response = ask::ask(
+            &ready.ask,
+            self.file(),
+            self.client_port(),
+            node,
+            &names,
+            QUERY_TIMEOUT,
+        )
+        .await?;
         if ready
             .any
             .iter()
@@ -240,17 +248,21 @@ impl System for DescribedSystem {
         let dir = absolute(dir)?;
         let ports: Vec<&str> = file.ports.iter().map(String::as_str).collect();
         let at = addresses::assign(&ports, ids.len() as u16, network, options.first_port)?;
-        let texts = (0..).zip(&ids).zip(&at).map(|((index, id), addresses)| {
-            let binary = self.program(&options.release_of(id, UNNAMED));
-            Ok(NodeText {
-                id: id.clone(),
-                addresses: addresses.clone(),
-                data_dir: dir.join(NODES).join(id),
-                files: dir.join(names::FILES).join(id),
-                program: binary?,
-                is_member: index < nodes,
-            })
-        });
+        let texts = (0_u16..)
+            .zip(&ids)
+            .zip(&at)
+            .map(|((index, id), addresses)| {
+                let binary = self.program(&options.release_of(id, UNNAMED));
+                Ok(NodeText {
+                    id: id.clone(),
+                    number: index + 1,
+                    addresses: addresses.clone(),
+                    data_dir: dir.join(NODES).join(id),
+                    files: dir.join(names::FILES).join(id),
+                    program: binary?,
+                    is_member: index < nodes,
+                })
+            });
         let texts: Vec<NodeText> = texts.collect::<Result<_, SystemError>>()?;
         let spec = |(index, id): (u16, String)| {
             let position = usize::from(index);
@@ -289,8 +301,10 @@ impl System for DescribedSystem {
             };
             let Err(mut last) = seen else { return Ok(()) };
             if Instant::now() >= deadline {
-                // An adapter reports its errors as free text, which cannot identify a closed port.
-                if self.file().clients.command.is_some() && self.is_port_closed(node).await {
+                // Adapters and commands report their errors as free text, which cannot identify a closed port.
+                let is_free_text =
+                    self.file().clients.command.is_some() || self.store.has_query_commands();
+                if is_free_text && self.is_port_closed(node).await {
                     last.kind = ConnectionRefused;
                 }
                 return Err(SystemError::NotReady {
@@ -345,8 +359,9 @@ impl System for DescribedSystem {
         let names: Vec<Names> = nodes.iter().map(|node| self.names(node)).collect();
         let port = self.client_port();
         let queries = nodes.iter().zip(&names);
-        let queries =
-            queries.map(|(node, names)| ask::ask(&leader.ask, port, node, names, QUERY_TIMEOUT));
+        let queries = queries.map(|(node, names)| {
+            ask::ask(&leader.ask, self.file(), port, node, names, QUERY_TIMEOUT)
+        });
         let responses = join_all(queries).await;
         // For each node, the highest term in which it is reported as the leader, and the number of such reports.
         let mut votes = vec![(0, 0); nodes.len()];

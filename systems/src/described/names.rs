@@ -14,6 +14,7 @@ pub(super) const FILES: &str = "files";
 /// The placeholders that keyquake defines for every store file.
 pub(super) const BUILT_IN_NAMES: &[&str] = &[
     "id",
+    "number",
     "ip",
     "data",
     "files",
@@ -28,6 +29,8 @@ pub(super) const BUILT_IN_NAMES: &[&str] = &[
 #[derive(Clone)]
 pub(super) struct NodeText {
     pub id: String,
+    /// The one-based position in the cluster.
+    pub number: u16,
     pub addresses: NodeAddresses,
     pub data_dir: PathBuf,
     /// The directory of the files that are written for the node.
@@ -41,6 +44,7 @@ impl NodeText {
     pub fn of(spec: &NodeSpec) -> NodeText {
         NodeText {
             id: spec.id.clone(),
+            number: spec.index + 1,
             addresses: spec.addresses.clone(),
             data_dir: spec.data_dir.clone(),
             files: files_of(spec),
@@ -57,7 +61,7 @@ impl NodeText {
             .collect()
     }
 
-    /// Returns the placeholders that other nodes may refer to: the ID, IP address and ports.
+    /// Returns the placeholders that other nodes may refer to: the ID, number, IP address and ports.
     fn public(&self) -> Names {
         let ports = self
             .addresses
@@ -65,7 +69,11 @@ impl NodeText {
             .iter()
             .map(|(name, port)| (name.clone(), port.to_string()));
         let ip = self.addresses.ip.to_string();
-        let own = [("id".to_owned(), self.id.clone()), ("ip".to_owned(), ip)];
+        let own = [
+            ("id".to_owned(), self.id.clone()),
+            ("number".to_owned(), self.number.to_string()),
+            ("ip".to_owned(), ip),
+        ];
         own.into_iter().chain(ports).collect()
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use keyquake_formats::text_file;
 
-use super::check::check;
+use super::check::{check, has_query_commands};
 use super::file::StoreFile;
 use crate::binaries::on_path;
 use crate::system::SystemError;
@@ -53,7 +53,9 @@ impl Store {
         let mut file: StoreFile = toml::from_str(text)
             .map_err(|error| text_file::with_short_lines(&error.to_string()))?;
         check(&file, Some(text))?;
-        if let Some(dir) = dir.filter(|_| file.clients.command.is_some()) {
+        if let Some(dir) =
+            dir.filter(|_| file.clients.command.is_some() || has_query_commands(&file))
+        {
             file.folder = Some(dir.to_owned());
         }
         Ok(Store::keep(file))
@@ -101,6 +103,10 @@ impl Store {
             system: self.name(),
             program: binary.clone(),
         })
+    }
+
+    pub(crate) fn has_query_commands(self) -> bool {
+        has_query_commands(self.0)
     }
 
     pub fn is_built_in(self) -> bool {

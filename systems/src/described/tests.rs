@@ -77,6 +77,37 @@ fn nats_syncs_every_write_except_with_default_durability() {
 }
 
 #[test]
+fn writes_node_number_to_data_directory() {
+    let text = format!("{STORE}[files.myid]\ntext = \"{{number}}\"\nin-data = true\n");
+    let nodes = specs(parse(&text).unwrap());
+    let file = &nodes[1].launch.files[0];
+    assert_eq!(file.path, Path::new("/run/nodes/n2/myid"));
+    assert_eq!((file.text.as_str(), file.once), ("2", true));
+}
+
+#[test]
+fn validates_query_commands() {
+    let with_query = |query: &str| {
+        parse(&format!(
+            "{STORE}[leader]\nask = {{ {query} }}\nnames = {{ \"/0\" = \"{{number}}\" }}\n"
+        ))
+    };
+    let valid = with_query(r#"command = ["leader", "{ip}"]"#).unwrap();
+    assert!(valid.has_query_commands());
+    for (query, expected) in [
+        ("command = []", "empty command"),
+        (r#"command = ["{pi}"]"#, "unknown placeholder {pi}"),
+        (
+            r#"command = ["leader"], redis = ["ROLE"]"#,
+            "exactly one of",
+        ),
+    ] {
+        let error = with_query(query).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
 fn rejects_invalid_settings() {
     for (right, wrong, expected) in [
         (
