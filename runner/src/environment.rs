@@ -25,7 +25,7 @@ use super::{RunOptions, disks, host_support, journal_dir, keys};
 use crate::observer::Observer;
 
 /// The timeout for a new cluster to start serving.
-const START_TIMEOUT: Duration = Duration::from_secs(20);
+pub const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The grace period between asking a node to terminate and killing it.
 const GRACE: Duration = Duration::from_millis(500);
 

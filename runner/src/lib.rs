@@ -40,6 +40,7 @@ use keyquake_docker::{ContainerUndoer, ImageSource};
 use self::docker::Docker;
 use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;
+pub use self::environment::START_TIMEOUT;
 pub use self::error::{RunError, RunErrorKind, with_causes};
 pub use self::exact::ExactRuns;
 pub(crate) use self::info::binary_args;

@@ -1,5 +1,8 @@
 //! `keyquake plan`: prints the plan for a seed or scenario.
 
+use anyhow::anyhow;
+use keyquake_cluster::{NetworkKind, NetworkMode};
+use keyquake_plan::Plan;
 use keyquake_plan::generate::{self, HostCapabilities};
 
 use crate::cli::PlanArgs;
@@ -13,18 +16,31 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     let binaries = args.programs.for_store(system, runtime).map_err(input)?;
     if let Some(scenario) = args.built_in.scenario {
         let plan = generate::scenario_plan(scenario, &options).map_err(input)?;
-        print!("{}", plan.to_toml()?);
-        return Ok(Done::Fine);
+        return print_if_runnable(&plan);
     }
+    let loopback = NetworkKind::Loopback {
+        why: "loopback was requested".to_owned(),
+    };
     let host = HostCapabilities {
-        network: None,
+        network: (options.cluster.network == NetworkMode::Loopback).then_some(&loopback),
         power: keyquake_cluster::can_lose_power(),
     };
     let generated = generate::plan(&options, &binaries, host).map_err(input)?;
     if let Some(note) = &generated.note {
         eprintln!("{note}");
     }
-    print!("{}", generated.plan.to_toml()?);
+    print_if_runnable(&generated.plan)
+}
+
+fn print_if_runnable(plan: &Plan) -> Result<Done, Failure> {
+    // `Plan::check` leaves this to the run, which reports all reasons for missing namespaces in the same way.
+    if plan.needs_links() && plan.cluster.network == NetworkMode::Loopback {
+        return Err(input(anyhow!(
+            "the plan has network faults, which need network namespaces; remove --network loopback, or select other \
+             faults"
+        )));
+    }
+    print!("{}", plan.to_toml()?);
     Ok(Done::Fine)
 }
 
@@ -34,7 +50,6 @@ mod tests {
 
     use clap::Parser;
     use keyquake_operator::ROTATE_KEY;
-    use keyquake_plan::Plan;
 
     use super::*;
     use crate::cli::{Cli, Command};

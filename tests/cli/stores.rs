@@ -54,3 +54,19 @@ fn store_file_errors_include_the_line() {
         output.stderr
     );
 }
+
+#[test]
+fn plan_rejects_what_run_rejects() {
+    let scene = Scene::new();
+    for (args, expected) in [
+        ("--snapshot-every 100", "does not support `snapshot-every`"),
+        ("--encryption storage", "does not support disk encryption"),
+        ("--bug stale-read", "has no seeded bugs"),
+        ("--network loopback --faults partition", "namespaces"),
+    ] {
+        let command = format!("plan --system etcd {args}");
+        let output = scene.run(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, 2, "{args}");
+        assert!(output.stderr.contains(expected), "{}", output.stderr);
+    }
+}

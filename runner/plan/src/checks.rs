@@ -4,6 +4,7 @@ use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::node_name;
 use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{Call, FlagChange, ROLL, ROTATE_KEY, Release, Roll, Setup, check_step};
+use keyquake_systems::SystemError;
 
 use crate::{Encryption, Plan, names};
 
@@ -36,6 +37,16 @@ impl Plan {
                 "{}: there is no key to rotate; add encryption = \"storage\" to [cluster]",
                 refused()
             );
+        }
+        let name = self.cluster.system.as_str();
+        if !self.cluster.bugs.is_empty() && !system.is_built_in() {
+            return Err(SystemError::NoBugs(name).into());
+        }
+        if self.cluster.snapshot_every.is_some() && !system.takes_snapshots() {
+            return Err(SystemError::NoSnapshots(name).into());
+        }
+        if level != Encryption::Off && !system.has_encryption() {
+            return Err(SystemError::NoEncryption(name).into());
         }
         // Only the releases of the reference store are known here.
         if system.is_built_in() {

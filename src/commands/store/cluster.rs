@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{Cluster, Network, NetworkKind, NodeSpec, ProcessRuntime};
+use keyquake_runner::START_TIMEOUT;
 use keyquake_systems::{Canary, Programs, System, SystemName, SystemOptions, system_of};
 use keyquake_workloads::Connect;
-
-use super::STARTUP_TIMEOUT;
 
 const GRACE: Duration = Duration::from_millis(500);
 
@@ -27,6 +26,7 @@ impl TestCluster {
         name: SystemName,
         binaries: &Programs,
         nodes: u16,
+        options: &SystemOptions,
     ) -> anyhow::Result<TestCluster> {
         let dir = std::env::temp_dir();
         let dir = dir.join(format!("keyquake-store-{}-{nodes}", std::process::id()));
@@ -34,7 +34,7 @@ impl TestCluster {
         let network = NetworkKind::Loopback {
             why: "a store check does not need partitions".to_owned(),
         };
-        let specs = system.prepare(nodes, &dir, &network, &SystemOptions::default())?;
+        let specs = system.prepare(nodes, &dir, &network, options)?;
         let journal = Arc::new(Journal::open(&dir.join("journal"), "check")?);
         let network = Arc::new(Network::build(&network, nodes).await?);
         let runtime = ProcessRuntime::new(network.clone(), journal.marker(), Instant::now())?;
@@ -57,7 +57,7 @@ impl TestCluster {
 
     /// Waits until the cluster serves requests, and returns its leader.
     pub async fn serves(&self) -> anyhow::Result<u16> {
-        let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         let exited =
             futures_util::future::select_all(self.specs.iter().map(|spec| {
                 Box::pin(async move { (spec, self.cluster.wait_exit(spec.index).await) })

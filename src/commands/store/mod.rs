@@ -2,16 +2,17 @@
 
 mod cluster;
 mod operations;
+mod plans;
 mod writes;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use keyquake_runner::with_causes;
-use keyquake_systems::{Programs, SystemName};
+use keyquake_systems::{Programs, SystemName, SystemOptions, system};
 use keyquake_workloads::Protocol;
 
 use self::cluster::TestCluster;
@@ -22,8 +23,6 @@ const TEMPLATE: &str = include_str!("template.toml");
 /// The file name of the adapter that the template refers to.
 const ADAPTER_NAME: &str = "adapter.py";
 const ADAPTER: &str = include_str!("../../../examples/adapters/etcd.py");
-/// The time limit for a cluster to start serving.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn store(args: StoreArgs) -> Result<Done, Failure> {
     match args.command {
@@ -76,14 +75,64 @@ fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// Tests each operation and a kill on a single node, and then starts three nodes.
+/// Tests each operation and a kill on a single node, and then starts three nodes in each configuration.
 async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> {
-    let one = TestCluster::start(name, binaries, 1).await?;
+    let started = Instant::now();
+    plans::check(name)?;
+    passed(started, "`keyquake run` can generate plans for the store");
+    let plain = SystemOptions::default();
+    let one = TestCluster::start(name, binaries, 1, &plain).await?;
     let checked = try_one(&one).await;
     one.end(checked).await?;
-    let three = TestCluster::start(name, binaries, 3).await?;
+    let three = TestCluster::start(name, binaries, 3, &plain).await?;
     let checked = try_three(&three).await;
-    three.end(checked).await
+    three.end(checked).await?;
+    let store = system(name);
+    for variant in store.variants() {
+        let varied = name.with_variant(&variant).unwrap_or(name);
+        let setting = format!("the variant `{variant}`");
+        try_configuration(varied, binaries, &plain, &setting).await?;
+    }
+    // The stores with a rollout are not defined by a file, and need key files that only a run creates.
+    if store.has_encryption() && !store.has_rollout() {
+        let encrypted = SystemOptions {
+            encryption: true,
+            ..plain
+        };
+        try_configuration(name, binaries, &encrypted, "encryption").await?;
+    }
+    Ok(())
+}
+
+/// Checks that three nodes serve with a setting that a plan can select.
+async fn try_configuration(
+    name: SystemName,
+    binaries: &Programs,
+    options: &SystemOptions,
+    setting: &str,
+) -> anyhow::Result<()> {
+    let started = Instant::now();
+    let failed = || format!("check failed with {setting}");
+    let three = TestCluster::start(name, binaries, 3, options)
+        .await
+        .with_context(failed)?;
+    let mut checked = three.serves().await.map(drop);
+    if options.encryption {
+        checked = checked.and_then(|()| check_key(&three));
+    }
+    three.end(checked).await.with_context(failed)?;
+    passed(started, &format!("n1 to n3 start together with {setting}"));
+    Ok(())
+}
+
+/// Checks that a node's key can be rotated, which an encrypted run does by default.
+fn check_key(three: &TestCluster) -> anyhow::Result<()> {
+    let maintenance = three.system.maintenance(&three.specs);
+    ensure!(
+        maintenance.is_none_or(|store| store.with_next_key(&three.specs[0]).is_ok()),
+        "the key cannot be rotated; use {{key}} in [encryption], and {{encryption}} in the command or in [files]"
+    );
+    Ok(())
 }
 
 async fn try_one(one: &TestCluster) -> anyhow::Result<()> {

@@ -1,0 +1,58 @@
+//! Checks that `keyquake run` can generate plans for a store.
+
+use anyhow::Context;
+use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
+use keyquake_plan::{ClusterPlan, Plan, Programs};
+use keyquake_systems::{SystemName, system};
+
+/// The number of seeds to try. The seed selects the workloads.
+const SEEDS: u64 = 4;
+
+/// Generates and validates default plans for the store and for each of its variants.
+pub(super) fn check(name: SystemName) -> anyhow::Result<()> {
+    check_default_plans(name).context("`keyquake run` would reject the store")?;
+    for variant in system(name).variants() {
+        check_default_plans(name.with_variant(&variant).unwrap_or(name))
+            .with_context(|| format!("`keyquake run` would reject the variant `{variant}`"))?;
+    }
+    Ok(())
+}
+
+fn check_default_plans(name: SystemName) -> anyhow::Result<()> {
+    let host = HostCapabilities {
+        network: None,
+        power: true,
+    };
+    for seed in 0..SEEDS {
+        let options = PlanOptions {
+            seed: Some(seed),
+            time: None,
+            cluster: ClusterPlan::new(name, 3),
+            release: Vec::new(),
+            workload: Vec::new(),
+            faults: Vec::new(),
+            without: Vec::new(),
+            rate: None,
+            clients: None,
+            protocol: None,
+            target: None,
+            cas: false,
+        };
+        let generated = generate::plan(&options, &Programs::default(), host)?;
+        // The plan of a run embeds the store file, and must be readable for a replay.
+        Plan::parse(&generated.plan.to_toml()?)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn built_in_stores_and_variants_have_valid_plans() {
+        for name in SystemName::all() {
+            check(name).unwrap();
+        }
+    }
+}
