@@ -24,6 +24,19 @@ struct Call {
     /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
+    /// Whether a request only counts as sent once it has been written, so that even a fault without delay follows it.
+    is_written: bool,
+}
+
+impl Call {
+    /// Checks whether a trigger waits for this delay by blocking instead of using the timer.
+    fn blocks_for(&self, after: Duration) -> bool {
+        if self.is_written {
+            after <= TIMER_TICK
+        } else {
+            !after.is_zero() && after < TIMER_TICK
+        }
+    }
 }
 
 /// The state of a call, updated by its sender and read by the faults that are to hit it. Clones share the state.
@@ -36,6 +49,7 @@ impl Default for InFlight {
             state: State::Idle,
             out: 0,
             first_sent: None,
+            is_written: false,
         };
         Self(Arc::new(watch::channel(call).0))
     }
@@ -64,6 +78,21 @@ impl InFlight {
         });
     }
 
+    /// Runs `request`, which is in flight from when `written` completes until it returns. A trigger with a delay of up
+    /// to 1 ms cannot miss it.
+    pub async fn track<F: Future>(&self, request: F, written: impl Future) -> F::Output {
+        let announce = async {
+            written.await;
+            self.0.send_modify(|call| call.is_written = true);
+            self.sent();
+            // Let the triggers see the request in flight, even if its response has already arrived.
+            tokio::task::yield_now().await;
+        };
+        let (response, ()) = tokio::join!(biased; request, announce);
+        self.mark_completed();
+        response
+    }
+
     /// Records that the call will not be sent again.
     pub fn over(&self) {
         self.0.send_modify(|call| call.state = State::Over);
@@ -89,7 +118,7 @@ impl InFlight {
             match call.state {
                 // The timer would round this delay up, and on a busy host it fires later than a fast response
                 // arrives. Blocking is precise, and the caller shares this task, so it cannot read the response first.
-                State::Sent(sent) if !after.is_zero() && after < TIMER_TICK => {
+                State::Sent(sent) if call.blocks_for(after) => {
                     std::thread::sleep(after.saturating_sub(sent.elapsed()));
                     return Ok(sent);
                 }
@@ -147,6 +176,19 @@ mod tests {
         };
         let ((), sent) = tokio::join!(biased; call, flight.reach(delay));
         assert!(sent.unwrap().elapsed() >= delay);
+    }
+
+    #[tokio::test]
+    async fn a_delay_of_up_to_one_tick_cannot_miss_a_tracked_request() {
+        for delay in [Duration::ZERO, TIMER_TICK / 2, TIMER_TICK] {
+            let flight = InFlight::default();
+            let call = async {
+                flight.track(async {}, async {}).await;
+                flight.over();
+            };
+            let ((), sent) = tokio::join!(biased; call, flight.reach(delay));
+            assert!(sent.unwrap().elapsed() >= delay);
+        }
     }
 
     #[tokio::test]

@@ -75,9 +75,9 @@ pub struct FaultKind {
     /// Validates these fields against the target.
     #[serde(skip)]
     pub check_details: fn(&Table, &Target) -> Result<(), String>,
-    /// Whether the `call` field names a call that triggers can wait for.
+    /// The field that names the step's call, if triggers can wait for that call.
     #[serde(skip)]
-    pub calls: bool,
+    pub call_field: Option<&'static str>,
 }
 
 /// How a fault separates a node from the cluster.
@@ -115,7 +115,7 @@ impl FaultKind {
         fields: &[],
         describe: |_| Ok(String::new()),
         check_details: |_, _| Ok(()),
-        calls: false,
+        call_field: None,
     };
 
     /// The defaults for a step.

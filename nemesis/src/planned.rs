@@ -80,12 +80,9 @@ impl PlannedFault {
         (self.kind.describe)(&self.details).is_ok_and(|options| !options.is_empty())
     }
 
-    /// Returns the call that a step sends.
+    /// Returns the name by which triggers refer to the call or task that a step sends.
     pub fn call(&self) -> Option<&str> {
-        self.details
-            .get("call")
-            .filter(|_| self.kind.calls)?
-            .as_str()
+        self.details.get(self.kind.call_field?)?.as_str()
     }
 
     /// Checks whether the fault terminates a node when it performs a given file operation.

@@ -170,7 +170,7 @@ fn names(nodes: &[u16]) -> String {
 
 /// Returns how far into a call a fault was injected, with a leading space.
 fn timing(step: &PlannedFault, after_trigger: Option<Duration>) -> Option<String> {
-    let Trigger::During(call) = step.when.as_ref()?.trigger else {
+    let Trigger::During(call) = &step.when.as_ref()?.trigger else {
         return None;
     };
     let millis = after_trigger?.as_secs_f64() * 1e3;

@@ -168,11 +168,29 @@ faults = [
 fn during_trigger_refers_to_preceding_call() {
     let schedule = parse(ONE_LINE_EACH).unwrap();
     let when = schedule[1].when.as_ref().unwrap();
-    assert_eq!(when.trigger, Trigger::During("rotate-storage"));
+    assert_eq!(when.trigger, Trigger::During("rotate-storage".to_owned()));
     assert_eq!(schedule[1].at, Duration::from_millis(5));
     assert_eq!(validate(&schedule, 3, 0).unwrap(), Duration::from_secs(5));
     let written = to_toml(&schedule);
     assert_eq!(parse(&written).unwrap(), schedule, "{written}");
+}
+
+const DURING_TASK: &str = r#"
+faults = [
+  { at = "5s", fault = "task", name = "defragment", target = "n2" },
+  { when = { during = "defragment" }, after = "2ms", for = "1s", fault = "kill", target = "n2" },
+]
+"#;
+
+#[test]
+fn during_trigger_refers_to_preceding_task() {
+    let schedule = parse(DURING_TASK).unwrap();
+    validate(&schedule, 3, 0).unwrap();
+    assert!(may_be_hit(&schedule, 0));
+    assert_eq!(parse(&to_toml(&schedule)).unwrap(), schedule);
+    let other_task = with(DURING_TASK, "name = \"defragment\"", "name = \"compact\"");
+    let error = parse(&other_task).unwrap_err().to_string();
+    assert!(error.contains("unknown call `defragment`"), "{error}");
 }
 
 const TRIGGERS: &str = r#"
@@ -218,7 +236,7 @@ fn triggers_round_trip() {
             (Trigger::Operations(500), Some(4)),
             (log, None),
             (between, None),
-            (Trigger::During("rotate-storage"), None),
+            (Trigger::During("rotate-storage".to_owned()), None),
             (response_trigger, Some(15)),
         ]
     );
@@ -324,7 +342,7 @@ fn rejects_invalid_triggers_with_line_number() {
 #[test]
 fn rejects_triggers_that_cannot_fire() {
     let expected =
-        "so it must follow the `admin` step that sends this call, with no `at` entry in between";
+        "so it must follow the `admin` or `task` step that sends it, with no `at` entry in between";
     let cases = [
         (
             with(ONE_LINE_EACH, "during = \"rotate-storage\"", "during = \"rotate-raft\""),

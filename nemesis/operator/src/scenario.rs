@@ -204,7 +204,7 @@ impl Script {
             // A delay below 1 ms does not use the timer, so a fast response cannot make the trigger miss.
             at: Duration::from_micros(500 + 100 * self.rng.below(5)),
             when: Some(When {
-                trigger: Trigger::During(call.as_str()),
+                trigger: Trigger::During(call.as_str().to_owned()),
                 within: None,
             }),
             ..PlannedFault::held(0, downtime, &KILL, target)

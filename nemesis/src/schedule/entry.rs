@@ -44,14 +44,15 @@ impl<'de> Visitor<'de> for Entries<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
         let mut schedule = Vec::new();
-        while let Some(entry) = entries.next_element_seed(OneEntry(self.0))? {
+        while let Some(entry) = entries.next_element_seed(OneEntry(self.0, &schedule))? {
             schedule.push(entry);
         }
         Ok(schedule)
     }
 }
 
-struct OneEntry<'a>(&'a Catalogue);
+/// Parses the entry that follows the given entries.
+struct OneEntry<'a>(&'a Catalogue, &'a [PlannedFault]);
 
 impl<'de> DeserializeSeed<'de> for OneEntry<'_> {
     type Value = PlannedFault;
@@ -69,7 +70,7 @@ impl<'de> Visitor<'de> for OneEntry<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let catalogue = self.0;
+        let Self(catalogue, earlier) = self;
         let mut entry = Entry::default();
         while let Some(key) = map.next_key_seed(read(|key: String| known(catalogue, key)))? {
             match key.as_str() {
@@ -80,7 +81,7 @@ impl<'de> Visitor<'de> for OneEntry<'_> {
                 "until" => entry.until = Some(map.next_value()?),
                 "target" => entry.target = Some(map.next_value()?),
                 "when" => {
-                    let trigger = read(|written: WrittenTrigger| written.read(catalogue));
+                    let trigger = read(|written: WrittenTrigger| written.read(catalogue, earlier));
                     entry.when = Some(map.next_value_seed(trigger)?);
                 }
                 "fault" => {

@@ -109,8 +109,8 @@ fn check_trigger(
         && call_of.is_none()
     {
         return Err(format!(
-            "its trigger refers to `{call}`, so it must follow the `admin` step that sends this call, with no `at` \
-             entry in between"
+            "its trigger refers to `{call}`, so it must follow the `admin` or `task` step that sends it, with no \
+             `at` entry in between"
         ));
     }
     if let (Trigger::Between { .. }, 0..2) = (trigger, nodes) {

@@ -4,6 +4,7 @@ use keyquake_cluster::{StepPattern, node_name};
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::{CallKind, Catalogue};
+use crate::planned::PlannedFault;
 use crate::target::position;
 use crate::trigger::Trigger;
 
@@ -33,12 +34,22 @@ pub(super) struct WrittenTrigger {
 }
 
 impl WrittenTrigger {
-    /// Converts the fields into a trigger, resolving calls and queries in the catalogue.
-    pub(super) fn read(self, catalogue: &Catalogue) -> Result<Trigger, String> {
+    /// Converts the fields into a trigger, resolving calls and queries in the catalogue. The catalogue does not
+    /// know the tasks of a store, so `during` may also name the task of an `earlier` entry.
+    pub(super) fn read(
+        self,
+        catalogue: &Catalogue,
+        earlier: &[PlannedFault],
+    ) -> Result<Trigger, String> {
         let node = self.node.as_deref().map(position).transpose()?;
         let during = self.during.map(|name| {
-            let call = call(catalogue, &name)?;
-            Ok(Trigger::During(call.name))
+            let is_sent = |entry: &PlannedFault| entry.call() == Some(name.as_str());
+            if !earlier.iter().rev().any(is_sent) {
+                call(catalogue, &name).map_err(|error| {
+                    format!("{error}, or the `name` of the preceding `task` step")
+                })?;
+            }
+            Ok(Trigger::During(name))
         });
         let between = self.between.map(|name| between(catalogue, &name));
         let operations = self.operations.map(|count| match count {
@@ -158,7 +169,7 @@ impl From<&Trigger> for WrittenTrigger {
         };
         match trigger {
             Trigger::During(call) => WrittenTrigger {
-                during: Some((*call).to_owned()),
+                during: Some(call.clone()),
                 ..written
             },
             Trigger::Between { call, .. } => WrittenTrigger {

@@ -21,7 +21,7 @@ pub(crate) struct ArmedTrigger<'a> {
 }
 
 enum Kind<'a> {
-    During(InFlight, &'static str),
+    During(InFlight, &'a str),
     Between(Between<'a>),
     Operations {
         wanted: u64,

@@ -28,8 +28,8 @@ pub struct When {
 /// An event in a run. The calls and queries are defined by a [`Catalogue`](crate::Catalogue).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trigger {
-    /// `{ during = "CALL" }`: the call has been sent, and its response has not arrived.
-    During(&'static str),
+    /// `{ during = "CALL" }`: the call or task has been sent, and its response has not arrived.
+    During(String),
     /// `{ between = "CALL" }`: one member reports the result of the call, and another does not yet.
     Between {
         call: &'static str,
@@ -102,9 +102,10 @@ impl When {
 
 impl Trigger {
     /// Returns the call to which the trigger refers. That call must precede the trigger in the plan.
-    pub(crate) fn call(&self) -> Option<&'static str> {
+    pub(crate) fn call(&self) -> Option<&str> {
         match self {
-            Trigger::During(call) | Trigger::Between { call, .. } => Some(call),
+            Trigger::During(call) => Some(call.as_str()),
+            Trigger::Between { call, .. } => Some(*call),
             _ => None,
         }
     }

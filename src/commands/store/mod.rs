@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, anyhow, ensure};
+use keyquake_operator::InFlight;
 use keyquake_runner::with_causes;
 use keyquake_systems::{Programs, SystemName, SystemOptions, system};
 use keyquake_workloads::Protocol;
@@ -164,9 +165,10 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
     let Some(maintenance) = three.system.maintenance(&three.specs) else {
         return Ok(());
     };
+    let flight = InFlight::default();
     for task in maintenance.tasks() {
         let started = Instant::now();
-        let done = maintenance.perform(task, &three.specs[usize::from(leader)]);
+        let done = maintenance.perform(task, &three.specs[usize::from(leader)], &flight);
         let done = done.await.map_err(|error| anyhow!(error));
         done.with_context(|| format!("the task `{task}` failed on {name}"))?;
         passed(started, &format!("the task `{task}` succeeds on {name}"));

@@ -3,11 +3,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
 use keyquake_cluster::NodeSpec;
 use keyquake_workloads::ClientError;
 use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::Value as Json;
+use tokio::sync::oneshot;
 
 use super::command;
 use super::file::{NodeQuery, Pairs, StoreFile};
@@ -27,11 +30,26 @@ pub(super) async fn ask(
     names: &Names,
     within: Duration,
 ) -> Result<Json, ClientError> {
+    ask_notifying(query, file, first_port, node, names, within, None).await
+}
+
+/// Like [`ask`], and drops `sending` when the request is written to its connection or has failed.
+pub(super) async fn ask_notifying(
+    query: &NodeQuery,
+    file: &StoreFile,
+    first_port: &str,
+    node: &NodeSpec,
+    names: &Names,
+    within: Duration,
+    sending: Option<oneshot::Sender<()>>,
+) -> Result<Json, ClientError> {
     if let Some(argv) = &query.command {
         let argv = argv
             .iter()
             .map(|arg| filled(arg, names))
             .collect::<Result<Vec<_>, _>>()?;
+        // The process starts before this function first yields.
+        drop(sending);
         let output = command::run(&argv, file.working_dir(), within.max(COMMAND_TIMEOUT_MIN))
             .await
             .map_err(|error| Rejected("unknown").with(error))?;
@@ -39,10 +57,10 @@ pub(super) async fn ask(
     }
     let pending = async {
         match (&query.url, &query.redis) {
-            (Some(url), _) => over_http(&filled(url, names)?, query, names, within).await,
+            (Some(url), _) => over_http(&filled(url, names)?, query, names, within, sending).await,
             (None, Some(args)) => {
                 let port = query.port.as_deref().unwrap_or(first_port);
-                over_redis(addresses::of(node, port), args).await
+                over_redis(addresses::of(node, port), args, sending).await
             }
             (None, None) => Err(Unsupported.with("the request has neither `url` nor `redis`")),
         }
@@ -69,11 +87,12 @@ async fn over_http(
     query: &NodeQuery,
     names: &Names,
     within: Duration,
+    sending: Option<oneshot::Sender<()>>,
 ) -> Result<Json, ClientError> {
     let client = http::client(within);
     let request = match &query.send {
-        Some(body) => client.post(url).body(filled(body, names)?),
-        None => client.get(url),
+        Some(text) => client.post(url).body(body(filled(text, names)?, sending)),
+        None => client.get(url).body(body(String::new(), sending)),
     };
     let response = request.send().await.map_err(http::error)?;
     let status = response.status();
@@ -86,9 +105,27 @@ async fn over_http(
     Ok(serde_json::from_str(&text).unwrap_or(Json::String(text)))
 }
 
-async fn over_redis(address: SocketAddr, args: &[String]) -> Result<Json, ClientError> {
+/// Returns a request body that owns `sending`. reqwest has no hook for the end of a request, but it drops a streamed
+/// body when it writes the request. `map_err` is used because it preserves the content length.
+fn body(text: String, sending: Option<oneshot::Sender<()>>) -> reqwest::Body {
+    let Some(sending) = sending else {
+        return text.into();
+    };
+    reqwest::Body::wrap(Full::new(Bytes::from(text)).map_err(move |error| {
+        let _ = &sending;
+        error
+    }))
+}
+
+async fn over_redis(
+    address: SocketAddr,
+    args: &[String],
+    sending: Option<oneshot::Sender<()>>,
+) -> Result<Json, ClientError> {
     let command = args.iter().fold(Command::default(), Command::arg);
     let mut connection = Connection::open(address).await?;
+    // The command is written in this poll, before the receiver can run.
+    drop(sending);
     json(&connection.command(command).await?)
 }
 
@@ -170,6 +207,30 @@ mod tests {
         assert_eq!(
             (found("/members/127.0.0.1/ID"), found("/members/2382/ID")),
             (None, None)
+        );
+    }
+
+    #[tokio::test]
+    async fn notifies_after_the_request_and_before_the_response() {
+        use tokio::io::AsyncReadExt;
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let (sending, written) = oneshot::channel();
+        let request = http::client(Duration::from_secs(60)).post(url);
+        let request = request.body(body("{}".to_owned(), Some(sending)));
+        tokio::select! {
+            response = request.send() => panic!("nothing responds, but got {response:?}"),
+            _ = written => {}
+        }
+        // The request has been cancelled, so the server receives only what was already written.
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut bytes = [0; 1024];
+        let length = stream.read(&mut bytes).await.unwrap();
+        let text = String::from_utf8_lossy(&bytes[..length]);
+        assert!(
+            text.contains("content-length: 2\r\n") && text.ends_with("{}"),
+            "{text}"
         );
     }
 

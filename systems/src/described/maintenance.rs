@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
-use keyquake_operator::{Maintenance, MemberRequests};
+use keyquake_operator::{InFlight, Maintenance, MemberRequests};
+use tokio::sync::oneshot;
 
-use super::ask::{ask, part};
+use super::ask::{ask, ask_notifying, part};
 use super::command;
 use super::file::{Lookup, StoreFile, Task};
 use super::launch::launch;
@@ -99,27 +100,31 @@ impl FileMaintenance {
         Ok(found.collect())
     }
 
-    /// Runs a task and returns its response.
+    /// Runs a task and returns its response. `flight` tracks the request or command, but not the lookup.
     pub async fn run_task(
         &self,
         task: &Task,
         node: &NodeSpec,
         mut names: Names,
+        flight: &InFlight,
     ) -> Result<String, String> {
         if let Some(first) = &task.first {
             names.extend(self.look_up(first, node, &names).await??);
         }
         if let Some(query) = &task.ask {
-            let response = ask(
+            let (sending, written) = oneshot::channel();
+            let port = &self.file.ports[0];
+            let request = ask_notifying(
                 query,
                 self.file,
-                &self.file.ports[0],
+                port,
                 node,
                 &names,
                 TASK_TIMEOUT,
-            )
-            .await
-            .map_err(|error| error.text)?;
+                Some(sending),
+            );
+            let response = flight.track(request, written).await;
+            let response = response.map_err(|error| error.text)?;
             return Ok(shortened(response.to_string()));
         }
         let argv: Result<Vec<_>, _> = task
@@ -129,7 +134,13 @@ impl FileMaintenance {
             .map(|arg| fill(arg, &names))
             .collect();
         let argv = argv.map_err(unknown)?;
-        command::run(&argv, self.file.working_dir(), TASK_TIMEOUT).await
+        // The first poll starts the process, so there is no later write to wait for.
+        flight
+            .track(
+                command::run(&argv, self.file.working_dir(), TASK_TIMEOUT),
+                async {},
+            )
+            .await
     }
 }
 
@@ -168,10 +179,15 @@ impl Maintenance for FileMaintenance {
         self.file.tasks.keys().map(String::as_str).collect()
     }
 
-    async fn perform(&self, task: &str, node: &NodeSpec) -> Result<String, String> {
+    async fn perform(
+        &self,
+        task: &str,
+        node: &NodeSpec,
+        flight: &InFlight,
+    ) -> Result<String, String> {
         let known = self.file.tasks.get(task);
         let task = known.ok_or_else(|| format!("the store file has no task `{task}`"))?;
-        self.run_task(task, node, self.names(node)?).await
+        self.run_task(task, node, self.names(node)?, flight).await
     }
 
     fn membership(&self) -> Option<&dyn MemberRequests> {

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
-use keyquake_operator::{MemberChange, MemberRequests};
+use keyquake_operator::{InFlight, MemberChange, MemberRequests};
 
 use super::file::{Members, Task};
 use super::maintenance::{FileMaintenance, unknown};
@@ -49,7 +49,8 @@ impl MemberRequests for FileMaintenance {
         // The lookup only yields placeholders, such as the member ID, for an existing member.
         let found = self.look_up(&self.changes()?.find, node, &names).await?;
         names.extend(found.unwrap_or_default());
-        self.run_task(task, node, names).await.map(drop)
+        let flight = InFlight::default();
+        self.run_task(task, node, names, &flight).await.map(drop)
     }
 
     async fn is_member(&self, node: &NodeSpec, target: &NodeSpec) -> Result<bool, String> {

@@ -13,7 +13,7 @@ use crate::steps::{ADMIN, MEMBER, ROLL, SAVE, TRANSFER};
 pub(super) fn fault_during(call: Call, hold: u64, kind: &'static FaultKind) -> PlannedFault {
     PlannedFault {
         when: Some(When {
-            trigger: Trigger::During(call.as_str()),
+            trigger: Trigger::During(call.as_str().to_owned()),
             within: None,
         }),
         ..PlannedFault::held(0, hold, kind, Target::Leader)

@@ -30,8 +30,14 @@ pub trait Maintenance: Send + Sync {
     /// Returns the names of the tasks in the store file, such as `compact`.
     fn tasks(&self) -> Vec<&str>;
 
-    /// Runs a task on a node and returns the response.
-    async fn perform(&self, task: &str, node: &NodeSpec) -> Result<String, String>;
+    /// Runs a task on a node and returns the response. `flight` tracks the task's own request or command, but not the
+    /// lookup that precedes it.
+    async fn perform(
+        &self,
+        task: &str,
+        node: &NodeSpec,
+        flight: &InFlight,
+    ) -> Result<String, String>;
 
     /// Returns the membership requests, or `None` if the store does not support membership changes.
     fn membership(&self) -> Option<&dyn MemberRequests> {
@@ -61,11 +67,11 @@ impl Supervisor for Maintained<'_> {
         &self,
         planned: &PlannedFault,
         nodes: Vec<u16>,
-        _: Option<&InFlight>,
+        flight: Option<&InFlight>,
     ) -> Result<Box<dyn Fault + '_>, String> {
         check_step(planned, Some(self.maintenance))?;
         match planned.kind {
-            kind if kind == &TASK => task::make(self.maintenance, planned, nodes),
+            kind if kind == &TASK => task::make(self.maintenance, planned, nodes, flight),
             _ if Member::of(planned).is_some() => {
                 member::make(self.maintenance.membership(), self.rollout, planned, &nodes)
             }

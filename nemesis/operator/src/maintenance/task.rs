@@ -1,7 +1,7 @@
 //! The `task` step: runs a task from the store file, such as a compaction, on nodes. It is not undone.
 
 use async_trait::async_trait;
-use keyquake_nemesis::{Context, Fault, FaultKind, Field, PlannedFault};
+use keyquake_nemesis::{Context, Fault, FaultKind, Field, InFlight, PlannedFault};
 use toml::Table;
 
 use super::Maintenance;
@@ -14,6 +14,7 @@ pub static TASK: FaultKind = FaultKind {
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],
     describe: |details| name(details).map(str::to_owned),
+    call_field: Some("name"),
     ..FaultKind::STEP
 };
 
@@ -42,17 +43,20 @@ struct Task<'a> {
     maintenance: &'a dyn Maintenance,
     name: String,
     nodes: Vec<u16>,
+    flight: InFlight,
 }
 
 pub(super) fn make<'a>(
     maintenance: &'a dyn Maintenance,
     planned: &PlannedFault,
     nodes: Vec<u16>,
+    flight: Option<&InFlight>,
 ) -> Result<Box<dyn Fault + 'a>, String> {
     Ok(Box::new(Task {
         maintenance,
         name: name(&planned.details)?.to_owned(),
         nodes,
+        flight: flight.cloned().unwrap_or_default(),
     }))
 }
 
@@ -73,7 +77,7 @@ impl Fault for Task<'_> {
                 .map_err(|error| error.to_string())?;
             let response = self
                 .maintenance
-                .perform(task, &spec)
+                .perform(task, &spec, &self.flight)
                 .await
                 .map_err(|error| format!("`{task}` failed on {id}: {error}"))?;
             seen.push(format!("{id} responded to `{task}`: {response}"));

@@ -43,7 +43,7 @@ pub static ADMIN: FaultKind = FaultKind {
         EXPECT,
     ],
     describe: CallRequest::describe,
-    calls: true,
+    call_field: Some("call"),
     ..FaultKind::STEP
 };
 

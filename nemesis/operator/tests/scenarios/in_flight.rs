@@ -29,7 +29,7 @@ fn rotation_under_fire(mock: MockOperator<'static>) -> (Arc<Records>, Vec<bool>)
             admin(call),
             PlannedFault {
                 at: AFTER,
-                when: when(Trigger::During(call.as_str())),
+                when: when(Trigger::During(call.as_str().to_owned())),
                 ..fault(&KILL, Target::Leader, 100)
             },
         ];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NetworkMode, NodeSpec, enter_own_network};
 use keyquake_nemesis::{FaultStep, PlannedFault, Target};
-use keyquake_operator::{Call, Maintained, Maintenance, ROTATE_KEY, Rollout, TASK};
+use keyquake_operator::{Call, InFlight, Maintained, Maintenance, ROTATE_KEY, Rollout, TASK};
 
 use crate::actors::{
     BLIND, BROKEN, HELD, INEFFECTIVE, RELEASE, Records, fault, log_since_start, perform_supervised,
@@ -33,7 +33,7 @@ impl Maintenance for NextKey {
         vec!["compact", "shrink"]
     }
 
-    async fn perform(&self, task: &str, node: &NodeSpec) -> Result<String, String> {
+    async fn perform(&self, task: &str, node: &NodeSpec, _: &InFlight) -> Result<String, String> {
         match task {
             "compact" => Ok(format!("{} is smaller", node.id)),
             _ => Err("it is as small as can be".to_owned()),

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use keyquake_cluster::{NetworkMode, NodeSpec, enter_own_network};
 use keyquake_nemesis::{FaultStep, Target};
 use keyquake_operator::{
-    MEMBER, Maintained, Maintenance, MemberChange, MemberRequests, Rollout, planned,
+    InFlight, MEMBER, Maintained, Maintenance, MemberChange, MemberRequests, Rollout, planned,
 };
 
 use crate::actors::{
@@ -37,7 +37,7 @@ impl Maintenance for Members {
         Vec::new()
     }
 
-    async fn perform(&self, _: &str, _: &NodeSpec) -> Result<String, String> {
+    async fn perform(&self, _: &str, _: &NodeSpec, _: &InFlight) -> Result<String, String> {
         Err("there are no tasks".to_owned())
     }
 

@@ -40,7 +40,7 @@ fn run_schedule(
 
 fn during(call: Call, planned: PlannedFault) -> PlannedFault {
     PlannedFault {
-        when: when(Trigger::During(call.as_str())),
+        when: when(Trigger::During(call.as_str().to_owned())),
         ..planned
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, Target};
-use keyquake_operator::{MEMBER, Member, ROLL, Roll, SAVE, TRANSFER};
+use keyquake_operator::{MEMBER, Member, ROLL, Roll, SAVE, TASK, TRANSFER};
 
 use crate::{Encryption, Plan};
 
@@ -75,9 +75,10 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
     for planned in &plan.faults {
         let (hit, leader) = nodes_hit(planned, nodes);
         let kind = planned.kind;
+        let call = planned.call().filter(|_| kind != &TASK);
         if kind.step {
             events.steps_in_faults += f64::from(u8::from(planned.at < fault_until));
-            if planned.call().is_some_and(changes_keys) && planned.at < away.0 {
+            if call.is_some_and(changes_keys) && planned.at < away.0 {
                 events.keys_by_snapshot += away.1;
             }
         } else if planned.when.is_some() {
@@ -86,7 +87,7 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
         } else {
             fault_until = planned.at + planned.hold;
         }
-        has_keys |= planned.call() == Some("bootstrap");
+        has_keys |= call == Some("bootstrap");
         let restarts = match kind {
             _ if kind == &ROLL => hit,
             _ if kind == &SAVE && !planned.details.contains_key("live") => hit,
