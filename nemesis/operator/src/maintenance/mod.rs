@@ -2,6 +2,7 @@
 //! The rollout rules do not apply to these stores. Instead, a node must serve after every step.
 
 mod exit_log;
+mod interruption;
 mod member;
 mod rotate_key;
 mod task;

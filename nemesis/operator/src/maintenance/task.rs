@@ -5,12 +5,13 @@ use keyquake_nemesis::{Context, Fault, FaultKind, Field, InFlight, PlannedFault}
 use toml::Table;
 
 use super::Maintenance;
+use super::interruption::{self, Failure};
 
 pub static TASK: FaultKind = FaultKind {
     name: "task",
     does: "runs the task `name` from the store file, such as a compaction, on one node at a time",
     needs: "an entry in a plan, and a store file that defines the task",
-    proves: "each node responds to the task",
+    proves: "each node responds to the task, unless a fault affects that node, the leader or a majority",
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],
     describe: |details| name(details).map(str::to_owned),
@@ -44,6 +45,8 @@ struct Task<'a> {
     name: String,
     nodes: Vec<u16>,
     flight: InFlight,
+    /// Whether a fault interrupted the task on any node.
+    is_interrupted: bool,
 }
 
 pub(super) fn make<'a>(
@@ -57,6 +60,7 @@ pub(super) fn make<'a>(
         name: name(&planned.details)?.to_owned(),
         nodes,
         flight: flight.cloned().unwrap_or_default(),
+        is_interrupted: false,
     }))
 }
 
@@ -75,18 +79,32 @@ impl Fault for Task<'_> {
                 .spec(node)
                 .await
                 .map_err(|error| error.to_string())?;
-            let response = self
-                .maintenance
-                .perform(task, &spec, &self.flight)
-                .await
-                .map_err(|error| format!("`{task}` failed on {id}: {error}"))?;
-            seen.push(format!("{id} responded to `{task}`: {response}"));
+            let request = self.maintenance.perform(task, &spec, &self.flight);
+            let result = interruption::watch(context, node, request).await;
+            // A cancelled request does not report that it is no longer in flight.
+            self.flight.mark_completed();
+            match result {
+                Ok(response) => seen.push(format!("{id} responded to `{task}`: {response}")),
+                Err(Failure { error, faults }) => {
+                    let faults =
+                        faults.ok_or_else(|| format!("`{task}` failed on {id}: {error}"))?;
+                    seen.push(format!(
+                        "`{task}` on {id} was interrupted by {faults}: {error}"
+                    ));
+                    self.is_interrupted = true;
+                }
+            }
         }
         Ok(seen.join("; "))
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("the task completed".to_owned())
+        let result = if self.is_interrupted {
+            "the task may not have completed"
+        } else {
+            "the task completed"
+        };
+        Ok(result.to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {

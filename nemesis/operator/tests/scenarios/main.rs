@@ -57,6 +57,7 @@ const ANYWHERE: &[Scenario] = &[
     ),
     ("task_runs_on_each_node", maintenance::task_done),
     ("detects_failed_task", maintenance::task_failed),
+    ("a_kill_interrupts_a_task", maintenance::task_interrupted),
     ("rejects_unsupported_steps", maintenance::others_refused),
     ("a_member_is_replaced", members::replaced),
     (

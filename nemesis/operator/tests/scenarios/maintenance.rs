@@ -4,17 +4,19 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NetworkMode, NodeSpec, enter_own_network};
-use keyquake_nemesis::{FaultStep, PlannedFault, Target};
+use keyquake_nemesis::{FaultStep, KILL, PlannedFault, Target, Trigger};
 use keyquake_operator::{Call, InFlight, Maintained, Maintenance, ROTATE_KEY, Rollout, TASK};
 
 use crate::actors::{
     BLIND, BROKEN, HELD, INEFFECTIVE, RELEASE, Records, fault, log_since_start, perform_supervised,
     pid, serving,
 };
+use crate::in_flight::{evidence, when};
 use crate::operator::{admin, perform};
 use crate::stage::{Fixture, block_on};
 
-/// A mock store that passes its next key to nodes as a release name. Only its `compact` task succeeds.
+/// A mock store that passes its next key to nodes as a release name. Only its `compact` task succeeds, and
+/// `hang` never responds.
 struct NextKey(&'static str);
 
 #[async_trait]
@@ -30,12 +32,18 @@ impl Maintenance for NextKey {
     }
 
     fn tasks(&self) -> Vec<&str> {
-        vec!["compact", "shrink"]
+        vec!["compact", "hang", "shrink"]
     }
 
-    async fn perform(&self, task: &str, node: &NodeSpec, _: &InFlight) -> Result<String, String> {
+    async fn perform(
+        &self,
+        task: &str,
+        node: &NodeSpec,
+        flight: &InFlight,
+    ) -> Result<String, String> {
         match task {
             "compact" => Ok(format!("{} is smaller", node.id)),
+            "hang" => flight.track(std::future::pending(), async {}).await,
             _ => Err("it is as small as can be".to_owned()),
         }
     }
@@ -132,6 +140,34 @@ pub fn task_failed() {
         let evidence = records.evidence(FaultStep::Ineffective);
         let expected = "`shrink` failed on n3: it is as small as can be";
         assert_eq!(evidence, expected);
+        fixture.end().await;
+    });
+}
+
+pub fn task_interrupted() {
+    let kind = loopback();
+    block_on(async {
+        let fixture = serving(&kind, 3).await;
+        let supervisor = Maintained {
+            maintenance: &NextKey(""),
+            rollout: &Rollout::unmodelled(3, 0),
+        };
+        let schedule = [
+            PlannedFault {
+                target: Target::Nodes(vec![2]),
+                ..task("hang")
+            },
+            PlannedFault {
+                when: when(Trigger::During("hang".to_owned())),
+                ..fault(&KILL, Target::Nodes(vec![2]), 500)
+            },
+        ];
+        let (records, report) =
+            perform_supervised(&fixture, &supervisor, &*BLIND, &schedule, async {}).await;
+        assert!(report.faults.iter().all(|outcome| outcome.effective));
+        let seen = evidence(&records, 0, FaultStep::Effective);
+        let expected = "`hang` on n3 was interrupted by fault 2 (kill): no response within 2s";
+        assert!(seen.starts_with(expected), "{seen}");
         fixture.end().await;
     });
 }
