@@ -1,8 +1,10 @@
 //! The options of `keyquake crash-points`.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
+use clap::{Arg, Args, Command, Error, ValueEnum};
 use keyquake_campaigns::crash_points::kinds::{ClusterOperation, CrashKind};
 use keyquake_systems::SystemName;
 
@@ -11,8 +13,8 @@ use super::{ProgramArgs, ResultsArgs};
 
 #[derive(Args)]
 pub struct CrashPointsArgs {
-    /// The operation during which the node crashes
-    #[arg(value_enum)]
+    /// The operation during which the node crashes: a built-in operation, or a task of the store file
+    #[arg(value_parser = OperationParser)]
     pub operation: ClusterOperation,
     /// The node to crash (default: n1, or the joining node for `add-voter`)
     #[arg(long, value_name = "NODE")]
@@ -45,4 +47,28 @@ pub struct CrashPointsArgs {
     /// Print the crash points as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+/// Parses a built-in operation. Any other name is a task, which can only be checked once the store is known.
+#[derive(Clone)]
+struct OperationParser;
+
+impl TypedValueParser for OperationParser {
+    type Value = ClusterOperation;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        argument: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<ClusterOperation, Error> {
+        let name = NonEmptyStringValueParser::new().parse_ref(command, argument, value)?;
+        let built_in = ClusterOperation::from_str(&name, false);
+        Ok(built_in.unwrap_or(ClusterOperation::Task(name)))
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let built_in = ClusterOperation::value_variants().iter();
+        Some(Box::new(built_in.filter_map(ValueEnum::to_possible_value)))
+    }
 }

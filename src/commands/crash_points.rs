@@ -17,7 +17,7 @@ use crate::exit::{Done, Failure, input};
 /// Runs the remaining trials, and prints the results of all trials.
 pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let operation = CrashedOperation::new(
-        args.operation,
+        args.operation.clone(),
         args.node.as_deref(),
         args.system,
         args.plan.as_deref(),

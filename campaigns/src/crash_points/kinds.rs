@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 /// The operations that a crash can interrupt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ClusterOperation {
     /// Create the initial keys
     Bootstrap,
@@ -26,10 +26,16 @@ pub enum ClusterOperation {
     InstallSnapshot,
     /// Add a node
     AddVoter,
+    /// Run the task with this name from the store file
+    #[value(skip)]
+    Task(String),
 }
 
 impl fmt::Display for ClusterOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let ClusterOperation::Task(name) = self {
+            return f.write_str(name);
+        }
         let value = self.to_possible_value();
         f.write_str(value.as_ref().map_or("", |value| value.get_name()))
     }

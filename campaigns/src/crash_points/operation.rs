@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
 use keyquake_cluster::StepPattern;
 use keyquake_plan::Plan;
 use keyquake_plan::generate::UNNAMED_RELEASE;
@@ -52,6 +53,7 @@ impl CrashedOperation {
                 UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);
             }
         }
+        check_known(&operation, plan.cluster.system)?;
         if operation == ClusterOperation::RotateKey && cluster.is_none() {
             // Use a single node, because its peers would restore any data that it loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
@@ -66,7 +68,7 @@ impl CrashedOperation {
         };
         crashed
             .listing()
-            .with_context(|| format!("cannot run {operation}"))?;
+            .with_context(|| format!("cannot run {}", crashed.name))?;
         Ok(crashed)
     }
 
@@ -119,9 +121,40 @@ impl CrashedOperation {
     }
 }
 
+/// Rejects a name that is neither a built-in operation nor a task of the store.
+fn check_known(operation: &ClusterOperation, system: SystemName) -> anyhow::Result<()> {
+    let ClusterOperation::Task(name) = operation else {
+        return Ok(());
+    };
+    let built_in = ClusterOperation::value_variants().iter();
+    let mut known: Vec<String> = built_in.map(ToString::to_string).collect();
+    if let Some(maintenance) = keyquake_systems::system(system).maintenance(&[]) {
+        known.extend(maintenance.tasks().into_iter().map(str::to_owned));
+    }
+    ensure!(
+        known.contains(name),
+        "unknown operation `{name}` for {system}; expected one of {}",
+        known.join(", ")
+    );
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn takes_the_tasks_of_a_store_file() {
+        let prepare = |name: &str| {
+            let task = ClusterOperation::Task(name.to_owned());
+            CrashedOperation::new(task, Some("n2"), "etcd".parse().unwrap(), None, &[], None)
+        };
+        let plan = prepare("defragment").unwrap().listing().unwrap();
+        assert_eq!(plan.faults[0].title(), "task defragment");
+        assert_eq!(plan.faults[0].target.named(), [1]);
+        let error = prepare("defrag").err().unwrap().to_string();
+        assert!(error.contains("add-voter, compact, defragment"), "{error}");
+    }
 
     #[test]
     fn like_applies_only_to_power_loss() {

@@ -1,6 +1,7 @@
 //! Defines the cluster settings and plan entries for each operation.
 
 use keyquake_plan::{ClusterPlan, Encryption};
+use toml::Value;
 
 use super::kinds::ClusterOperation;
 
@@ -14,7 +15,7 @@ const SNAPSHOT_EVERY: u64 = 20;
 
 impl ClusterOperation {
     /// Returns the node that crashes by default.
-    pub(super) fn node(self) -> &'static str {
+    pub(super) fn node(&self) -> &'static str {
         match self {
             ClusterOperation::AddVoter => "n4",
             _ => "n1",
@@ -22,7 +23,7 @@ impl ClusterOperation {
     }
 
     /// Changes the cluster so that the operation is possible.
-    pub(super) fn prepare(self, cluster: &mut ClusterPlan) {
+    pub(super) fn prepare(&self, cluster: &mut ClusterPlan) {
         let has_levels = keyquake_systems::system(cluster.system).has_rollout();
         cluster.encryption = match (self, cluster.encryption) {
             (ClusterOperation::RotateKey, _) => Encryption::Storage,
@@ -43,7 +44,7 @@ impl ClusterOperation {
     }
 
     /// Returns how long the crash may wait for its step, measured from the start of the operation's entry.
-    pub(super) fn within(self) -> &'static str {
+    pub(super) fn within(&self) -> &'static str {
         match self {
             // The node is down for some time before it installs the snapshot.
             ClusterOperation::InstallSnapshot => "7s",
@@ -52,7 +53,7 @@ impl ClusterOperation {
     }
 
     /// Returns the plan entries that perform the operation. The last entry is the operation itself.
-    pub(super) fn entries(self, node: &str) -> String {
+    pub(super) fn entries(&self, node: &str) -> String {
         let kill = |at, hold| {
             format!("{{ at = \"{at}\", for = \"{hold}\", fault = \"kill\", target = \"{node}\" }}")
         };
@@ -69,6 +70,12 @@ impl ClusterOperation {
             ClusterOperation::RotateKey => {
                 format!("{{ at = \"{QUIET}\", fault = \"{self}\", target = \"all\" }}")
             }
+            ClusterOperation::Task(name) => {
+                let name = Value::from(name.as_str());
+                format!(
+                    "{{ at = \"{QUIET}\", fault = \"task\", name = {name}, target = \"{node}\" }}"
+                )
+            }
             _ => format!("{{ at = \"{QUIET}\", fault = \"admin\", call = \"{self}\" }}"),
         }
     }
@@ -82,7 +89,7 @@ mod tests {
 
     #[test]
     fn keeps_the_plans_encryption_level_if_possible() {
-        let prepared = |level: &str, operation: ClusterOperation| {
+        let prepared = |level: &str, operation: &ClusterOperation| {
             let plan = format!(
                 "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                  encryption = \"{level}\"\n[[workloads]]\nname = \"register\"\n"
@@ -91,15 +98,15 @@ mod tests {
             operation.prepare(&mut cluster);
             cluster.encryption
         };
-        let rotate = ClusterOperation::RotateStorage;
+        let rotate = &ClusterOperation::RotateStorage;
         assert_eq!(prepared("keys", rotate), Encryption::Keys);
         assert_eq!(prepared("off", rotate), Encryption::Storage);
         assert_eq!(
-            prepared("storage", ClusterOperation::Start),
+            prepared("storage", &ClusterOperation::Start),
             Encryption::Storage
         );
         assert_eq!(
-            prepared("raft", ClusterOperation::Bootstrap),
+            prepared("raft", &ClusterOperation::Bootstrap),
             Encryption::Off
         );
     }

@@ -66,7 +66,7 @@ fn steps_of_runs(
         if !first.is_some_and(|first| was_written(&recorded.run.events, first, finished)) {
             return Ok(steps);
         }
-        let name = operation.name;
+        let name = &operation.name;
         print_timestamped(format_args!(
             "clients were still writing during {name}, because the host is busy"
         ));
