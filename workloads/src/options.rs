@@ -169,6 +169,8 @@ struct OptionsText {
     patience: Option<Duration>,
     relays: Option<u32>,
     load: Option<Load>,
+    #[serde(default, with = "optional_duration")]
+    starts_at: Option<Duration>,
     cas: Option<bool>,
     large_values: Option<bool>,
     longest_value: Option<u64>,
@@ -224,6 +226,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
             patience: text.patience.unwrap_or(default.patience),
             relays: text.relays.unwrap_or(default.relays),
             load: text.load.unwrap_or(default.load),
+            starts_at: text.starts_at.unwrap_or(default.starts_at),
             cas: text.cas.unwrap_or(default.cas),
             large_values: text.large_values.unwrap_or(default.large_values),
             longest_value: text.longest_value.unwrap_or(default.longest_value),
@@ -251,6 +254,7 @@ impl From<WorkloadOptions> for OptionsText {
             patience: (options.readers > 0).then_some(options.patience),
             relays: (options.relays > 0).then_some(options.relays),
             load: (options.load != Load::Steady).then_some(options.load),
+            starts_at: (!options.starts_at.is_zero()).then_some(options.starts_at),
             cas: has(CAS).then_some(options.cas),
             large_values: options.large_values.then_some(true),
             longest_value: (options.longest_value != LENGTH_USUAL_MAX)
@@ -382,10 +386,12 @@ mod tests {
             let text = toml::to_string(&options).unwrap();
             assert!(text.contains("op-timeout = \"1s\""), "{text}");
             assert!(!text.contains("readers"), "{text}");
+            assert!(!text.contains("starts-at"), "{text}");
             assert_eq!(parse(&text).unwrap(), options);
             options.readers = 2;
             options.relays = 1;
             options.load = Load::Pauses;
+            options.starts_at = Duration::from_secs(7);
             options.quitters = 200;
             options.patience = Duration::from_millis(2_500);
             let text = toml::to_string(&options).unwrap();

@@ -121,7 +121,7 @@ impl Setup {
     }
 }
 
-/// Runs all workloads for the duration `until`, or until `stop` becomes true.
+/// Runs each workload from its `starts_at` until the duration `until` has passed, or until `stop` becomes true.
 ///
 /// Returns once every operation that was sent has completed, which takes at most `op_timeout` longer. Fails early if
 /// the history cannot be written. This function records only operations, so the caller must record the phases.
@@ -171,6 +171,7 @@ struct Driver {
 impl Driver {
     fn new(setup: &Setup, position: u16, start: Instant, end: Instant) -> Self {
         let options = setup.options[usize::from(position)].clone();
+        let start = start + options.starts_at.min(end - start);
         let context = setup.context(position);
         let capabilities = setup.connect.capabilities(options.protocol);
         Self {
@@ -200,6 +201,12 @@ impl Driver {
     }
 
     async fn drive(mut self, mut stop: watch::Receiver<bool>) -> Result<WorkloadSummary, RunError> {
+        if !self.options.starts_at.is_zero() {
+            tokio::select! {
+                () = tokio::time::sleep_until(self.arrivals.start) => {}
+                () = stopped(&mut stop) => {}
+            }
+        }
         let context = self.context.clone();
         let keys_end = self.generator.keys().end;
         let readers = Readers::start(

@@ -183,6 +183,8 @@ pub struct WorkloadOptions {
     /// The number of clients that immediately read back each key that they write, through the next node.
     pub relays: u32,
     pub load: Load,
+    /// How long after the start of the main phase the workload sends its first operation.
+    pub starts_at: Duration,
     /// Whether to also use compare-and-set with the last value that the client observed. Only for `register`.
     pub cas: bool,
     /// Whether some values are empty and some are up to 12 MB. Only for `register`.
@@ -211,6 +213,7 @@ impl WorkloadOptions {
             patience: Duration::from_secs(5),
             relays: 0,
             load: Load::Steady,
+            starts_at: Duration::ZERO,
             cas: false,
             large_values: false,
             longest_value: LENGTH_USUAL_MAX,

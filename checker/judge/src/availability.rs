@@ -3,7 +3,7 @@
 //! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if
 //! nothing has succeeded yet when the next fault starts or the history ends, and the bound has not expired.
 //! Availability is not checked during an outage by design (a majority must not apply committed entries), and the
-//! verdict mentions such outages.
+//! verdict mentions such outages. For a workload that starts late, the bound starts with the workload.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
 //! outage ([`crate::cause`]), which may be much earlier.
@@ -20,6 +20,7 @@ use crate::expectations::Expectations;
 use crate::fault_free::FaultFreePeriod;
 use crate::finding::{Finding, Location};
 use crate::judgement::{InvariantVerdict, Verdict};
+use crate::late_starts::LateStarts;
 use crate::run::{Checker, Run, Workload, inconclusive, seconds, valid, violated};
 use crate::service::Service;
 use crate::service_stop::{SHOWN, Scope, ServiceKind, ServiceStop};
@@ -39,7 +40,7 @@ impl<'a> Availability<'a> {
         [due, without_starved_times]: [DueTimes<'a>; 2],
         expectations: &Expectations,
     ) -> Self {
-        let observe = |due, busy| ObservedService::new(due, busy, expectations.recovery_bound_ns);
+        let observe = |due, busy| ObservedService::new(due, busy, expectations);
         let busy = busy_times(expectations);
         let is_busy = !busy.is_empty();
         Availability {
@@ -87,22 +88,26 @@ struct ObservedService<'a> {
     fault_free: &'a [FaultFreePeriod],
     service: Service<'a>,
     bound_ns: u64,
+    starts: LateStarts,
     /// The recovery of each workload, for each period that has started.
     recoveries: Vec<[Recovery; Workload::ALL.len()]>,
 }
 
 impl<'a> ObservedService<'a> {
-    fn new(due: DueTimes<'a>, busy: &[StarvedTime], bound_ns: u64) -> Self {
+    fn new(due: DueTimes<'a>, busy: &[StarvedTime], expectations: &Expectations) -> Self {
+        let bound_ns = expectations.recovery_bound_ns;
         ObservedService {
             fault_free: due.fault_free,
             service: Service::new(due, busy, bound_ns),
             bound_ns,
+            starts: LateStarts::new(&expectations.workload_starts),
             recoveries: Vec::new(),
         }
     }
 
     fn event(&mut self, event: &Event) {
-        self.service.event(event);
+        self.starts.event(event);
+        self.service.event(event, self.starts.last_ns());
         let has_started = |next: &FaultFreePeriod| event.index() >= next.from;
         while self
             .fault_free
@@ -115,12 +120,11 @@ impl<'a> ObservedService<'a> {
         let Some(period) = period.map(|last| &self.fault_free[last]) else {
             return;
         };
-        let deadline_ns = period
-            .since_ns
-            .saturating_add(period.recovers_within_ns(self.bound_ns));
+        let within_ns = period.recovers_within_ns(self.bound_ns);
         let recoveries = self.recoveries.last_mut().into_iter().flatten();
         for (workload, recovery) in Workload::ALL.into_iter().zip(recoveries) {
-            recovery.take(event, period, workload, deadline_ns);
+            let since_ns = period.since_ns.max(self.starts.start_ns(workload));
+            recovery.take(event, period, workload, since_ns, within_ns);
         }
     }
 
@@ -382,12 +386,14 @@ impl Default for Recovery {
 }
 
 impl Recovery {
+    /// Processes the next event. An operation must succeed within `within_ns` after `since_ns`.
     fn take(
         &mut self,
         event: &Event,
         period: &FaultFreePeriod,
         workload: Workload,
-        deadline_ns: u64,
+        since_ns: u64,
+        within_ns: u64,
     ) {
         let Recovery::Waiting(tried) = self else {
             return;
@@ -395,7 +401,7 @@ impl Recovery {
         let now_ns = event.time_ns();
         if period.until_ns.is_some_and(|until| now_ns > until) {
             *self = Recovery::Unknown;
-        } else if now_ns > deadline_ns {
+        } else if now_ns > since_ns.saturating_add(within_ns) {
             *self = match std::mem::take(tried) {
                 none if none.is_empty() => Recovery::Unknown,
                 tried => Recovery::Never(tried),
@@ -404,7 +410,7 @@ impl Recovery {
             && Workload::of(&op.action) == workload
         {
             match op.kind {
-                Kind::Ok => *self = Recovery::After(now_ns - period.since_ns.min(now_ns)),
+                Kind::Ok => *self = Recovery::After(now_ns.saturating_sub(since_ns)),
                 Kind::Invoke => tried.push(op.index),
                 Kind::Fail | Kind::Info => {}
             }

@@ -37,6 +37,8 @@ pub struct Expectations {
     pub untried: Option<String>,
     /// Whether some workloads record their operations in object histories ([`crate::check_objects`]).
     pub has_objects: bool,
+    /// The name of each workload in the plan, and how many nanoseconds into the main phase it starts.
+    pub workload_starts: Vec<(&'static str, u64)>,
     pub terminating_faults: TerminatingFaults,
     /// The effect of each fault on the cluster, by name. The effect of a fault or step that is not listed is unknown.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
@@ -144,6 +146,7 @@ impl Expectations {
             planned_faults: None,
             untried: None,
             has_objects: false,
+            workload_starts: Vec::new(),
             terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),

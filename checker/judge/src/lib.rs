@@ -40,6 +40,7 @@ mod isolation;
 mod judgement;
 mod last_attempts;
 mod late_reads;
+mod late_starts;
 mod latency;
 mod leaders_apart;
 mod lifetime;

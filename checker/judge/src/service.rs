@@ -115,7 +115,8 @@ impl<'a> Service<'a> {
         }
     }
 
-    pub fn event(&mut self, event: &Event) {
+    /// Processes the next event. `all_started_ns` is the time from which all workloads run.
+    pub fn event(&mut self, event: &Event, all_started_ns: u64) {
         if let Some(next) = self.fault_free.next_if(|next| next.from <= event.index()) {
             self.period = Some(next);
             // `availability` checks separately for each period whether a workload recovers at all.
@@ -123,7 +124,7 @@ impl<'a> Service<'a> {
             self.exited.values_mut().for_each(FailedAttempts::restart);
         }
         match event {
-            Event::Op(op) => self.operation(op),
+            Event::Op(op) => self.operation(op, all_started_ns),
             Event::Exit(exit) => {
                 self.exited
                     .insert(exit.node, FailedAttempts::due(exit.time_ns));
@@ -157,12 +158,15 @@ impl<'a> Service<'a> {
         }
     }
 
-    fn operation(&mut self, op: &Op) {
+    fn operation(&mut self, op: &Op, all_started_ns: u64) {
         let entry = ServiceEntry::from(op);
         self.unserved.entry(&entry);
         self.under_faults.entry(&entry);
         self.stalls.operation(op);
-        self.latency.operation(op, self.period);
+        // A workload that starts late adds load, so earlier latencies are not comparable.
+        if op.time_ns >= all_started_ns {
+            self.latency.operation(op, self.period);
+        }
         let now_ns = op.time_ns;
         let is_over =
             |period: &FaultFreePeriod| period.until_ns.is_some_and(|until| now_ns > until);

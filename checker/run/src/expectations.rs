@@ -76,6 +76,11 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         former_leaders_answer: system.reads_late_at_former_leaders(),
         key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
+        workload_starts: plan
+            .workloads
+            .iter()
+            .map(|one| (one.name.name, one.starts_at.as_nanos() as u64))
+            .collect(),
         leaders: observed.leaders,
         leaders_apart: observed.leaders_apart,
         starved: observed.starved,

@@ -172,3 +172,21 @@ fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
     parse(&cluster.release)?;
     (0..plan.all_nodes()).map(state).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_workload_that_starts_too_late() {
+        let parse = |starts_at: &str| {
+            Plan::parse(&format!(
+                "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+                 [[workloads]]\nname = \"register\"\nstarts-at = \"{starts_at}\"\n"
+            ))
+        };
+        assert!(parse("9s").is_ok());
+        let error = parse("10s").unwrap_err().to_string();
+        assert!(error.contains("register starts at 10s"), "{error}");
+    }
+}

@@ -322,6 +322,16 @@ impl Plan {
             "the plan has no workload, so there is nothing to check; add one of: {}",
             Workload::names().join(", ")
         );
+        for workload in &self.workloads {
+            ensure!(
+                workload.starts_at.saturating_add(Duration::from_secs(1)) <= self.time,
+                "workload {} starts at {}, but the run ends at {}; lower `starts-at` or increase `time`, so that the \
+                 workload runs for at least 1s",
+                workload.name,
+                humantime::format_duration(workload.starts_at),
+                humantime::format_duration(self.time)
+            );
+        }
         let names: BTreeSet<_> = self
             .workloads
             .iter()

@@ -1,7 +1,7 @@
 //! AVAIL. The recovery bound of these tests is 100 ms.
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
-use elle_rs::history::{Event, Kind};
+use elle_rs::history::{Event, Kind, Phase};
 use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
 use keyquake_record::{Leadership, StarvedTime};
 
@@ -62,6 +62,26 @@ fn violated_when_the_run_starts_with_an_outage() {
         history.run(append(1, value), Kind::Fail).wait(20);
     }
     assert_violated(&history.check(), "AVAIL", &["unavailable"]);
+}
+
+#[test]
+fn the_bound_starts_with_a_late_workload() {
+    let check = |starts_at_ms: u64, failures: u64| {
+        let mut history = History::new();
+        history.wait(starts_at_ms);
+        for value in 0..failures {
+            history.run(write(1, 20 + value), Kind::Fail).wait(20);
+        }
+        history.ok(write(1, 10)).ok(read(1, Some(10)));
+        history.phase(Phase::End).check_with(&Expectations {
+            workload_starts: vec![("register", starts_at_ms * MILLISECOND)],
+            ..small_expectations()
+        })
+    };
+    for starts_at_ms in [90, 1_000] {
+        assert_valid(&check(starts_at_ms, 2), "AVAIL");
+        assert_violated(&check(starts_at_ms, 10), "AVAIL", &["unavailable"]);
+    }
 }
 
 #[test]

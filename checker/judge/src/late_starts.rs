@@ -1,0 +1,56 @@
+//! The times at which late workloads start. The availability checks expect nothing of a workload before its start.
+
+use elle_rs::history::{Event, Phase};
+
+use crate::run::Workload;
+
+/// Converts the planned delays of the workloads into times of the run. A workload without a delay starts at time 0.
+pub(crate) struct LateStarts {
+    /// The shortest delay of each kind of workload in the main history.
+    delays_ns: [u64; Workload::ALL.len()],
+    /// The longest delay of any workload, including those with object histories.
+    longest_ns: u64,
+    /// The start of the main phase.
+    main_ns: u64,
+}
+
+impl LateStarts {
+    /// Takes the name and the delay of each workload in the plan.
+    pub fn new(planned: &[(&'static str, u64)]) -> Self {
+        let shortest = |workload: Workload| {
+            let named = planned.iter().filter(|(name, _)| *name == workload.name());
+            named.map(|(_, delay_ns)| *delay_ns).min().unwrap_or(0)
+        };
+        let delays = planned.iter().map(|(_, delay_ns)| *delay_ns);
+        LateStarts {
+            delays_ns: Workload::ALL.map(shortest),
+            longest_ns: delays.max().unwrap_or(0),
+            main_ns: 0,
+        }
+    }
+
+    pub fn event(&mut self, event: &Event) {
+        if let Event::Phase(phase) = event
+            && phase.phase == Phase::Main
+        {
+            self.main_ns = phase.time_ns;
+        }
+    }
+
+    /// Returns the time at which the first workload of this kind starts.
+    pub fn start_ns(&self, workload: Workload) -> u64 {
+        self.after(self.delays_ns[workload as usize])
+    }
+
+    /// Returns the time at which the last workload starts.
+    pub fn last_ns(&self) -> u64 {
+        self.after(self.longest_ns)
+    }
+
+    fn after(&self, delay_ns: u64) -> u64 {
+        match delay_ns {
+            0 => 0,
+            _ => self.main_ns.saturating_add(delay_ns),
+        }
+    }
+}
