@@ -1,6 +1,7 @@
 //! The Redis protocol (RESP2) client, with one connection per client.
 
 mod connection;
+mod counters;
 mod names;
 mod objects;
 mod replies;

@@ -25,17 +25,6 @@ pub(super) fn counter_name(key: Key) -> String {
     format!("kq-c-{key}")
 }
 
-/// Returns a counter's initial value. Every third counter starts near `i64::MAX`, which no increment may exceed.
-pub(super) fn counter_start(key: Key) -> i64 {
-    match key % 3 {
-        2 => i64::MAX - INCREMENTS_LEFT,
-        _ => 0,
-    }
-}
-
-/// The number of increments before such a counter overflows. A 30-second run exceeds it.
-const INCREMENTS_LEFT: i64 = 100;
-
 pub(super) fn account_name(key: Key) -> String {
     format!("kq-b-{key}")
 }

@@ -10,9 +10,9 @@ use keyquake_workloads::{
 };
 use redis_protocol::resp2::types::BytesFrame;
 
+use super::counters::counter_start;
 use super::names::{
-    STRING_READS, account_name, counter_name, counter_start, is_list, member, name, register_name,
-    string,
+    STRING_READS, account_name, counter_name, is_list, member, name, register_name, string,
 };
 use super::replies::Replies;
 use super::{Command, Connection, transaction};
@@ -44,7 +44,7 @@ pub(super) async fn invoke(
     }
     let commands = Commands { canary };
     if let ObjectAction::Increment { key, .. } = action
-        && let Err(outcome) = init_counter(connection, *key).await
+        && let Err(outcome) = init_counter(connection, canary, *key).await
     {
         return outcome;
     }
@@ -77,9 +77,10 @@ pub(super) async fn invoke(
 /// Initializes a counter with a nonzero start value unless it exists. On error, the increment is not sent.
 async fn init_counter(
     connection: &mut Connection,
+    canary: &Canary,
     key: Key,
 ) -> Result<(), Completion<ObjectAction>> {
-    let start = counter_start(key);
+    let start = counter_start(canary, key);
     if start == 0 {
         return Ok(());
     }

@@ -8,13 +8,15 @@ use keyquake_workloads::{
 };
 use redis_protocol::resp2::types::BytesFrame;
 
+use super::counters::counter_start;
 use super::is_ok;
-use super::names::{counter_start, is_list, member, returns_count};
+use super::names::{is_list, member, returns_count};
 use crate::encoding::ValueReader;
 use crate::errors::{self, Effect};
 
 /// Parses the replies to one operation. Elements that were never written become [`CORRUPT_VALUE`].
 pub(super) struct Replies<'a> {
+    canary: &'a Canary,
     values: ValueReader<'a>,
     /// A description of any other corruption in the replies.
     wrong: Option<String>,
@@ -23,6 +25,7 @@ pub(super) struct Replies<'a> {
 impl<'a> Replies<'a> {
     pub fn new(canary: &'a Canary) -> Self {
         Replies {
+            canary,
             values: ValueReader::new(canary),
             wrong: None,
         }
@@ -99,7 +102,7 @@ impl<'a> Replies<'a> {
                 }
             }
             ObjectAction::Count { key, count } => {
-                let number = number(reply, counter_start(*key))?;
+                let number = number(reply, counter_start(self.canary, *key))?;
                 *count = Some(self.count(*key, number));
             }
             ObjectAction::Add { to, added, .. } => {
@@ -187,14 +190,14 @@ impl<'a> Replies<'a> {
 
     /// Returns how many times a counter with this value has been incremented.
     fn count(&mut self, key: Key, number: i64) -> i64 {
-        let start = counter_start(key);
-        if start > 0 && number < start {
+        let start = counter_start(self.canary, key);
+        if start != 0 && number < start {
             self.wrong = Some(format!(
                 "corrupt-value: a counter that started at {start} is at {number}"
             ));
             return number;
         }
-        number - start
+        number.saturating_sub(start)
     }
 
     fn contains(&mut self, of: Collection, element: Element, reply: &BytesFrame) -> Option<bool> {
@@ -467,10 +470,11 @@ mod tests {
 
     #[test]
     fn counter_near_max_reports_increments() {
-        let (key, start) = (5, counter_start(5));
+        let canary = Canary::of_seed(SEED);
+        let (key, start) = (2, counter_start(&canary, 2));
         let count = |count| ObjectAction::Count { key, count };
         let increment = |count| ObjectAction::Increment { key, count };
-        assert!(start > 0 && counter_start(6) == 0);
+        assert!(start > 0 && counter_start(&canary, 1) == 0);
         for (action, reply, expected) in [
             (count(None), BytesFrame::Null, count(Some(0))),
             (count(None), bulk((start + 7).to_string()), count(Some(7))),
