@@ -9,6 +9,7 @@ mod client_error;
 mod drain;
 mod final_reads;
 pub mod generator;
+mod lifetimes;
 mod listeners;
 mod load;
 mod logical_client;

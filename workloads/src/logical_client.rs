@@ -5,16 +5,14 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use elle_rs::history::{Key, Kind};
+use elle_rs::history::Key;
 use futures_util::FutureExt;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::client::{Client, Completion, Connect, Protocol};
 use crate::client_error::ClientErrorKind::{ClientBug, Timeout};
-use crate::object::ObjectAction;
+use crate::lifetimes::Lifetimes;
 use crate::operation::Operation;
-use crate::recorder::{ObjectRecord, RecordError, Recorder};
+use crate::recorder::{RecordError, Recorder};
 use crate::validated::Validated;
 use crate::workload::KnownValues;
 
@@ -22,95 +20,16 @@ use crate::workload::KnownValues;
 /// without a backoff they would take most arrivals from the other clients.
 const REST: Duration = Duration::from_millis(50);
 
-/// How late a value may expire. Nodes use their own clocks with millisecond resolution, and may be busy.
-const EXPIRY_SLACK: Duration = Duration::from_millis(250);
-
 /// The state that all clients of one workload share.
 pub(crate) struct ClientContext {
     pub(crate) connect: Arc<dyn Connect>,
     pub(crate) recorder: Recorder,
     pub(crate) protocol: Protocol,
     pub(crate) op_timeout: Duration,
-    /// Whether elements may outlive their TTL.
-    pub(crate) late_expiry: bool,
+    pub(crate) lifetimes: Arc<Lifetimes>,
     /// The index of the workload in the plan.
     pub(crate) workload: u16,
     pub(crate) nodes: u16,
-}
-
-impl ClientContext {
-    /// Records the expiry of an element with a TTL, which the store removes unless a client does so first.
-    ///
-    /// The history models expiry as a removal that never completes. Once the TTL must have elapsed, it also gets a
-    /// synthetic read that finds nothing. That read is omitted for a store that lets elements outlive their TTL,
-    /// which only guarantees that none expires early.
-    ///
-    /// Call this before sending the request, because the response may arrive after the element expires. Send the
-    /// request's outcome and completion time to the returned channel.
-    fn expect_expiry(
-        self: &Arc<Self>,
-        action: &ObjectAction,
-    ) -> Option<oneshot::Sender<(Kind, Instant)>> {
-        let sent = Instant::now();
-        let ObjectAction::Add {
-            to,
-            element,
-            lifetime_ms: Some(lifetime_ms),
-            ..
-        } = *action
-        else {
-            return None;
-        };
-        let removal = ObjectAction::Remove {
-            from: to,
-            element,
-            removed: None,
-        };
-        let nothing = ObjectAction::Contains {
-            of: to,
-            element,
-            way: 0,
-            present: Some(false),
-        };
-        let lifetime = Duration::from_millis(lifetime_ms);
-        let (outcome, mut receiver) = oneshot::channel();
-        let context = self.clone();
-        tokio::spawn(async move {
-            let record = |process, kind, action| {
-                context.recorder.record_object(ObjectRecord {
-                    workload: context.workload,
-                    process,
-                    kind,
-                    action,
-                    node: None,
-                    command: None,
-                    error: None,
-                })
-            };
-            // The removal must be recorded before any client sees the element disappear. Record it after half of the
-            // TTL, because a busy host may wake this task late.
-            tokio::time::sleep_until(sent + lifetime / 2).await;
-            let mut completion = receiver.try_recv().ok();
-            if matches!(completion, Some((Kind::Fail, _))) {
-                return Ok(());
-            }
-            record(context.recorder.fresh_process(), Kind::Invoke, removal)?;
-            if completion.is_none() {
-                completion = receiver.await.ok();
-            }
-            if let Some((Kind::Ok, completed_at)) = completion
-                && !context.late_expiry
-            {
-                tokio::time::sleep_until(completed_at + lifetime + EXPIRY_SLACK).await;
-                let process = context.recorder.fresh_process();
-                record(process, Kind::Invoke, nothing.clone())?;
-                record(process, Kind::Ok, nothing)?;
-            }
-            // Recording fails once the history is closed, which only means that the run is over.
-            Ok::<_, RecordError>(())
-        });
-        Some(outcome)
-    }
 }
 
 /// A client that performs one operation at a time.
@@ -163,13 +82,10 @@ impl LogicalClient {
             Operation::Object(action) => connection.command_name(action),
         };
         let workload = self.context.workload;
+        self.context.lifetimes.sending(&operation);
         let invocation =
             recorder.invoke_as(workload, self.process, operation, Some(node), command)?;
         let operation = invocation.operation();
-        let expiry = match operation {
-            Operation::Action(_) => None,
-            Operation::Object(action) => self.context.expect_expiry(action),
-        };
         let attempt = async {
             match operation {
                 Operation::Action(action) => connection.invoke(action).await.map(Operation::Action),
@@ -190,10 +106,7 @@ impl LogicalClient {
                 humantime::format_duration(self.op_timeout)
             ))),
         };
-        if let Some(expiry) = expiry {
-            // The receiver is gone once the history is closed.
-            let _ = expiry.send((outcome.kind(), Instant::now()));
-        }
+        self.context.lifetimes.completed(operation, &outcome);
         let ok = self.learn_from(&outcome, node);
         let is_info = matches!(outcome, Completion::Info(_));
         self.context.recorder.complete(invocation, outcome)?;

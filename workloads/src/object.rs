@@ -86,6 +86,16 @@ pub enum ObjectAction {
         /// Whether the element was new, if the store reports it.
         added: Option<bool>,
     },
+    /// Sets the TTL of an element if it is present. Histories record this as a `contains` with a lifetime.
+    Expire {
+        of: Collection,
+        element: Value,
+        /// The new TTL in milliseconds, or `None` to keep the element indefinitely.
+        lifetime_ms: Option<u64>,
+        /// Whether the TTL is the same as before, so that a store with leases can keep the lease alive.
+        renews: bool,
+        present: Option<bool>,
+    },
     /// Inserts an element as a string key, in a transaction that also compares a hundred other keys.
     Insert {
         to: Collection,
@@ -212,7 +222,7 @@ impl ObjectAction {
             Self::Write { .. } => "write",
             Self::Add { .. } | Self::Insert { .. } => "add",
             Self::Remove { .. } => "remove",
-            Self::Contains { .. } => "contains",
+            Self::Contains { .. } | Self::Expire { .. } => "contains",
             Self::Size { .. } => "size",
             Self::Delete { .. } => "delete",
             Self::Renew { .. } => "renew",
@@ -233,6 +243,7 @@ impl ObjectAction {
         match self {
             Self::Increment { .. }
             | Self::Add { .. }
+            | Self::Expire { .. }
             | Self::Insert { .. }
             | Self::Remove { .. }
             | Self::Delete { .. }
@@ -274,6 +285,7 @@ impl ObjectAction {
             | Self::Insert { to: of, .. }
             | Self::Remove { from: of, .. }
             | Self::Contains { of, .. }
+            | Self::Expire { of, .. }
             | Self::Elements { of, .. }
             | Self::Delete { of, .. }
             | Self::Renew { of, .. }
@@ -293,7 +305,17 @@ impl ObjectAction {
             | Self::Remove { element, .. }
             | Self::Renew { element, .. }
             | Self::Put { element, .. }
+            | Self::Expire { element, .. }
             | Self::Contains { element, .. } => Some(*element),
+            _ => None,
+        }
+    }
+
+    /// Returns the `lifetime-ms` field of an operation that sets a TTL. It is 0 if the operation removes the TTL.
+    pub(crate) fn lifetime_field(&self) -> Option<u64> {
+        match self {
+            Self::Add { lifetime_ms, .. } => *lifetime_ms,
+            Self::Expire { lifetime_ms, .. } => Some(lifetime_ms.unwrap_or(0)),
             _ => None,
         }
     }
@@ -314,6 +336,7 @@ impl ObjectAction {
             | Self::Remove { element, .. }
             | Self::Renew { element, .. }
             | Self::Put { element, .. }
+            | Self::Expire { element, .. }
             | Self::Contains { element, .. } => json!(element),
             Self::Txn { steps } => steps.iter().map(|step| spell(step, false)).collect(),
             Self::Watched { steps } => steps.iter().map(|step| spell_list(step, false)).collect(),
@@ -334,6 +357,7 @@ impl ObjectAction {
             | Self::Remove { removed: flag, .. }
             | Self::Delete { existed: flag, .. }
             | Self::Put { done: flag, .. }
+            | Self::Expire { present: flag, .. }
             | Self::Contains { present: flag, .. } => json!(flag),
             Self::Elements { elements, .. } => json!(elements),
             Self::Size { size, .. } => json!(size),

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::client::{Connect, LeaderHint};
 use crate::generator::{Purpose, generator, stream};
+use crate::lifetimes::Lifetimes;
 use crate::listeners::{Listeners, PendingOperation, Progress};
 use crate::load::Load;
 use crate::logical_client::{ClientContext, LogicalClient};
@@ -105,11 +106,12 @@ impl Setup {
     /// Returns the shared state for the clients of the workload at index `position`.
     pub(crate) fn context(&self, position: u16) -> Arc<ClientContext> {
         let options = &self.options[usize::from(position)];
+        let late_expiry = self.connect.capabilities(options.protocol).late_expiry;
         Arc::new(ClientContext {
             connect: self.connect.clone(),
             recorder: self.recorder.clone(),
             protocol: options.protocol,
-            late_expiry: self.connect.capabilities(options.protocol).late_expiry,
+            lifetimes: Lifetimes::new(self.recorder.clone(), position, late_expiry),
             op_timeout: options.op_timeout,
             workload: position,
             nodes: self.nodes,

@@ -73,6 +73,7 @@ impl Request for ObjectAction {
         match self {
             Self::Increment { count, .. } | Self::Count { count, .. } => count.take().is_some(),
             Self::Contains { present: flag, .. }
+            | Self::Expire { present: flag, .. }
             | Self::Delete { existed: flag, .. }
             | Self::Put { done: flag, .. } => flag.take().is_some(),
             Self::Elements { elements, .. } => elements.take().is_some(),

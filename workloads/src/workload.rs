@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 
 use crate::client::{Capabilities, Protocol};
 use crate::load::Load;
-use crate::object::{Delivery, ObjectAction};
+use crate::object::{Collection, Delivery, ObjectAction};
 use crate::operation::Operation;
 use crate::sizes::LENGTH_USUAL_MAX;
 use crate::target::Target;
@@ -85,6 +85,8 @@ pub struct KnownValues {
     values: HashMap<Key, Value>,
     /// The element that the client last added to each collection, unless it has since tried to remove it.
     added: HashMap<Key, Value>,
+    /// An element that the client added and whose TTL it may change, with its TTL in milliseconds.
+    expiring: Option<(Collection, Value, u64)>,
     /// The messages that the client has yet to acknowledge, with their queues.
     unacknowledged: VecDeque<(Key, Delivery)>,
 }
@@ -133,6 +135,18 @@ impl KnownValues {
             ObjectAction::Add {
                 to,
                 element,
+                lifetime_ms: Some(lifetime_ms),
+                ..
+            } => self.expiring = self.expiring.or(Some((*to, *element, *lifetime_ms))),
+            // The client keeps an element for as long as it renews it.
+            ObjectAction::Expire {
+                renews, present, ..
+            } => {
+                self.expiring = self.expiring.filter(|_| *renews && *present == Some(true));
+            }
+            ObjectAction::Add {
+                to,
+                element,
                 added: Some(true),
                 ..
             } => drop(self.added.insert(to.key, *element)),
@@ -145,11 +159,16 @@ impl KnownValues {
     /// Forgets the client's elements and messages after an error, as a crashed client would.
     pub(crate) fn forget_objects(&mut self) {
         self.added.clear();
+        self.expiring = None;
         self.unacknowledged.clear();
     }
 
     pub(crate) fn last_added(&self, collection: Key) -> Option<Value> {
         self.added.get(&collection).copied()
+    }
+
+    pub(crate) fn expiring(&self) -> Option<(Collection, Value, u64)> {
+        self.expiring
     }
 
     pub(crate) fn next_acknowledgement(&self) -> Option<Operation> {

@@ -14,6 +14,9 @@ use serde_json::Value;
 
 use crate::expectations::WrongClock;
 
+/// How early an element may expire with correct clocks. The synthetic removals allow for the same.
+const EARLY_SLACK_MS: u64 = 500;
+
 /// An expiring element, identified by its key and value.
 type Element = (Option<Key>, u64);
 
@@ -103,8 +106,30 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
             continue;
         };
         let element = (entry.key, element.as_u64().unwrap_or_default());
+        if entry.node.is_some() && entry.function == "add" {
+            added.insert(element, entry.time_ns);
+        }
+        let unbounded = Lifetime {
+            added_ns: added.get(&element).copied().unwrap_or_default(),
+            may_go_ns: u64::MAX,
+            must_go_ns: u64::MAX,
+        };
+        // A node with a wrong clock may expire the element before a change reaches it, so the earliest deadline
+        // counts. It may also accept a change after the element should have expired.
+        if let Some(lifetime_ms) = entry.lifetime_ms {
+            let lifetime = lifetimes.entry(element).or_insert(unbounded);
+            lifetime.must_go_ns = u64::MAX;
+            if lifetime_ms > 0 {
+                let least_ns = lifetime_ms
+                    .saturating_sub(EARLY_SLACK_MS)
+                    .saturating_mul(1_000_000);
+                lifetime.may_go_ns = lifetime
+                    .may_go_ns
+                    .min(entry.time_ns.saturating_add(least_ns));
+            }
+        }
         match (&entry.node, &*entry.function) {
-            (Some(_), "add") => drop(added.insert(element, entry.time_ns)),
+            (_, "add") => {}
             (Some(_), _) => {
                 open.insert(entry.process, operations.len());
                 operations.push(OperationLines {
@@ -117,12 +142,8 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
             // Entries without a node mark the lifetime. A removal marks when the element may expire, and a later read
             // marks when it must have expired.
             (None, "remove") => {
-                let lifetime = Lifetime {
-                    added_ns: added.get(&element).copied().unwrap_or_default(),
-                    may_go_ns: entry.time_ns,
-                    must_go_ns: u64::MAX,
-                };
-                lifetimes.insert(element, lifetime);
+                let lifetime = lifetimes.entry(element).or_insert(unbounded);
+                lifetime.may_go_ns = lifetime.may_go_ns.min(entry.time_ns);
             }
             (None, _) => {
                 if let Some(lifetime) = lifetimes.get_mut(&element) {

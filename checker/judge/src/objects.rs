@@ -349,7 +349,8 @@ impl Survey {
                 &*line.function,
                 "read" | "contains" | "size" | "txn" | "add-and-get" | "receive"
             );
-            let writes = !matches!(&*line.function, "read" | "contains" | "size" | "receive");
+            let writes = line.lifetime_ms.is_some()
+                || !matches!(&*line.function, "read" | "contains" | "size" | "receive");
             let entry = ServiceEntry {
                 index: line.index,
                 time_ns: line.time_ns,

@@ -31,6 +31,9 @@ pub struct ObjectEntry {
     pub node: Option<String>,
     /// The store's own name for the request.
     pub command: Option<String>,
+    /// The TTL in milliseconds that an `add` or a `contains` sets, or 0 if it removes the TTL.
+    #[serde(rename = "lifetime-ms")]
+    pub lifetime_ms: Option<u64>,
     /// Why the operation failed, or what is wrong with the response.
     pub error: Option<String>,
     #[serde(skip)]

@@ -130,7 +130,7 @@ fn keys(action: &Action) -> Vec<Key> {
 
 fn changes_object(entry: &ObjectEntry) -> bool {
     match &*entry.function {
-        "read" | "contains" | "size" => false,
+        "read" | "contains" | "size" => entry.lifetime_ms.is_some(),
         // [["r", 1, null], ["w", 1, 5]]
         "txn" => {
             let value = entry.value();

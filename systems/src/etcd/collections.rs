@@ -45,8 +45,27 @@ pub(super) fn put_element(canary: &Canary, to: Collection, element: Element) -> 
     put(key(to, element), canary.text(to.key, element))
 }
 
-/// Adds an element and returns true if it was new. The lifetime is rounded up to whole seconds, the granularity of
-/// leases.
+/// Returns a new lease, or 0 for no lease. The lifetime is rounded up to whole seconds, the granularity of leases.
+async fn grant(
+    connection: &mut Connection,
+    lifetime_ms: Option<u64>,
+) -> Result<i64, FailedRequest> {
+    match lifetime_ms {
+        Some(lifetime_ms) => connection.lease(lifetime_ms.div_ceil(1_000) as i64).await,
+        None => Ok(0),
+    }
+}
+
+/// Returns the key range that contains only this element.
+fn only(of: Collection, element: Element) -> KeyRange {
+    let first = Bytes::from(key(of, element));
+    KeyRange {
+        end: successor(&first),
+        first,
+    }
+}
+
+/// Adds an element and returns true if it was new.
 pub(super) async fn add(
     connection: &mut Connection,
     canary: &Canary,
@@ -54,10 +73,7 @@ pub(super) async fn add(
     element: Element,
     lifetime_ms: Option<u64>,
 ) -> Result<bool, FailedRequest> {
-    let lease = match lifetime_ms {
-        Some(lifetime_ms) => connection.lease(lifetime_ms.div_ceil(1_000) as i64).await?,
-        None => 0,
-    };
+    let lease = grant(connection, lifetime_ms).await?;
     let request = PutRequest {
         lease,
         prev_kv: true,
@@ -72,12 +88,38 @@ pub(super) async fn remove(
     from: Collection,
     element: Element,
 ) -> Result<bool, FailedRequest> {
-    let first = Bytes::from(key(from, element));
-    let own = KeyRange {
-        end: successor(&first),
-        first,
+    Ok(connection.delete(delete(only(from, element))).await? > 0)
+}
+
+/// Moves an element to a new lease, or detaches it from its lease. Returns true if it existed.
+pub(super) async fn set_lifetime(
+    connection: &mut Connection,
+    canary: &Canary,
+    of: Collection,
+    element: Element,
+    lifetime_ms: Option<u64>,
+) -> Result<bool, FailedRequest> {
+    let lease = grant(connection, lifetime_ms).await?;
+    let put = Request::RequestPut(PutRequest {
+        lease,
+        ..put_element(canary, of, element)
+    });
+    let compare = vec![exist(only(of, element), true)];
+    Ok(connection.transaction(compare, vec![put]).await?.is_some())
+}
+
+/// Keeps the lease of an element alive. Returns whether the element existed, or `None` if it existed but its lease
+/// could no longer be renewed.
+pub(super) async fn renew(
+    connection: &mut Connection,
+    of: Collection,
+    element: Element,
+) -> Result<Option<bool>, FailedRequest> {
+    let response = connection.range(get(key(of, element))).await?;
+    let Some(pair) = response.kvs.first() else {
+        return Ok(Some(false));
     };
-    Ok(connection.delete(delete(own)).await? > 0)
+    Ok(connection.keep_alive(pair.lease).await?.then_some(true))
 }
 
 /// Deletes all elements and returns true if there were any.

@@ -8,9 +8,10 @@ use etcd_wire::lease_client::LeaseClient;
 use etcd_wire::request_op::Request;
 use etcd_wire::response_op::Response;
 use etcd_wire::{
-    Compare, DeleteRangeResponse, KeyValue, LeaseGrantRequest, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    Compare, DeleteRangeResponse, KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
+use futures_util::stream;
 use keyquake_workloads::{ClientError, Completion};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -134,6 +135,21 @@ impl Connection {
                 &format!("requested a lease of {seconds} s, but got {lease:?}"),
                 Effect::None,
             ))
+        }
+    }
+
+    /// Restarts the TTL of a lease. Returns false if the lease has expired.
+    pub async fn keep_alive(&mut self, id: i64) -> Result<bool, FailedRequest> {
+        let requests = stream::iter([LeaseKeepAliveRequest { id }]);
+        let opened = self.leases.lease_keep_alive(requests).await;
+        let mut responses = into_response(opened, Effect::Possible)?;
+        match responses.message().await {
+            Ok(Some(response)) => Ok(response.ttl > 0),
+            Ok(None) => Err(etcd_errors::unexpected(
+                "the keep-alive stream ended without a response",
+                Effect::Possible,
+            )),
+            Err(status) => Err(etcd_errors::of_status(&status, Effect::Possible)),
         }
     }
 }

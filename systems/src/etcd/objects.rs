@@ -5,6 +5,7 @@ use etcd_wire::request_op::Request;
 use etcd_wire::response_op::Response;
 use etcd_wire::{KeyValue, PutRequest, RangeRequest};
 use keyquake_formats::canary::Canary;
+use keyquake_workloads::ClientErrorKind::Aborted;
 use keyquake_workloads::{
     ClientError, Completion, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep,
 };
@@ -58,6 +59,30 @@ pub(super) async fn perform(
         } => {
             let is_new = collections::add(connection, canary, *to, *element, *lifetime_ms).await?;
             *added = Some(is_new);
+        }
+        ObjectAction::Expire {
+            of,
+            element,
+            renews: true,
+            present,
+            ..
+        } => {
+            *present = collections::renew(connection, *of, *element).await?;
+            if present.is_none() {
+                let error = Aborted("lease-expired").with("the lease expired before its renewal");
+                return Ok(Completion::Fail(error));
+            }
+        }
+        ObjectAction::Expire {
+            of,
+            element,
+            lifetime_ms,
+            present,
+            ..
+        } => {
+            let existed =
+                collections::set_lifetime(connection, canary, *of, *element, *lifetime_ms);
+            *present = Some(existed.await?);
         }
         ObjectAction::Remove {
             from,

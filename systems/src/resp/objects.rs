@@ -130,6 +130,19 @@ impl Commands<'_> {
                 lifetime_ms,
                 ..
             } => self.add(to, element, lifetime_ms),
+            ObjectAction::Expire {
+                of,
+                element,
+                lifetime_ms,
+                ..
+            } => {
+                let name = string(of, element);
+                match lifetime_ms {
+                    Some(lifetime_ms) => command_from(["PEXPIRE", &name, &lifetime_ms.to_string()]),
+                    // Overwriting a string removes its TTL. Not every store has `PERSIST`.
+                    None => command_from(["SET", &name, &self.canary.text(of.key, element), "XX"]),
+                }
+            }
             ObjectAction::Remove { from, element, .. } => self.remove(from, element),
             ObjectAction::Contains {
                 of, element, way, ..

@@ -114,6 +114,18 @@ impl<'a> Replies<'a> {
                     _ => return None,
                 }
             }
+            ObjectAction::Expire {
+                lifetime_ms,
+                present,
+                ..
+            } => {
+                *present = Some(match (lifetime_ms, reply) {
+                    (Some(_), BytesFrame::Integer(count @ (0 | 1))) => *count == 1,
+                    (None, BytesFrame::Null) => false,
+                    (None, reply) if is_ok(reply) => true,
+                    _ => return None,
+                });
+            }
             ObjectAction::Remove {
                 element, removed, ..
             } => match reply {

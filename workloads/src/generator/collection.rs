@@ -47,7 +47,7 @@ pub static STREAM: Workload = Workload {
     model: Some("set"),
 };
 
-/// The `expiry` workload, which writes strings that expire or are deleted earlier.
+/// The `expiry` workload, which writes strings that expire or are deleted earlier, and changes their TTLs.
 pub static EXPIRY: Workload = Workload {
     name: "expiry",
     protocol: Protocol::Resp,
@@ -86,6 +86,8 @@ pub static LISTING: Workload = Workload {
 const ELEMENTS: u64 = 32;
 /// The range of string TTLs in milliseconds. It is short enough for a run of a few seconds to observe expiry.
 const LIFETIMES_MS: Range<u64> = 1_000..3_000;
+/// The range of TTLs after a change, which may be shorter or longer than the first.
+const CHANGED_LIFETIMES_MS: Range<u64> = 700..4_000;
 
 /// Returns the collection for a key. Consecutive keys cycle through the kinds, and every other cycle is grow-only.
 fn collection(key: Key) -> Collection {
@@ -138,6 +140,23 @@ fn read(of: Collection, turn: u64) -> ObjectAction {
             way: turn / ELEMENTS,
             present: None,
         },
+    }
+}
+
+/// Returns a change to an element's TTL. Depending on `turn`, it renews, replaces or removes the TTL.
+fn change_lifetime((of, element, current_ms): (Collection, Value, u64), turn: u64) -> ObjectAction {
+    let Range { start, end } = CHANGED_LIFETIMES_MS;
+    let (lifetime_ms, renews) = match turn % 8 {
+        0..4 => (Some(current_ms), true),
+        4..7 => (Some(start + turn / 8 % (end - start)), false),
+        _ => (None, false),
+    };
+    ObjectAction::Expire {
+        of,
+        element,
+        lifetime_ms,
+        renews,
+        present: None,
     }
 }
 
@@ -242,6 +261,7 @@ impl Generator for Elements {
                 let way = turn / ELEMENTS * ELEMENTS;
                 read(of, way + 1 + turn % active.elements)
             }
+            90..100 if let Some(expiring) = seen.expiring() => change_lifetime(expiring, turn),
             _ => read(of, turn),
         };
         Some(action.into())
@@ -249,5 +269,39 @@ impl Generator for Elements {
 
     fn keys(&self) -> Range<Key> {
         self.range.start..self.next_key
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::Capabilities;
+    use crate::generator::generator;
+
+    #[test]
+    fn client_renews_replaces_and_removes_lifetimes() {
+        let mut operations = generator(&WorkloadOptions::of(&EXPIRY), Capabilities::NONE, 1, 0);
+        let mut seen = KnownValues::default();
+        let mut kinds = std::collections::BTreeSet::new();
+        for _ in 0..2_000 {
+            let Some(Operation::Object(mut action)) = operations.next(&seen) else {
+                panic!("expected an operation on an object");
+            };
+            if let ObjectAction::Expire {
+                lifetime_ms,
+                renews,
+                present,
+                ..
+            } = &mut action
+            {
+                kinds.insert((lifetime_ms.is_some(), *renews));
+                *present = Some(true);
+            }
+            seen.note_object(&action);
+        }
+        assert_eq!(
+            Vec::from_iter(kinds),
+            [(false, false), (true, false), (true, true)]
+        );
     }
 }

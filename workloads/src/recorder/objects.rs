@@ -53,6 +53,9 @@ impl ObjectEntry {
         if let Some(key) = record.action.key() {
             line["key"] = json!(key);
         }
+        if let Some(lifetime_ms) = record.action.lifetime_field() {
+            line["lifetime-ms"] = json!(lifetime_ms);
+        }
         if let Some(node) = record.node {
             line["node"] = json!(words::node(node).to_string());
         }
