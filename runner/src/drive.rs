@@ -90,6 +90,8 @@ async fn phases(
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
     };
+    let revisions = running.recorder.revision_log();
+    setup.connect.record_revisions(revisions);
     running.recorder.phase(Phase::Main)?;
     let (stop_probe, probe_stopped) = watch::channel(false);
     let main = async {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_error::ClientError;
 use crate::object::ObjectAction;
+use crate::revision_log::RevisionLog;
 
 /// The value that a history records for bytes that keyquake never writes.
 ///
@@ -144,6 +145,9 @@ pub trait Connect: Send + Sync {
     fn connect(&self, protocol: Protocol, node: u16) -> Box<dyn Client>;
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
+
+    /// Makes all clients that are created from now on record the revisions in their responses, if the store has any.
+    fn record_revisions(&self, _log: RevisionLog) {}
 }
 
 pub trait LeaderHint: Send + Sync {

@@ -19,6 +19,7 @@ mod options;
 mod quitters;
 mod readers;
 mod recorder;
+mod revision_log;
 mod runner;
 mod sizes;
 mod stop;
@@ -43,6 +44,7 @@ pub use recorder::{
     HISTORIES, Invocation, KindLive, Latency, Live, OpName, RecordError, Recorder, Summary,
     WorkloadLive, object_history,
 };
+pub use revision_log::RevisionLog;
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
 pub use sizes::{EMPTY_VALUE, LENGTH_MAX, pad_value};
 pub use target::Target;

@@ -46,6 +46,8 @@ enum Kind {
     Objects(Symptom),
     /// Transactions that span several Raft groups are inconsistent across the groups.
     Groups,
+    /// Nodes reported incorrect revisions.
+    Revisions,
     /// Clients received no responses, or late responses.
     Service,
 }
@@ -117,7 +119,11 @@ impl<'a> Defect<'a> {
     fn is_of_clients(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Responses(_) | Kind::Objects(_) | Kind::Groups | Kind::PowerLoss
+            Kind::Responses(_)
+                | Kind::Objects(_)
+                | Kind::Groups
+                | Kind::Revisions
+                | Kind::PowerLoss
         )
     }
 

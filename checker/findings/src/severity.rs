@@ -63,6 +63,7 @@ impl Severity {
                 | I::Dur
                 | I::Err
                 | I::Obj
+                | I::Rev
                 | I::GroupAtomic
                 | I::GroupOrder
                 | I::Conv,

@@ -13,6 +13,7 @@ named_enum! {
         Dur = "DUR",
         Avail = "AVAIL",
         Err = "ERR",
+        Rev = "REV",
         RolRestart = "ROL-RESTART",
         RolGate = "ROL-GATE",
         RolInert = "ROL-6A-INERT",
@@ -63,6 +64,7 @@ impl Invariant {
             Self::Dur => "Durability",
             Self::Avail => "Availability",
             Self::Err => "Definite failures",
+            Self::Rev => "Revision order",
             Self::RolRestart => "Node restarts",
             Self::RolGate => "Encryption gate",
             Self::RolInert => "6a stays inert",
@@ -122,6 +124,9 @@ impl Invariant {
                  before"
             }
             Self::Err => "an operation that returned a definite error had no effect",
+            Self::Rev => {
+                "revisions and sequence numbers never decrease, each belongs to one write, and all nodes agree on them"
+            }
             Self::RolRestart => {
                 "nodes exit only because of an injected fault, and a killed node serves again after its restart"
             }

@@ -59,6 +59,8 @@ pub struct Expectations {
     pub changes_at_leader_only: bool,
     /// Whether a former leader may serve stale reads until it learns of the new leader.
     pub former_leaders_answer: bool,
+    /// Whether followers may serve stale reads at any time.
+    pub has_stale_followers: bool,
     pub key_groups: KeyGroups,
 }
 
@@ -157,6 +159,7 @@ impl Expectations {
             facts: Facts::default(),
             changes_at_leader_only: false,
             former_leaders_answer: false,
+            has_stale_followers: false,
             key_groups: KeyGroups::default(),
         }
     }

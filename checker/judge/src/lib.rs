@@ -60,6 +60,7 @@ mod queues;
 mod recorded;
 mod register_steps;
 mod restart;
+mod revisions;
 mod rollout;
 mod run;
 mod service;

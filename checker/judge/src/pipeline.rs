@@ -15,7 +15,7 @@ use crate::judgement::{InvariantVerdict, Judgement};
 use crate::objects::{self, ObjectHistory, ObjectVerdicts};
 use crate::probed_service::{self, is_outage};
 use crate::recorded::{InMemory, Recorded};
-use crate::{leaders_apart, lost_writes, operations};
+use crate::{leaders_apart, lost_writes, operations, revisions};
 
 /// The results of the disk audit that contribute to a verdict.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +42,7 @@ pub fn check(
     };
     let result = &mut checked.judgement;
     leaders_apart::merge_outages(result, run, expectations);
+    add_verdicts(result, revisions::check(run, expectations));
     for verdict in disks.invariants {
         result.merge(verdict);
     }

@@ -15,6 +15,7 @@ mod object_entry;
 mod observations;
 mod operations;
 mod probes;
+mod revisions;
 mod run;
 mod subject;
 mod timeline;
@@ -29,6 +30,10 @@ pub use object_entry::{ObjectEntry, object_entries};
 pub use observations::{FailedProcess, Leadership, Observations, StarvedTime, TimeApart};
 pub use operations::{MALFORMED_RESPONSE_CLASS, RecordedOperation, changes};
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
+pub use revisions::{
+    KeyChange, NumberedChange, REVISION_LOG, RequestKind, RevisionEntry, RevisionLine,
+    RevisionResponse,
+};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};

@@ -102,6 +102,8 @@ pub struct PutRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
     #[prost(message, optional, tag = "2")]
     pub prev_kv: ::core::option::Option<KeyValue>,
 }
@@ -265,6 +267,8 @@ pub struct TxnRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TxnResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
     #[prost(bool, tag = "2")]
     pub succeeded: bool,
     #[prost(message, repeated, tag = "3")]

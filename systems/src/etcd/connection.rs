@@ -12,12 +12,14 @@ use etcd_wire::{
     PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
 use futures_util::stream;
-use keyquake_workloads::{ClientError, Completion};
+use keyquake_record::{KeyChange, RequestKind};
+use keyquake_workloads::{ClientError, Completion, RevisionLog};
 use tonic::Status;
 use tonic::transport::Channel;
 
 use super::errors as etcd_errors;
 use super::messages::get;
+use super::revisions;
 use crate::channel;
 use crate::errors::{self, Effect};
 
@@ -30,25 +32,40 @@ const MESSAGE_MAX: usize = 64 << 20;
 pub(super) struct Connection {
     keys: KvClient<Channel>,
     leases: LeaseClient<Channel>,
+    log: RevisionLog,
 }
 
 impl Connection {
-    pub async fn open(address: SocketAddr) -> Result<Self, ClientError> {
+    pub async fn open(address: SocketAddr, log: RevisionLog) -> Result<Self, ClientError> {
         let channel = channel::open(address)
             .await
             .map_err(errors::not_connected)?;
         Ok(Self {
             keys: KvClient::new(channel.clone()).max_decoding_message_size(MESSAGE_MAX),
             leases: LeaseClient::new(channel),
+            log,
         })
     }
 
     pub async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, FailedRequest> {
-        into_response(self.keys.range(request).await, Effect::None)
+        let kind = if request.serializable || request.revision != 0 {
+            RequestKind::PastRead
+        } else {
+            RequestKind::Read
+        };
+        let sent_ns = self.log.sending(&[]);
+        let done = into_response(self.keys.range(request).await, Effect::None)?;
+        self.log.received(revisions::of_range(sent_ns, kind, &done));
+        Ok(done)
     }
 
     pub async fn put(&mut self, request: PutRequest) -> Result<PutResponse, FailedRequest> {
-        into_response(self.keys.put(request).await, Effect::Possible)
+        let changes = vec![KeyChange::put(&request.key, &request.value)];
+        let sent_ns = self.log.sending(&changes);
+        let done = into_response(self.keys.put(request).await, Effect::Possible)?;
+        self.log
+            .received(revisions::of_put(sent_ns, changes, &done));
+        Ok(done)
     }
 
     /// Returns the number of deleted keys.
@@ -80,12 +97,17 @@ impl Connection {
             Effect::Possible
         };
         let count = steps.len();
+        let changes: Vec<_> = steps.iter().map(revisions::change).collect();
+        let attempted: Vec<_> = changes.iter().flatten().cloned().collect();
+        let sent_ns = self.log.sending(&attempted);
         let steps = steps.into_iter().map(Some);
         let request = TxnRequest {
             compare,
             success: steps.map(|request| RequestOp { request }).collect(),
         };
         let done = into_response(self.keys.txn(request).await, effect)?;
+        let recorded = revisions::of_transaction(sent_ns, changes, &done);
+        self.log.received(recorded);
         if !done.succeeded {
             return Ok(None);
         }

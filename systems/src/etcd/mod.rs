@@ -13,17 +13,18 @@ mod lists;
 mod messages;
 mod objects;
 mod registers;
+mod revisions;
 mod watchers;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{
-    Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol,
+    Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol, RevisionLog,
 };
 
 use self::connection::{Connection, FailedRequest};
@@ -59,6 +60,7 @@ pub fn connector(
         watchers: addresses.iter().copied().map(Watcher::new).collect(),
         canary,
         has_others: Arc::default(),
+        log: OnceLock::new(),
     })
 }
 
@@ -70,6 +72,7 @@ struct Connector {
     canary: Canary,
     /// Whether the keys that [inserts] compare have been written.
     has_others: Arc<AtomicBool>,
+    log: OnceLock<RevisionLog>,
 }
 
 impl Connect for Connector {
@@ -78,12 +81,17 @@ impl Connect for Connector {
             watcher: self.watchers[usize::from(node)].clone(),
             canary: self.canary.clone(),
             has_others: self.has_others.clone(),
+            log: self.log.get().cloned().unwrap_or_default().of_node(node),
             connection: None,
         })
     }
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities {
         own_protocol(protocol, self.capabilities)
+    }
+
+    fn record_revisions(&self, log: RevisionLog) {
+        self.log.get_or_init(|| log);
     }
 }
 
@@ -92,6 +100,7 @@ struct EtcdClient {
     watcher: Arc<Watcher>,
     canary: Canary,
     has_others: Arc<AtomicBool>,
+    log: RevisionLog,
     connection: Option<Connection>,
 }
 
@@ -100,7 +109,7 @@ impl EtcdClient {
     async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
-            None => Connection::open(self.watcher.address).await,
+            None => Connection::open(self.watcher.address, self.log.clone()).await,
         }
     }
 

@@ -14,7 +14,7 @@ use etcd_wire::{KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use futures_util::{StreamExt, stream};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::ClientErrorKind::{Aborted, Unsupported};
-use keyquake_workloads::{Completion, ObjectAction};
+use keyquake_workloads::{Completion, ObjectAction, RevisionLog};
 use tokio::sync::watch;
 
 use super::connection::{Connection, FailedRequest};
@@ -203,7 +203,7 @@ async fn skip_compacted(
     known_changes: &watch::Sender<KnownChanges>,
 ) -> Result<(), String> {
     let text = |failure: FailedRequest| format!("{failure:?}");
-    let mut connection = Connection::open(address)
+    let mut connection = Connection::open(address, RevisionLog::default())
         .await
         .map_err(|error| error.text)?;
     let found = connection.range(get_all(watched())).await.map_err(text)?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Client, ClientError, Completion, ObjectAction};
+use keyquake_workloads::{Client, ClientError, Completion, ObjectAction, RevisionLog};
 
 use super::connection::Connection;
 use super::jetstream::{Failure, Streams};
@@ -17,15 +17,22 @@ pub(super) struct NatsClient {
     address: SocketAddr,
     canary: Canary,
     streams: Arc<Streams>,
+    log: RevisionLog,
     connection: Option<Connection>,
 }
 
 impl NatsClient {
-    pub(super) fn new(address: SocketAddr, canary: Canary, streams: Arc<Streams>) -> Self {
+    pub(super) fn new(
+        address: SocketAddr,
+        canary: Canary,
+        streams: Arc<Streams>,
+        log: RevisionLog,
+    ) -> Self {
         Self {
             address,
             canary,
             streams,
+            log,
             connection: None,
         }
     }
@@ -83,7 +90,8 @@ impl Client for NatsClient {
             Ok(connection) => connection,
             Err(unsent) => return unsent,
         };
-        let mut operations = Operations::new(&mut connection, &self.streams, &self.canary);
+        let mut operations =
+            Operations::new(&mut connection, &self.streams, &self.canary, &self.log);
         let done = operations.action(action).await;
         let note = operations.note();
         self.finish(connection, done, note, effect)
@@ -95,7 +103,8 @@ impl Client for NatsClient {
             Ok(connection) => connection,
             Err(unsent) => return unsent,
         };
-        let mut operations = Operations::new(&mut connection, &self.streams, &self.canary);
+        let mut operations =
+            Operations::new(&mut connection, &self.streams, &self.canary, &self.log);
         let done = operations.object(action).await;
         let note = operations.note();
         self.finish(connection, done, note, effect)

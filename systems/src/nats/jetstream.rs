@@ -198,13 +198,23 @@ pub(super) fn list(name: &str) -> String {
     format!("{LIST_SUBJECTS}.{name}")
 }
 
-/// Publishes a message. If `expected` is set, it must be the sequence number of the last message on the subject.
+/// Returns the stream that stores a subject.
+pub(super) fn stream_of(subject: &str) -> &'static str {
+    if subject.starts_with(BUCKET_SUBJECTS) {
+        BUCKET
+    } else {
+        LISTS
+    }
+}
+
+/// Publishes a message and returns its sequence number. If `expected` is set, it must be the sequence number of the
+/// last message on the subject.
 pub(super) async fn publish(
     connection: &mut Connection,
     subject: &str,
     expected: Option<u64>,
     payload: &[u8],
-) -> Result<(), Failure> {
+) -> Result<u64, Failure> {
     let longest = connection.max_payload();
     if payload.len() > longest {
         let bytes = payload.len();
@@ -224,7 +234,7 @@ pub(super) async fn publish(
         ApiResponse {
             seq: Some(sequence),
             ..
-        } if sequence > 0 => Ok(()),
+        } if sequence > 0 => Ok(sequence),
         other => Err(Failure::open(
             MalformedResponse.with(format!("unexpected response {other:?}")),
         )),
@@ -259,7 +269,7 @@ pub(super) async fn last(
 pub(super) async fn all(
     connection: &mut Connection,
     subject: &str,
-) -> Result<Vec<Vec<u8>>, Failure> {
+) -> Result<Vec<Stored>, Failure> {
     let (mut found, mut next) = (Vec::new(), 1);
     loop {
         let query = json!({"seq": next, "next_by_subj": subject});
@@ -267,7 +277,7 @@ pub(super) async fn all(
             return Ok(found);
         };
         next = message.sequence + 1;
-        found.push(message.bytes);
+        found.push(message);
     }
 }
 

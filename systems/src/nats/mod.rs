@@ -10,10 +10,10 @@ mod operations;
 mod tests;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Capabilities, Client, Connect, Protocol};
+use keyquake_workloads::{Capabilities, Client, Connect, Protocol, RevisionLog};
 
 use client::NatsClient;
 use jetstream::Streams;
@@ -41,6 +41,7 @@ pub fn connector(
         addresses,
         canary,
         streams,
+        log: OnceLock::new(),
     })
 }
 
@@ -50,16 +51,22 @@ struct Connector {
     addresses: Vec<SocketAddr>,
     canary: Canary,
     streams: Arc<Streams>,
+    log: OnceLock<RevisionLog>,
 }
 
 impl Connect for Connector {
     fn connect(&self, _: Protocol, node: u16) -> Box<dyn Client> {
         let address = self.addresses[usize::from(node)];
         let (canary, streams) = (self.canary.clone(), self.streams.clone());
-        Box::new(NatsClient::new(address, canary, streams))
+        let log = self.log.get().cloned().unwrap_or_default().of_node(node);
+        Box::new(NatsClient::new(address, canary, streams, log))
     }
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities {
         own_protocol(protocol, self.capabilities)
+    }
+
+    fn record_revisions(&self, log: RevisionLog) {
+        self.log.get_or_init(|| log);
     }
 }

@@ -3,10 +3,11 @@
 
 use elle_rs::history::{Action, Key, Step, Value};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Collection, CollectionKind, ObjectAction};
+use keyquake_record::{KeyChange, NumberedChange, RequestKind, RevisionResponse};
+use keyquake_workloads::{Collection, CollectionKind, ObjectAction, RevisionLog};
 
 use super::connection::Connection;
-use super::jetstream::{self, Failure, Streams};
+use super::jetstream::{self, Failure, Stored, Streams};
 use crate::encoding::{self, ValueReader};
 
 /// Runs operations over a connection.
@@ -14,6 +15,7 @@ pub(super) struct Operations<'a> {
     connection: &'a mut Connection,
     streams: &'a Streams,
     canary: &'a Canary,
+    log: &'a RevisionLog,
     reader: ValueReader<'a>,
 }
 
@@ -22,11 +24,13 @@ impl<'a> Operations<'a> {
         connection: &'a mut Connection,
         streams: &'a Streams,
         canary: &'a Canary,
+        log: &'a RevisionLog,
     ) -> Self {
         Operations {
             connection,
             streams,
             canary,
+            log,
             reader: ValueReader::new(canary),
         }
     }
@@ -40,7 +44,7 @@ impl<'a> Operations<'a> {
     pub(super) async fn action(&mut self, action: &Action) -> Result<Action, Failure> {
         match action {
             Action::Read { key, .. } => {
-                let last = jetstream::last(self.connection, &register(*key)).await;
+                let last = self.last(&register(*key)).await;
                 let last = self.streams.found(last)?;
                 let value = last.map(|last| self.reader.value(*key, &last.bytes));
                 Ok(Action::Read { key: *key, value })
@@ -111,7 +115,7 @@ impl<'a> Operations<'a> {
         value: Value,
     ) -> Result<bool, Failure> {
         let subject = register(key);
-        let last = jetstream::last(self.connection, &subject).await;
+        let last = self.last(&subject).await;
         // Nothing has been written yet, so an error here is definite.
         let Some(last) = last.map_err(Failure::without_effect)? else {
             return Ok(false);
@@ -131,14 +135,50 @@ impl<'a> Operations<'a> {
         value: Value,
     ) -> Result<(), Failure> {
         let payload = encoding::value(self.canary, key, value);
-        jetstream::publish(self.connection, subject, expected, &payload).await
+        let written = vec![KeyChange::put(subject.as_bytes(), &payload)];
+        let sent_ns = self.log.sending(&written);
+        let sequence = jetstream::publish(self.connection, subject, expected, &payload).await?;
+        self.log.received(RevisionResponse {
+            revision: Some(sequence),
+            written,
+            ..response(sent_ns, RequestKind::Write, subject, &[])
+        });
+        Ok(())
+    }
+
+    async fn last(&mut self, subject: &str) -> Result<Option<Stored>, Failure> {
+        let sent_ns = self.log.sending(&[]);
+        let last = jetstream::last(self.connection, subject).await?;
+        let recorded = response(sent_ns, RequestKind::Read, subject, last.as_slice());
+        self.log.received(recorded);
+        Ok(last)
     }
 
     async fn elements(&mut self, subject: &str, key: Key) -> Result<Vec<Value>, Failure> {
+        let sent_ns = self.log.sending(&[]);
         let all = jetstream::all(self.connection, subject).await;
         let all = self.streams.found(all)?;
-        let elements = all.iter().map(|bytes| self.reader.value(key, bytes));
+        // All but the last message are earlier states of the subject.
+        let recorded = response(sent_ns, RequestKind::PastRead, subject, &all);
+        self.log.received(recorded);
+        let elements = all.iter().map(|one| self.reader.value(key, &one.bytes));
         Ok(elements.collect())
+    }
+}
+
+/// Describes a response that returned these messages, for the revision log.
+fn response(sent_ns: u64, kind: RequestKind, subject: &str, read: &[Stored]) -> RevisionResponse {
+    let numbered = |message: &Stored| NumberedChange {
+        revision: message.sequence,
+        change: KeyChange::put(subject.as_bytes(), &message.bytes),
+    };
+    RevisionResponse {
+        sent_ns,
+        kind,
+        stream: jetstream::stream_of(subject).to_owned(),
+        revision: None,
+        written: Vec::new(),
+        read: read.iter().map(numbered).collect(),
     }
 }
 

@@ -17,11 +17,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use elle_rs::history::{Event, Kind, Op, OutageEvent, Phase, PhaseEvent};
-use keyquake_record::EventFacts;
+use keyquake_record::{EventFacts, RevisionEntry, RevisionLine};
 use tokio::sync::watch;
 
 use crate::client::Completion;
 use crate::operation::Operation;
+use crate::revision_log::{RevisionLog, RevisionSink};
 
 mod live;
 mod objects;
@@ -117,6 +118,8 @@ enum Entry {
     WithFacts(Box<(Event, EventFacts)>),
     /// An entry for a workload's own history.
     Object(ObjectEntry),
+    /// A line for the revision log.
+    Revision(RevisionLine),
 }
 
 /// The part of the recorder that the lock protects.
@@ -311,6 +314,11 @@ impl Recorder {
         })
     }
 
+    /// Returns the run's revision log. Its file is created with the first entry.
+    pub fn revision_log(&self) -> RevisionLog {
+        RevisionLog::new(self.shared.clone())
+    }
+
     /// Records a fault, an outcome or an exit with its facts. `event` receives the index and the time.
     pub fn record_with_facts(
         &self,
@@ -403,6 +411,24 @@ impl Recorder {
             let queue = lock(&self.shared.queue);
             io::Error::other(queue.failed.clone().unwrap_or_default())
         })
+    }
+}
+
+impl RevisionSink for Shared {
+    fn now_ns(&self) -> u64 {
+        self.start.elapsed().as_nanos() as u64
+    }
+
+    fn append(&self, node: u16, entry: RevisionEntry) {
+        // Recording only fails after the run, or after a write error that the workloads report.
+        let _ = self.add(|_, time_ns| {
+            let line = RevisionLine {
+                time_ns,
+                node,
+                entry,
+            };
+            (0, Entry::Revision(line))
+        });
     }
 }
 

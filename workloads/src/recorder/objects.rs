@@ -9,9 +9,10 @@ use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
 use elle_rs::history::{Kind, words};
+use keyquake_record::{REVISION_LOG, RevisionLine};
 use serde_json::json;
 
-use super::object_history;
+use super::{HISTORIES, object_history};
 use crate::object::ObjectAction;
 
 /// An invocation or completion that does not yet have an index and timestamp.
@@ -69,34 +70,47 @@ impl ObjectEntry {
     }
 }
 
-/// The history files, each of which is created on its first entry.
+/// The history files and the revision log, each of which is created on its first entry.
 pub(super) struct ObjectFiles {
-    dir: Option<PathBuf>,
-    files: BTreeMap<u16, BufWriter<fs::File>>,
+    run_dir: Option<PathBuf>,
+    /// The files by workload index. The revision log belongs to no workload.
+    files: BTreeMap<Option<u16>, BufWriter<fs::File>>,
 }
 
 impl ObjectFiles {
-    pub fn in_directory(dir: Option<PathBuf>) -> Self {
+    pub fn of_run(run_dir: Option<PathBuf>) -> Self {
         let files = BTreeMap::new();
-        ObjectFiles { dir, files }
+        ObjectFiles { run_dir, files }
     }
 
     pub fn append(&mut self, entry: &ObjectEntry) -> io::Result<()> {
-        let file = match self.files.entry(entry.record.workload) {
+        self.write_line(Some(entry.record.workload), &entry.to_line())
+    }
+
+    pub fn append_revision(&mut self, line: &RevisionLine) -> io::Result<()> {
+        self.write_line(None, &line.to_json()?)
+    }
+
+    fn write_line(&mut self, workload: Option<u16>, line: &str) -> io::Result<()> {
+        let file = match self.files.entry(workload) {
             Entry::Occupied(file) => file.into_mut(),
             Entry::Vacant(vacant) => {
-                let Some(dir) = &self.dir else {
+                let Some(run_dir) = &self.run_dir else {
                     return Err(io::Error::other(
                         "cannot record an object history, because the recorder has no directory",
                     ));
                 };
-                fs::create_dir_all(dir)?;
-                let path = dir.join(object_history(entry.record.workload));
+                let dir = run_dir.join(HISTORIES);
+                fs::create_dir_all(&dir)?;
+                let path = match workload {
+                    Some(workload) => dir.join(object_history(workload)),
+                    None => run_dir.join(REVISION_LOG),
+                };
                 let file = OpenOptions::new().write(true).create_new(true).open(path)?;
                 vacant.insert(BufWriter::new(file))
             }
         };
-        writeln!(file, "{}", entry.to_line())
+        writeln!(file, "{line}")
     }
 
     pub fn flush(&mut self) -> io::Result<()> {

@@ -10,7 +10,7 @@ use elle_rs::history::file::Writer;
 use keyquake_record::{facts_line, facts_path};
 
 use super::objects::ObjectFiles;
-use super::{Entry, HISTORIES, RecordError, Shared, lock};
+use super::{Entry, RecordError, Shared, lock};
 
 /// The flush interval. An event reaches the kernel within this interval plus one write, which is well under the
 /// promised 100 ms.
@@ -28,8 +28,7 @@ pub(super) fn run(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Res
 }
 
 fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u64> {
-    let mut objects =
-        ObjectFiles::in_directory(path.as_ref().map(|path| path.with_file_name(HISTORIES)));
+    let mut objects = ObjectFiles::of_run(path.as_ref().map(|path| path.with_file_name("")));
     let mut facts_file = path
         .map(|path| File::create(facts_path(&path)))
         .transpose()?;
@@ -62,6 +61,7 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                         writer.append(&event)?;
                     }
                     Entry::Object(entry) => objects.append(&entry)?,
+                    Entry::Revision(line) => objects.append_revision(&line)?,
                 }
             }
             writer.flush()?;

@@ -100,6 +100,10 @@ pub fn name(
     if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| invariant == *id) {
         return Some((Kind::Groups, (*name).to_owned()));
     }
+    // A node whose revisions are off by one shows all anomalies of REV, so they share a signature.
+    if invariant == Invariant::Rev {
+        return Some((Kind::Revisions, "clients: wrong revisions".to_owned()));
+    }
     if invariant == Invariant::Obj {
         let workload = finding.about.as_deref().unwrap_or("objects");
         let name = match workload {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use elle_rs::history::Key;
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Finding;
+use keyquake_record::node_position;
 
 use super::clients::Symptom;
 use super::disks::PLAINTEXT_ENTRIES;
@@ -220,6 +221,13 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
             };
             cause.finding.anomaly == Anomaly::StaleRead
                 && one.reader.zip(cause.reader).is_some_and(is_near)
+        }
+        // An incorrect response also has an incorrect revision.
+        (Kind::PowerLoss | Kind::Responses(_) | Kind::Objects(_), Kind::Revisions) => {
+            cause.reader.is_some_and(|(node, time)| {
+                one.node().and_then(node_position) == Some(node)
+                    && time.abs_diff(one.time_ns()) <= SAME_STALENESS_NS
+            })
         }
         (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,

@@ -257,6 +257,9 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::LeadersApart) => {
             "Requests are rejected while the Raft groups have different leaders"
         }
+        Some(A::RevisionRegressed) => "Revisions go back",
+        Some(A::RevisionReused) => "Two writes get the same revision",
+        Some(A::RevisionsDiffer) => "Responses disagree on the revision of a write",
         Some(A::Stalls) => "The cluster stalls repeatedly",
         Some(A::Slower) => "The cluster stays slow after a fault",
         _ => return format!("{} ({})", of_invariant(defect.invariant), finding.anomaly),

@@ -1,0 +1,135 @@
+//! REV: revisions never decrease, each belongs to one write, and all nodes agree on them.
+//!
+//! The input is the revision log, which the clients of all workloads write if their store reports revisions.
+
+mod changes;
+mod order;
+#[cfg(test)]
+mod tests;
+mod violations;
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+
+use elle_rs::history::Event;
+use keyquake_invariants::Invariant;
+use keyquake_record::{
+    REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine, RevisionResponse, counted,
+};
+
+use self::changes::Changes;
+use self::order::Order;
+use self::violations::{Origin, Violations};
+use crate::expectations::Expectations;
+use crate::former_leader::FaultTimes;
+use crate::judgement::InvariantVerdict;
+use crate::run::inconclusive;
+
+/// Checks the revision log of a run. Returns no verdict if the run has none.
+pub(crate) fn check(run: &RecordedRun, expectations: &Expectations) -> Vec<InvariantVerdict> {
+    match File::open(run.path.with_file_name(REVISION_LOG)) {
+        Ok(file) => check_log(BufReader::new(file), &run.events, expectations),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => vec![inconclusive(Invariant::Rev, unreadable(&error))],
+    }
+}
+
+fn unreadable(error: &io::Error) -> String {
+    format!("Failed to read {REVISION_LOG}: {error}; restore it from a copy of the run")
+}
+
+fn check_log(
+    log: impl BufRead,
+    events: &[Event],
+    expectations: &Expectations,
+) -> Vec<InvariantVerdict> {
+    let mut former_leaders = FaultTimes::new(expectations.recovery_bound_ns);
+    if expectations.former_leaders_answer {
+        events.iter().for_each(|event| former_leaders.event(event));
+    }
+    let mut check = RevisionCheck {
+        former_leaders,
+        has_stale_followers: expectations.has_stale_followers,
+        order: Order::default(),
+        changes: Changes::default(),
+        found: Violations::default(),
+        writes: 0,
+        reads: 0,
+    };
+    let read = check.read(log).map_err(|error| unreadable(&error));
+    let checked = read.and_then(|()| match check.writes {
+        0 => Err("No write was acknowledged with a revision".to_owned()),
+        writes => Ok(format!(
+            "Revisions are ordered and consistent: {}, {}",
+            counted(writes, "write"),
+            counted(check.reads, "read")
+        )),
+    });
+    vec![check.found.verdict(Invariant::Rev, checked)]
+}
+
+struct RevisionCheck {
+    /// The periods in which the store allows stale reads.
+    former_leaders: FaultTimes,
+    has_stale_followers: bool,
+    order: Order,
+    changes: Changes,
+    found: Violations,
+    writes: u64,
+    reads: u64,
+}
+
+impl RevisionCheck {
+    fn read(&mut self, mut log: impl BufRead) -> io::Result<()> {
+        let (mut text, mut line) = (String::new(), 0);
+        loop {
+            text.clear();
+            log.read_line(&mut text)?;
+            // The last line is incomplete if keyquake was killed.
+            if !text.ends_with('\n') {
+                return Ok(());
+            }
+            line += 1;
+            let parsed = RevisionLine::parse(&text)?;
+            let origin = Origin {
+                line,
+                node: parsed.node,
+                time_ns: parsed.time_ns,
+            };
+            match parsed.entry {
+                RevisionEntry::Attempt(changes) => {
+                    for change in changes {
+                        self.changes.attempt(change);
+                    }
+                }
+                RevisionEntry::Response(response) => self.response(&response, origin),
+            }
+        }
+    }
+
+    fn response(&mut self, response: &RevisionResponse, origin: Origin) {
+        let is_latest = match response.kind {
+            RequestKind::Write => true,
+            // Leader changes are recorded late, so it is unknown which reads the leader served.
+            RequestKind::Read => {
+                !self.has_stale_followers && !self.former_leaders.has(origin.time_ns)
+            }
+            RequestKind::PastRead => false,
+        };
+        let found = &mut self.found;
+        if is_latest {
+            self.order.check(response, origin, found);
+        }
+        self.order.add(response, origin);
+        let stream = response.stream.as_str();
+        if response.kind != RequestKind::Write {
+            self.reads += 1;
+        } else if let Some(revision) = response.revision {
+            self.writes += 1;
+            (self.changes).acknowledge((stream, revision), &response.written, origin, found);
+        }
+        for read in &response.read {
+            (self.changes).observe((stream, read.revision), &read.change, origin, found);
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Tests of the checks of the revision log. Each entry is recorded at the time of its position in the log.
+
+use keyquake_record::{
+    KeyChange, NumberedChange, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
+};
+
+use super::check_log;
+use crate::expectations::{Expectations, TerminatingFaults};
+use crate::judgement::{InvariantVerdict, Verdict};
+
+const NONE: [&str; 0] = [];
+
+fn expectations() -> Expectations {
+    Expectations::new(TerminatingFaults::default())
+}
+
+fn text(entries: &[RevisionEntry]) -> String {
+    let mut text = String::new();
+    for (time_ns, entry) in (0..).zip(entries) {
+        let line = RevisionLine {
+            time_ns,
+            node: 0,
+            entry: entry.clone(),
+        };
+        text += &line.to_json().unwrap();
+        text.push('\n');
+    }
+    text
+}
+
+fn verdicts(text: &str) -> Vec<InvariantVerdict> {
+    check_log(text.as_bytes(), &[], &expectations())
+}
+
+fn anomalies(entries: &[RevisionEntry]) -> Vec<String> {
+    let verdicts = verdicts(&text(entries));
+    let findings = verdicts.into_iter().flat_map(|verdict| verdict.findings);
+    findings.map(|finding| finding.anomaly).collect()
+}
+
+fn put(key: &str, value: u8) -> KeyChange {
+    KeyChange::put(key.as_bytes(), &[value])
+}
+
+fn attempt(change: &KeyChange) -> RevisionEntry {
+    RevisionEntry::Attempt(vec![change.clone()])
+}
+
+fn numbered(revision: u64, change: &KeyChange) -> NumberedChange {
+    let change = change.clone();
+    NumberedChange { revision, change }
+}
+
+fn response(sent_ns: u64, kind: RequestKind, revision: Option<u64>) -> RevisionResponse {
+    RevisionResponse {
+        sent_ns,
+        kind,
+        stream: String::new(),
+        revision,
+        written: Vec::new(),
+        read: Vec::new(),
+    }
+}
+
+fn write(sent_ns: u64, revision: u64, change: &KeyChange) -> RevisionEntry {
+    RevisionEntry::Response(RevisionResponse {
+        written: vec![change.clone()],
+        ..response(sent_ns, RequestKind::Write, Some(revision))
+    })
+}
+
+fn read(sent_ns: u64, revision: u64, change: &KeyChange) -> RevisionEntry {
+    RevisionEntry::Response(RevisionResponse {
+        read: vec![numbered(revision, change)],
+        ..response(sent_ns, RequestKind::Read, None)
+    })
+}
+
+#[test]
+fn only_later_requests_need_later_revisions() {
+    let (a, b) = (put("a", 1), put("b", 1));
+    assert_eq!(anomalies(&[write(0, 5, &a), write(0, 4, &b)]), NONE);
+    let regressed = ["revision-goes-back"];
+    assert_eq!(anomalies(&[write(0, 5, &a), write(1, 4, &b)]), regressed);
+    let header = |kind, revision| RevisionEntry::Response(response(1, kind, Some(revision)));
+    let after_write = |entry| anomalies(&[write(0, 5, &a), entry]);
+    assert_eq!(after_write(header(RequestKind::Read, 5)), NONE);
+    assert_eq!(after_write(header(RequestKind::Read, 4)), regressed);
+    assert_eq!(after_write(header(RequestKind::PastRead, 4)), NONE);
+    assert_eq!(after_write(read(1, 3, &b)), NONE);
+    assert_eq!(after_write(read(1, 3, &put("a", 0))), regressed);
+}
+
+#[test]
+fn streams_are_independent() {
+    let other = RevisionEntry::Response(RevisionResponse {
+        stream: "other".to_owned(),
+        ..response(1, RequestKind::Write, Some(5))
+    });
+    assert_eq!(anomalies(&[write(0, 5, &put("a", 1)), other]), NONE);
+}
+
+#[test]
+fn stale_reads_are_allowed_if_the_store_promises_no_more() {
+    let log = text(&[write(0, 5, &put("a", 1)), read(1, 3, &put("a", 0))]);
+    let expectations = Expectations {
+        has_stale_followers: true,
+        ..expectations()
+    };
+    let verdicts = check_log(log.as_bytes(), &[], &expectations);
+    assert_eq!(verdicts[0].verdict, Verdict::Valid);
+}
+
+#[test]
+fn a_revision_belongs_to_one_write() {
+    let (a, b) = (put("a", 1), put("b", 1));
+    let reused = anomalies(&[write(0, 5, &a), write(0, 5, &b)]);
+    assert_eq!(reused, ["revision-reused"]);
+    for entries in [
+        [write(0, 5, &a), read(0, 5, &b)],
+        [read(0, 5, &b), write(0, 5, &a)],
+        [read(0, 5, &a), read(0, 5, &put("a", 2))],
+    ] {
+        assert_eq!(anomalies(&entries), ["revisions-differ"]);
+    }
+    // An unacknowledged transaction may have written both keys.
+    assert_eq!(anomalies(&[read(0, 5, &a), read(0, 5, &b)]), NONE);
+}
+
+#[test]
+fn each_attempt_explains_one_revision() {
+    let a = put("a", 1);
+    let once = [attempt(&a), write(0, 5, &a), read(0, 6, &a)];
+    assert_eq!(anomalies(&once), ["revisions-differ"]);
+    let twice = [attempt(&a), write(0, 5, &a), attempt(&a), read(0, 6, &a)];
+    assert_eq!(anomalies(&twice), NONE);
+}
+
+#[test]
+fn missing_evidence_is_inconclusive() {
+    let log = text(&[write(0, 5, &put("a", 1))]);
+    let verdict = |text: &str| verdicts(text)[0].verdict;
+    assert_eq!(verdict(""), Verdict::Inconclusive);
+    assert_eq!(verdict(&format!("{log}{{\"time")), Verdict::Valid);
+    assert_eq!(verdict(&format!("{log}{{\n{log}")), Verdict::Inconclusive);
+}

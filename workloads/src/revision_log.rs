@@ -1,0 +1,59 @@
+//! The handle through which a store's client records the revisions that its node reports.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use keyquake_record::{KeyChange, RevisionEntry, RevisionResponse};
+
+/// The number of values that are recorded per response. A response can contain an entire collection.
+const READ_MAX: usize = 4;
+
+/// The destination of the revision log.
+pub(crate) trait RevisionSink: Send + Sync {
+    /// Returns the nanoseconds since the start of the run.
+    fn now_ns(&self) -> u64;
+
+    fn append(&self, node: u16, entry: RevisionEntry);
+}
+
+/// Records the revisions of one node. The default value discards them.
+#[derive(Clone, Default)]
+pub struct RevisionLog {
+    sink: Option<Arc<dyn RevisionSink>>,
+    node: u16,
+}
+
+impl RevisionLog {
+    pub(crate) fn new(sink: Arc<dyn RevisionSink>) -> RevisionLog {
+        let sink = Some(sink);
+        RevisionLog { sink, node: 0 }
+    }
+
+    /// Returns a handle to the same log for the clients of this node.
+    pub fn of_node(&self, node: u16) -> RevisionLog {
+        let sink = self.sink.clone();
+        RevisionLog { sink, node }
+    }
+
+    /// Records the changes that a request attempts, if any, and returns the current time. Call this before sending
+    /// the request.
+    pub fn sending(&self, changes: &[KeyChange]) -> u64 {
+        if !changes.is_empty() {
+            self.record(RevisionEntry::Attempt(changes.to_vec()));
+        }
+        self.sink.as_ref().map_or(0, |sink| sink.now_ns())
+    }
+
+    /// Records a response with the newest of the values that it returned.
+    pub fn received(&self, mut response: RevisionResponse) {
+        response.read.sort_by_key(|read| Reverse(read.revision));
+        response.read.truncate(READ_MAX);
+        self.record(RevisionEntry::Response(response));
+    }
+
+    fn record(&self, entry: RevisionEntry) {
+        if let Some(sink) = &self.sink {
+            sink.append(self.node, entry);
+        }
+    }
+}
