@@ -81,7 +81,7 @@ fn a_single_etcd_keeps_its_keys_and_notifies_watchers() {
     let server = server.to_str().expect("UTF-8");
     let output = scene.conclusive(&["run", "--plan", "plan.toml", "--json", "--binary", server]);
     let result = output.json();
-    for id in ["LIN", "OBJ", "ROL-RESTART", "ROL-MEMBER"] {
+    for id in ["LIN", "OBJ", "REV", "ROL-RESTART", "ROL-MEMBER"] {
         assert_eq!(verdict_of(&result, id), "valid", "{id}: {}", output.stdout);
     }
 }

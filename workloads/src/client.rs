@@ -2,6 +2,8 @@
 
 use async_trait::async_trait;
 use elle_rs::history::{Action, Kind, Value};
+use futures_util::future::BoxFuture;
+use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use crate::client_error::ClientError;
@@ -148,6 +150,12 @@ pub trait Connect: Send + Sync {
 
     /// Makes all clients that are created from now on record the revisions in their responses, if the store has any.
     fn record_revisions(&self, _log: RevisionLog) {}
+
+    /// Returns a task that runs the extra watchers of the `watch` workload on the first `nodes` nodes until it is
+    /// dropped. They report to the revision log. A store with [`Capabilities::watches`] must implement this.
+    fn extra_watchers(&self, _nodes: u16, _rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 pub trait LeaderHint: Send + Sync {

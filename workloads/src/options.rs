@@ -24,7 +24,7 @@ use crate::quitters::QUITTERS_MAX;
 use crate::sizes::{LENGTH_MAX, LENGTH_USUAL_MAX};
 use crate::target::Target;
 use crate::workload::{
-    APPENDS_PER_KEY, CAS, LARGE_VALUES, LONGEST_VALUE, Workload, WorkloadOptions,
+    APPENDS_PER_KEY, CAS, EXTRA_WATCHERS, LARGE_VALUES, LONGEST_VALUE, Workload, WorkloadOptions,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -175,6 +175,7 @@ struct OptionsText {
     large_values: Option<bool>,
     longest_value: Option<u64>,
     quitters: Option<u32>,
+    extra_watchers: Option<bool>,
     appends_per_key: Option<u32>,
 }
 
@@ -198,6 +199,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
         let default = Self::of(text.name);
         let given = [
             (CAS, text.cas.is_some()),
+            (EXTRA_WATCHERS, text.extra_watchers.is_some()),
             (LARGE_VALUES, text.large_values.is_some()),
             (LONGEST_VALUE, text.longest_value.is_some()),
             (APPENDS_PER_KEY, text.appends_per_key.is_some()),
@@ -231,6 +233,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
             large_values: text.large_values.unwrap_or(default.large_values),
             longest_value: text.longest_value.unwrap_or(default.longest_value),
             quitters: text.quitters.unwrap_or(default.quitters),
+            extra_watchers: text.extra_watchers.unwrap_or(default.extra_watchers),
             appends_per_key: text.appends_per_key.unwrap_or(default.appends_per_key),
         };
         options.check()?;
@@ -260,6 +263,7 @@ impl From<WorkloadOptions> for OptionsText {
             longest_value: (options.longest_value != LENGTH_USUAL_MAX)
                 .then_some(options.longest_value),
             quitters: (options.quitters > 0).then_some(options.quitters),
+            extra_watchers: options.extra_watchers.then_some(true),
             appends_per_key: has(APPENDS_PER_KEY).then_some(options.appends_per_key),
         }
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use keyquake_record::{KeyChange, RevisionEntry, RevisionResponse};
+use keyquake_record::{KeyChange, RevisionEntry, RevisionResponse, WatchMessage};
 
 /// The number of values that are recorded per response. A response can contain an entire collection.
 const READ_MAX: usize = 4;
@@ -49,6 +49,11 @@ impl RevisionLog {
         response.read.sort_by_key(|read| Reverse(read.revision));
         response.read.truncate(READ_MAX);
         self.record(RevisionEntry::Response(response));
+    }
+
+    /// Records a message of the watch with this ID, which must be unique in the run.
+    pub fn watched(&self, id: u64, message: WatchMessage) {
+        self.record(RevisionEntry::Watch { id, message });
     }
 
     fn record(&self, entry: RevisionEntry) {

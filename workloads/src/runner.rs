@@ -226,6 +226,12 @@ impl Driver {
             self.generator.keys(),
             (self.arrivals.start, self.end),
         );
+        // Dropping this set at the end of the workload closes the watches.
+        let mut watchers = JoinSet::new();
+        if self.options.extra_watchers {
+            let rng = stream(self.seed, context.workload, Purpose::Watchers);
+            watchers.spawn(context.connect.extra_watchers(context.nodes, rng));
+        }
         loop {
             while let Some(Some(done)) = self.open.next().now_or_never() {
                 self.take_back(done)?;

@@ -179,6 +179,7 @@ impl KnownValues {
 
 pub(crate) const CAS: &str = "cas";
 pub(crate) const APPENDS_PER_KEY: &str = "appends-per-key";
+pub(crate) const EXTRA_WATCHERS: &str = "extra-watchers";
 pub(crate) const LARGE_VALUES: &str = "large-values";
 pub(crate) const LONGEST_VALUE: &str = "longest-value";
 
@@ -212,6 +213,9 @@ pub struct WorkloadOptions {
     pub longest_value: u64,
     /// The number of concurrent connections that send a read and disconnect before the response.
     pub quitters: u32,
+    /// Whether to add watchers that test deletions, start revisions, slow reads, progress notifications and
+    /// compaction. Only for `watch`.
+    pub extra_watchers: bool,
     /// The number of appends after which a key is replaced by a new one. Only for `append`.
     pub appends_per_key: u32,
 }
@@ -237,6 +241,7 @@ impl WorkloadOptions {
             large_values: false,
             longest_value: LENGTH_USUAL_MAX,
             quitters: 0,
+            extra_watchers: false,
             appends_per_key: 64,
         }
     }

@@ -48,6 +48,8 @@ enum Kind {
     Groups,
     /// Nodes reported incorrect revisions.
     Revisions,
+    /// Watches delivered incorrect events.
+    Watches,
     /// Clients received no responses, or late responses.
     Service,
 }
@@ -123,6 +125,7 @@ impl<'a> Defect<'a> {
                 | Kind::Objects(_)
                 | Kind::Groups
                 | Kind::Revisions
+                | Kind::Watches
                 | Kind::PowerLoss
         )
     }

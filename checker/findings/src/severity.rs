@@ -64,6 +64,7 @@ impl Severity {
                 | I::Err
                 | I::Obj
                 | I::Rev
+                | I::Watch
                 | I::GroupAtomic
                 | I::GroupOrder
                 | I::Conv,

@@ -36,6 +36,13 @@ named_enum! {
         UnsentMessage = "unsent-message",
         WrongSize = "wrong-size",
         WrongTotal = "wrong-total",
+        // Watches
+        EarlyProgress = "early-progress",
+        EventOutOfOrder = "event-out-of-order",
+        FalseCompaction = "false-compaction",
+        MissedEvent = "missed-event",
+        RepeatedEvent = "repeated-event",
+        UnwrittenEvent = "unwritten-event",
         // Availability
         LeadersApart = "leaders-apart",
         MajorityUnserved = "majority-unserved",

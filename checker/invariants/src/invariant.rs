@@ -14,6 +14,7 @@ named_enum! {
         Avail = "AVAIL",
         Err = "ERR",
         Rev = "REV",
+        Watch = "WATCH",
         RolRestart = "ROL-RESTART",
         RolGate = "ROL-GATE",
         RolInert = "ROL-6A-INERT",
@@ -65,6 +66,7 @@ impl Invariant {
             Self::Avail => "Availability",
             Self::Err => "Definite failures",
             Self::Rev => "Revision order",
+            Self::Watch => "Watch delivery",
             Self::RolRestart => "Node restarts",
             Self::RolGate => "Encryption gate",
             Self::RolInert => "6a stays inert",
@@ -126,6 +128,10 @@ impl Invariant {
             Self::Err => "an operation that returned a definite error had no effect",
             Self::Rev => {
                 "revisions and sequence numbers never decrease, each belongs to one write, and all nodes agree on them"
+            }
+            Self::Watch => {
+                "a watch delivers every change from its start revision on, once and in order, and reports no progress \
+                 beyond the events that it has delivered"
             }
             Self::RolRestart => {
                 "nodes exit only because of an injected fault, and a killed node serves again after its restart"

@@ -32,7 +32,7 @@ pub use operations::{MALFORMED_RESPONSE_CLASS, RecordedOperation, changes};
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 pub use revisions::{
     KeyChange, NumberedChange, REVISION_LOG, RequestKind, RevisionEntry, RevisionLine,
-    RevisionResponse,
+    RevisionResponse, WatchMessage,
 };
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use subject::{StepSubject, SubjectKind};

@@ -39,6 +39,26 @@ pub enum RevisionEntry {
     /// A client is about to request these changes. Each attempt can explain one revision of a value.
     Attempt(Vec<KeyChange>),
     Response(RevisionResponse),
+    Watch {
+        id: u64,
+        message: WatchMessage,
+    },
+}
+
+/// The request for a watch, or one of its responses. A watch that resumes another one has a new ID.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WatchMessage {
+    /// The client requests all changes to keys with this prefix, from revision `start` on.
+    Opened {
+        prefix: String,
+        start: u64,
+    },
+    Events(Vec<NumberedChange>),
+    /// The node claims to have delivered all events up to and including this revision.
+    Progress(u64),
+    /// The node canceled the watch, because it has discarded the changes before this revision.
+    Compacted(u64),
 }
 
 /// A successful response.

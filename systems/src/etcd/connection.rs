@@ -8,8 +8,9 @@ use etcd_wire::lease_client::LeaseClient;
 use etcd_wire::request_op::Request;
 use etcd_wire::response_op::Response;
 use etcd_wire::{
-    Compare, DeleteRangeResponse, KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    CompactionRequest, Compare, DeleteRangeResponse, KeyValue, LeaseGrantRequest,
+    LeaseKeepAliveRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
+    TxnRequest,
 };
 use futures_util::stream;
 use keyquake_record::{KeyChange, RequestKind};
@@ -27,12 +28,13 @@ use crate::errors::{self, Effect};
 pub(super) type FailedRequest = Completion<Infallible>;
 
 /// The maximum message size, which is large because a response may contain an entire collection.
-const MESSAGE_MAX: usize = 64 << 20;
+pub(super) const MESSAGE_MAX: usize = 64 << 20;
 
 pub(super) struct Connection {
     keys: KvClient<Channel>,
     leases: LeaseClient<Channel>,
     log: RevisionLog,
+    revision: i64,
 }
 
 impl Connection {
@@ -44,7 +46,19 @@ impl Connection {
             keys: KvClient::new(channel.clone()).max_decoding_message_size(MESSAGE_MAX),
             leases: LeaseClient::new(channel),
             log,
+            revision: 0,
         })
+    }
+
+    /// Returns the store's revision after the last transaction on this connection.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Discards the history before this revision.
+    pub async fn compact(&mut self, revision: i64) -> Result<(), FailedRequest> {
+        let response = self.keys.compact(CompactionRequest { revision }).await;
+        into_response(response, Effect::None).map(|_| ())
     }
 
     pub async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, FailedRequest> {
@@ -108,6 +122,7 @@ impl Connection {
         let done = into_response(self.keys.txn(request).await, effect)?;
         let recorded = revisions::of_transaction(sent_ns, changes, &done);
         self.log.received(recorded);
+        self.revision = done.header.unwrap_or_default().revision;
         if !done.succeeded {
             return Ok(None);
         }

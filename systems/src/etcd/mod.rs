@@ -8,12 +8,14 @@
 mod collections;
 mod connection;
 mod errors;
+mod extra_watchers;
 mod inserts;
 mod lists;
 mod messages;
 mod objects;
 mod registers;
 mod revisions;
+mod watch_stream;
 mod watchers;
 
 use std::net::SocketAddr;
@@ -22,12 +24,16 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use elle_rs::history::Action;
+use futures_util::future::BoxFuture;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{
     Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol, RevisionLog,
 };
+use rand_chacha::ChaCha8Rng;
+use tokio::sync::Notify;
 
 use self::connection::{Connection, FailedRequest};
+use self::extra_watchers::ExtraWatchers;
 use self::watchers::Watcher;
 use crate::system::own_protocol;
 
@@ -61,6 +67,7 @@ pub fn connector(
         canary,
         has_others: Arc::default(),
         log: OnceLock::new(),
+        watched_writes: Arc::default(),
     })
 }
 
@@ -73,6 +80,8 @@ struct Connector {
     /// Whether the keys that [inserts] compare have been written.
     has_others: Arc<AtomicBool>,
     log: OnceLock<RevisionLog>,
+    /// Signals each write of the `watch` workload to the extra watchers.
+    watched_writes: Arc<Notify>,
 }
 
 impl Connect for Connector {
@@ -82,6 +91,7 @@ impl Connect for Connector {
             canary: self.canary.clone(),
             has_others: self.has_others.clone(),
             log: self.log.get().cloned().unwrap_or_default().of_node(node),
+            watched_writes: self.watched_writes.clone(),
             connection: None,
         })
     }
@@ -93,6 +103,12 @@ impl Connect for Connector {
     fn record_revisions(&self, log: RevisionLog) {
         self.log.get_or_init(|| log);
     }
+
+    fn extra_watchers(&self, nodes: u16, rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
+        let nodes = self.watchers[..usize::from(nodes)].to_vec();
+        let log = self.log.get().cloned().unwrap_or_default();
+        Box::pin(ExtraWatchers::new(nodes, log, self.watched_writes.clone(), rng).run())
+    }
 }
 
 struct EtcdClient {
@@ -101,6 +117,7 @@ struct EtcdClient {
     canary: Canary,
     has_others: Arc<AtomicBool>,
     log: RevisionLog,
+    watched_writes: Arc<Notify>,
     connection: Option<Connection>,
 }
 
@@ -157,6 +174,9 @@ impl Client for EtcdClient {
                 inserted.map(|completion| completion.map(|()| action.clone()))
             }
             ObjectAction::Watched { steps } => {
+                if action.changes() {
+                    self.watched_writes.notify_one();
+                }
                 watchers::perform(&mut connection, canary, &self.watcher, steps).await
             }
             _ => objects::perform(&mut connection, canary, action).await,

@@ -63,6 +63,11 @@ impl Watcher {
         })
     }
 
+    /// Returns the first revision that the watcher still needs, and starts the watcher if necessary.
+    pub fn next_revision(&self) -> i64 {
+        self.known_changes().borrow().revision + 1
+    }
+
     fn known_changes(&self) -> watch::Receiver<KnownChanges> {
         let known_changes = self.known_changes.get_or_init(|| {
             let (sender, known_changes) = watch::channel(KnownChanges::default());

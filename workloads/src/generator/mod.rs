@@ -87,6 +87,7 @@ pub(crate) enum Purpose {
     Arrivals = 1,
     Nodes = 2,
     Readers = 3,
+    Watchers = 4,
 }
 
 /// Returns the RNG stream for one purpose in the workload at index `position`.
@@ -97,7 +98,7 @@ pub(crate) fn stream(seed: u64, position: u16, purpose: Purpose) -> ChaCha8Rng {
 }
 
 /// Returns a random number below `bound`, which must not be 0. The bias is less than `bound / 2^64`.
-pub(crate) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
+pub fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     ((u128::from(rng.next_u64()) * u128::from(bound)) >> 64) as u64
 }
 

@@ -104,6 +104,9 @@ pub fn name(
     if invariant == Invariant::Rev {
         return Some((Kind::Revisions, "clients: wrong revisions".to_owned()));
     }
+    if invariant == Invariant::Watch {
+        return Some((Kind::Watches, format!("watches: {}", finding.anomaly)));
+    }
     if invariant == Invariant::Obj {
         let workload = finding.about.as_deref().unwrap_or("objects");
         let name = match workload {

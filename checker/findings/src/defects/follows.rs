@@ -229,6 +229,8 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
                     && time.abs_diff(one.time_ns()) <= SAME_STALENESS_NS
             })
         }
+        // Watches are checked against the revisions that all nodes report.
+        (Kind::Revisions, Kind::Watches) => is_same_node && is_later,
         (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,
     }

@@ -36,6 +36,20 @@ impl Changes {
         self.attempts.entry(change).or_default().unused += 1;
     }
 
+    pub fn was_attempted(&self, change: &KeyChange) -> bool {
+        self.attempts.contains_key(change)
+    }
+
+    /// Returns the changes from revision `first` on, in order, for a store with a single sequence of revisions.
+    pub fn since(&self, first: u64) -> impl Iterator<Item = (u64, &KeyChange, Origin)> {
+        let stream = self.streams.get("").into_iter();
+        let revisions = stream.flat_map(move |revisions| revisions.range(first..));
+        revisions.flat_map(|(&revision, known)| {
+            let changes = known.changes.iter();
+            changes.map(move |(change, origin)| (revision, change, *origin))
+        })
+    }
+
     fn revision(&mut self, stream: &str, revision: u64) -> &mut Revision {
         let revisions = self.streams.entry(stream.to_owned()).or_default();
         revisions.entry(revision).or_default()

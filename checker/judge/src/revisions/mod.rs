@@ -1,12 +1,14 @@
 //! REV: revisions never decrease, each belongs to one write, and all nodes agree on them.
 //!
-//! The input is the revision log, which the clients of all workloads write if their store reports revisions.
+//! The input is the revision log, which the clients of all workloads write if their store reports revisions. It
+//! also has the events of watches, which [`watches`] checks.
 
 mod changes;
 mod order;
 #[cfg(test)]
 mod tests;
 mod violations;
+mod watches;
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -14,12 +16,14 @@ use std::io::{self, BufRead, BufReader};
 use elle_rs::history::Event;
 use keyquake_invariants::Invariant;
 use keyquake_record::{
-    REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine, RevisionResponse, counted,
+    REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
+    WatchMessage, counted,
 };
 
 use self::changes::Changes;
 use self::order::Order;
 use self::violations::{Origin, Violations};
+use self::watches::Watches;
 use crate::expectations::Expectations;
 use crate::former_leader::FaultTimes;
 use crate::judgement::InvariantVerdict;
@@ -52,11 +56,13 @@ fn check_log(
         has_stale_followers: expectations.has_stale_followers,
         order: Order::default(),
         changes: Changes::default(),
+        watches: Watches::default(),
         found: Violations::default(),
         writes: 0,
         reads: 0,
     };
     let read = check.read(log).map_err(|error| unreadable(&error));
+    let watches = check.watches.verdict(&check.changes, read.clone());
     let checked = read.and_then(|()| match check.writes {
         0 => Err("No write was acknowledged with a revision".to_owned()),
         writes => Ok(format!(
@@ -65,7 +71,9 @@ fn check_log(
             counted(check.reads, "read")
         )),
     });
-    vec![check.found.verdict(Invariant::Rev, checked)]
+    let mut verdicts = vec![check.found.verdict(Invariant::Rev, checked)];
+    verdicts.extend(watches);
+    verdicts
 }
 
 struct RevisionCheck {
@@ -74,6 +82,7 @@ struct RevisionCheck {
     has_stale_followers: bool,
     order: Order,
     changes: Changes,
+    watches: Watches,
     found: Violations,
     writes: u64,
     reads: u64,
@@ -103,6 +112,15 @@ impl RevisionCheck {
                     }
                 }
                 RevisionEntry::Response(response) => self.response(&response, origin),
+                RevisionEntry::Watch { id, message } => {
+                    if let WatchMessage::Events(events) = &message {
+                        for event in events {
+                            let (changes, found) = (&mut self.changes, &mut self.found);
+                            changes.observe(("", event.revision), &event.change, origin, found);
+                        }
+                    }
+                    self.watches.add(id, origin, message);
+                }
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use keyquake_record::{
     KeyChange, NumberedChange, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
+    WatchMessage,
 };
 
 use super::check_log;
@@ -143,4 +144,79 @@ fn missing_evidence_is_inconclusive() {
     assert_eq!(verdict(""), Verdict::Inconclusive);
     assert_eq!(verdict(&format!("{log}{{\"time")), Verdict::Valid);
     assert_eq!(verdict(&format!("{log}{{\n{log}")), Verdict::Inconclusive);
+}
+
+/// Returns the changes of revisions 2 to 5 in the watch tests. Only the keys that start with `w` are watched.
+fn history() -> [Vec<KeyChange>; 4] {
+    [
+        vec![put("w1", 1)],
+        vec![put("other", 1)],
+        vec![KeyChange::deletion(b"w1"), put("w2", 2)],
+        vec![put("w1", 3)],
+    ]
+}
+
+/// Returns a response with the watched changes of these revisions.
+fn events(revisions: &[u64]) -> WatchMessage {
+    let mut events = Vec::new();
+    for &revision in revisions {
+        for change in &history()[revision as usize - 2] {
+            events.push(numbered(revision, change));
+        }
+    }
+    WatchMessage::Events(events)
+}
+
+/// Returns the verdict on a watch. The writes are acknowledged after its messages.
+fn watched(start: u64, messages: &[WatchMessage]) -> InvariantVerdict {
+    let prefix = "w".to_owned();
+    let opened = [WatchMessage::Opened { prefix, start }];
+    let mut entries = Vec::from(history().map(RevisionEntry::Attempt));
+    for message in opened.iter().chain(messages).cloned() {
+        entries.push(RevisionEntry::Watch { id: 7, message });
+    }
+    for (revision, written) in (2..).zip(history()) {
+        entries.push(RevisionEntry::Response(RevisionResponse {
+            written,
+            ..response(0, RequestKind::Write, Some(revision))
+        }));
+    }
+    verdicts(&text(&entries)).remove(1)
+}
+
+#[test]
+fn a_watch_may_lag_start_anywhere_and_be_compacted() {
+    use WatchMessage::{Compacted, Progress};
+    for (start, messages) in [
+        (1, vec![events(&[2]), Progress(3), events(&[4, 5])]),
+        (1, vec![events(&[2])]),
+        (5, vec![Progress(2), events(&[5]), Progress(9)]),
+        (2, vec![events(&[2]), Compacted(4)]),
+    ] {
+        let verdict = watched(start, &messages);
+        assert_eq!(verdict.verdict, Verdict::Valid, "{messages:?}");
+    }
+    assert_eq!(watched(1, &[]).verdict, Verdict::Inconclusive);
+}
+
+#[test]
+fn each_broken_watch_guarantee_is_reported() {
+    use WatchMessage::{Compacted, Events, Progress};
+    let half = Events(vec![numbered(4, &put("w2", 2))]);
+    let invented = Events(vec![numbered(6, &put("w1", 9))]);
+    for (start, messages, anomaly) in [
+        (2, vec![events(&[4])], "missed-event"),
+        (2, vec![events(&[2]), events(&[5])], "missed-event"),
+        (4, vec![half], "missed-event"),
+        (2, vec![events(&[2]), events(&[2])], "repeated-event"),
+        (4, vec![events(&[5, 4])], "event-out-of-order"),
+        (5, vec![events(&[4, 5])], "event-out-of-order"),
+        (2, vec![Progress(2), events(&[2])], "early-progress"),
+        (4, vec![Compacted(4)], "false-compaction"),
+        (6, vec![invented], "unwritten-event"),
+    ] {
+        let findings = watched(start, &messages).findings;
+        assert_eq!(findings.len(), 1, "{messages:?}");
+        assert_eq!(findings[0].anomaly, anomaly, "{messages:?}");
+    }
 }
