@@ -5,9 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
+use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::backoff::FailureBackoff;
 use keyquake_campaigns::campaign::chooser::Chooser;
-use keyquake_campaigns::campaign::file::{CampaignFile, Combine, example};
+use keyquake_campaigns::campaign::example::CAMPAIGN;
+use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
 use keyquake_campaigns::campaign::fixed::{FixedTrial, FixedTrials, fixed_trials};
 use keyquake_campaigns::campaign::inconclusive::CampaignNotes;
 use keyquake_campaigns::campaign::named::Untried;
@@ -22,7 +24,7 @@ use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_cluster::{NetworkMode, can_lose_power};
-use keyquake_nemesis::{FAULTS, FaultKind};
+use keyquake_nemesis::FaultKind;
 use keyquake_plan::Programs;
 use keyquake_plan::generate::HostCapabilities;
 use keyquake_results::shell_quote;
@@ -32,7 +34,7 @@ use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Features, Shard, TrialRecord, clock};
 
-use super::campaign_preview::{coverage, dry_run, surveyed};
+use super::campaign_preview::{coverage, dry_run, example, surveyed};
 use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
@@ -52,9 +54,7 @@ struct GivenCampaign<'a> {
 /// Runs trials until the time is up, and prints the summary.
 pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let Some(path) = args.file.as_deref().filter(|_| !args.example) else {
-        let system_name = args.system.as_deref().unwrap_or("reference");
-        print!("{}", example(system_name).map_err(input)?);
-        return Ok(Done::Fine);
+        return example(&CAMPAIGN, args.system.as_deref());
     };
     let mut file = CampaignFile::read(path).map_err(input)?;
     let fixed = fixed_trials(&file).map_err(input)?;
@@ -183,6 +183,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         known,
         notes: CampaignNotes {
             untried: configured,
+            unused: Available::on_this_host(file.system, &network).unused(&file.combine),
             ..CampaignNotes::default()
         },
         part,
@@ -266,11 +267,10 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
 /// Returns whether a random trial may use disks that this process must mount. Disks of containers do not count,
 /// because they are mounted where the container engine can see them.
 fn may_mount(combine: &Combine, power: bool) -> bool {
-    let is_selected = |kind: &&FaultKind| match combine.faults.as_slice() {
-        [] => power && !kind.only_by_name,
-        named => named.iter().any(|name| name == kind.name),
-    };
-    let mut selected = FAULTS.iter().filter(|kind| is_selected(kind));
-    combine.runtime.iter().all(|runtime| runtime.is_process())
-        && selected.any(|kind| kind.needs_disks || kind.needs_power)
+    // If the file names no faults, trials only use those that the host supports.
+    let is_possible = power || !combine.faults.is_empty();
+    let needs_mounts = |kind: &&FaultKind| kind.needs_disks || kind.needs_power;
+    is_possible
+        && combine.runtime.iter().all(|runtime| runtime.is_process())
+        && combine.fault_kinds().iter().any(needs_mounts)
 }

@@ -1,9 +1,11 @@
-//! The modes of `keyquake campaign` that run no trials: `--dry-run` and `--coverage`.
+//! The modes of `keyquake campaign` that run no trials: `--example`, `--dry-run` and `--coverage`.
 
 use std::collections::BTreeSet;
 
+use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from, fitting};
+use keyquake_campaigns::campaign::example::Templates;
 use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
 use keyquake_campaigns::campaign::fixed::FixedTrial;
 use keyquake_campaigns::campaign::inconclusive::once;
@@ -11,17 +13,25 @@ use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::session::CampaignResults;
 use keyquake_campaigns::findings::store::{self, of_system};
 use keyquake_campaigns::share::store::ShareStore;
-use keyquake_cluster::can_lose_power;
-use keyquake_nemesis::{FAULTS, FaultKind};
-use keyquake_operator::CATALOGUE;
+use keyquake_cluster::{NetworkMode, allow_own_networks, can_lose_power};
 use keyquake_plan::Programs;
 use keyquake_plan::generate::HostCapabilities;
+use keyquake_systems::SystemName;
 use keyquake_trials::needs::{MissingNeed, Needs, missing};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
 
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
+
+/// Prints an example file for a store, which is the reference store by default.
+pub fn example(templates: &Templates, system: Option<&str>) -> Result<Done, Failure> {
+    let spelling = system.unwrap_or("reference");
+    let system: SystemName = spelling.parse().map_err(input)?;
+    let available = Available::on_this_host(system, &allow_own_networks(NetworkMode::Auto)?);
+    print!("{}", templates.example(spelling, system, &available));
+    Ok(Done::Fine)
+}
 
 /// Prints the trials that would run.
 pub fn dry_run(
@@ -50,7 +60,9 @@ pub fn dry_run(
     needs.extend(
         (fixed.iter()).map(|one| Needs::of_plan(&one.file.display().to_string(), &one.plan)),
     );
-    let mut missing = missing(&needs, binaries)?;
+    let network = allow_own_networks(NetworkMode::Auto)?;
+    let unused = Available::on_this_host(file.system, &network).unused(&file.combine);
+    let mut missing = missing(&needs, binaries, &network)?;
     missing.extend(MissingNeed::binaries(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
     let side_by_side = width.unwrap_or_else(|| Width::measured().now);
@@ -58,6 +70,7 @@ pub fn dry_run(
         trials: plans.collect(),
         random: fitting(args.time, file.time, side_by_side),
         drawn_from: drawn_from(file),
+        unused,
         side_by_side,
         takes_s: args.time.as_secs(),
         disk: DiskUse::of(file, &args.results.root)?,
@@ -78,17 +91,7 @@ fn needs_of_random_trials(combine: &Combine) -> Vec<Needs> {
         needs.push(Needs::of_containers());
     }
     if combine.runtime.is_empty() || combine.runtime.iter().any(|runtime| runtime.is_process()) {
-        let named = combine
-            .faults
-            .iter()
-            .filter_map(|name| CATALOGUE.family(name).ok());
-        let faults: Vec<&FaultKind> = match combine.faults.as_slice() {
-            [] => (FAULTS.into_iter())
-                .filter(|kind| !kind.only_by_name)
-                .collect(),
-            _ => named.flatten().collect(),
-        };
-        needs.extend(faults.into_iter().map(Needs::of_fault));
+        needs.extend(combine.fault_kinds().into_iter().map(Needs::of_fault));
     }
     needs
 }

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
-use keyquake_campaigns::campaign::file::{CampaignFile, for_store};
+use keyquake_campaigns::campaign::file::CampaignFile;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::nightly::TRIAL_OVERHEAD;
 use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
@@ -18,7 +19,7 @@ use keyquake_campaigns::gate::queue::{GateQueue, GateTrial, plans, trial};
 use keyquake_campaigns::gate::report::{GateComparison, GateReport, GateTrials};
 use keyquake_campaigns::gate::result::{RANDOM, digest};
 use keyquake_campaigns::gate::session::{GateOutline, GateWork};
-use keyquake_campaigns::gate::{EXAMPLE, STORE_EXAMPLE, page};
+use keyquake_campaigns::gate::{TEMPLATES, page};
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
@@ -36,6 +37,7 @@ use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Features, Shard, clock};
 
+use super::campaign_preview::example;
 use super::sharding::{open_share_store, share_options, shared_job};
 use crate::cli::GateArgs;
 use crate::exit::{Done, Failure, input};
@@ -46,10 +48,7 @@ const SPARES: usize = 3;
 /// Runs the trials in the gate file, and prints everything that blocks a release.
 pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let Some(path) = args.file.as_deref().filter(|_| !args.example) else {
-        let system_name = args.system.as_deref().unwrap_or("reference");
-        let text = for_store(system_name, EXAMPLE, STORE_EXAMPLE);
-        print!("{}", text.map_err(input)?);
-        return Ok(Done::Fine);
+        return example(&TEMPLATES, args.system.as_deref());
     };
     let mut file = CampaignFile::read(path).map_err(input)?;
     let rules = file.gate.clone();
@@ -396,7 +395,8 @@ fn dry_run(
     let needs: Vec<Needs> = all()
         .map(|trial| Needs::of_plan(&trial.about.name, &trial.plan))
         .collect();
-    let mut missing = missing(&needs, binaries)?;
+    let unused = Available::on_this_host(file.system, &network).unused(&file.combine);
+    let mut missing = missing(&needs, binaries, &network)?;
     missing.extend(MissingNeed::binaries(missing_binaries));
     let times = all().map(|trial| trial.plan.time + TRIAL_OVERHEAD);
     let longest = times.clone().max().unwrap_or_default();
@@ -407,6 +407,7 @@ fn dry_run(
         trials: planned.collect(),
         random: 0,
         drawn_from: drawn_from(file),
+        unused,
         side_by_side,
         takes_s: takes.as_secs(),
         disk: DiskUse::of(file, &args.results.root)?,
@@ -433,11 +434,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn example_is_valid_for_every_store() {
+    fn random_trials_of_the_example_cover_all_its_values() {
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
         for system in SystemName::all() {
-            let text = for_store(system.as_str(), EXAMPLE, STORE_EXAMPLE).unwrap();
+            let text =
+                TEMPLATES.example(system.as_str(), system, &Available::new(system, |_| None));
             let file = CampaignFile::parse(&text).unwrap();
-            assert_eq!((file.system, file.gate.random), (system, 4));
+            let mut untried = Untried::for_random_trials(&file);
+            let Ok(trials) = random_trials(&file, &Programs::default(), host, 1) else {
+                panic!("no trials for {system}");
+            };
+            for trial in trials {
+                untried.note(&trial.about.named, &features(&trial.plan));
+            }
+            assert_eq!(Vec::from_iter(untried.all()), [] as [&_; 0], "{system}");
         }
     }
 }

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use keyquake_nemesis::SeededRng;
-use keyquake_operator::Leaders;
+use keyquake_nemesis::{FaultKind, SeededRng};
+use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
-use keyquake_plan::untried::OPERATOR;
+use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Plan, Programs};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::{Coverage, Features, Shard};
 use toml::{Table, Value};
 
-use super::file::CampaignFile;
+use super::available::unpromised;
+use super::file::{CampaignFile, DEFAULT_VARIANT};
 use super::named::{Named, NamedKind};
 
 /// The number of random plans from which each trial is chosen.
@@ -44,6 +45,8 @@ pub struct Chooser<'a> {
     shard: Shard,
     /// A counter over the trials of all shards, which selects the seeded bugs round-robin.
     turn: usize,
+    /// The values of the file that are in the plans chosen so far.
+    planned: BTreeSet<Named>,
 }
 
 impl<'a> Chooser<'a> {
@@ -62,6 +65,7 @@ impl<'a> Chooser<'a> {
             rng: SeededRng::new(*b"keyquake campaign ______ draw 01", shard.seed(seed)),
             shard,
             turn: shard.number() as usize - 1,
+            planned: BTreeSet::new(),
         }
     }
 
@@ -99,7 +103,7 @@ impl<'a> Chooser<'a> {
         coverage: &mut Coverage,
         avoid: &Features,
     ) -> anyhow::Result<GeneratedPlan> {
-        let mut best: Option<((bool, f64), GeneratedPlan)> = None;
+        let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
         // Decide this before generating candidates. Plans with an operator cover more combinations, so a plan without
@@ -117,7 +121,10 @@ impl<'a> Chooser<'a> {
                 Ok(plan) => {
                     let features = features(&plan);
                     let is_free = !avoids || features.is_disjoint(avoid);
-                    let worth = (is_free, coverage.worth(&features));
+                    // The verdict is inconclusive until every value was tried, so new values come first.
+                    let new = choice.named.difference(&self.planned);
+                    let new = new.filter(|named| named.was_tried(&features));
+                    let worth = (is_free, new.count(), coverage.worth(&features));
                     if best.as_ref().is_none_or(|(most, _)| worth > *most) {
                         let named = choice.named;
                         best = Some((worth, GeneratedPlan { plan, named }));
@@ -127,7 +134,15 @@ impl<'a> Chooser<'a> {
             }
         }
         match (best, refused) {
-            (Some((_, plan)), _) => Ok(plan),
+            (Some((_, chosen)), _) => {
+                let features = features(&chosen.plan);
+                let named = chosen
+                    .named
+                    .iter()
+                    .filter(|named| named.was_tried(&features));
+                self.planned.extend(named.cloned());
+                Ok(chosen)
+            }
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
         }
@@ -152,7 +167,9 @@ impl<'a> Chooser<'a> {
         let protocol = pick(&mut self.rng, &combine.protocol);
         let target = pick(&mut self.rng, &combine.target);
         let bug = combine.bug.get(self.turn % combine.bug.len().max(1));
-        let faults = combine.faults.iter().cloned();
+        let variant = pick(&mut self.rng, &combine.variant);
+        let selected = variant.clone().filter(|name| name != DEFAULT_VARIANT);
+        let faults = promised(self.file, selected.as_deref()).into_iter();
         let (operator, others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
         let operates = !operator.is_empty() && (operates || others.is_empty());
         let mut faults = some(&mut self.rng, &others, 3);
@@ -165,14 +182,10 @@ impl<'a> Chooser<'a> {
             let values = values.iter().flat_map(|values| values.split(','));
             values.map(str::to_owned).collect()
         };
-        // Do not advance the RNG if the file has no `groups`, so that its seeds keep generating the same plans.
-        let groups = (!combine.groups.is_empty())
-            .then(|| pick(&mut self.rng, &combine.groups))
-            .flatten();
+        let groups = pick(&mut self.rng, &combine.groups);
         let leaders = groups
             .filter(|groups| *groups > 1)
             .and_then(|_| pick(&mut self.rng, &combine.leaders));
-        // The order of these choices determines which plans a campaign's seed generates.
         let seed = self.rng.below(1 << 32);
         let nodes = pick(&mut self.rng, &combine.nodes);
         let rate = pick(&mut self.rng, &combine.rate);
@@ -185,6 +198,7 @@ impl<'a> Chooser<'a> {
                 leaders: leaders.unwrap_or(Leaders::Together),
                 encryption: encryption.unwrap_or_default(),
                 bugs: split(bug.filter(|bug| *bug != "none")),
+                variant: selected,
                 runtime: runtime.unwrap_or_default(),
                 snapshot_every: pick(&mut self.rng, &combine.snapshot_every),
                 ..ClusterPlan::new(self.file.system, nodes.unwrap_or(3))
@@ -206,6 +220,7 @@ impl<'a> Chooser<'a> {
             .chain(Named::all(NamedKind::Fault, &shape.faults))
             .chain(Named::all(NamedKind::Workload, &shape.workload))
             .chain(Named::all(NamedKind::Encryption, encryption))
+            .chain(Named::all(NamedKind::Variant, variant))
             .chain(Named::all(NamedKind::When, &when))
             .chain(Named::all(NamedKind::Nodes, nodes))
             .chain(Named::all(NamedKind::Groups, groups))
@@ -214,6 +229,34 @@ impl<'a> Chooser<'a> {
             .collect();
         Choice { shape, when, named }
     }
+}
+
+/// Returns the file's faults, except those that only this variant of the store does not promise to survive.
+fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
+    let mut excluded = unpromised(file.system, variant);
+    // The user has named the other faults deliberately.
+    for name in unpromised(file.system, None).keys() {
+        excluded.remove(name);
+    }
+    let is_promised = |kind: &&FaultKind| !excluded.contains_key(kind.name);
+    let mut names = file.combine.faults.clone();
+    if names.is_empty() && !excluded.is_empty() {
+        let kinds = file.combine.fault_kinds().into_iter();
+        names.extend(kinds.map(|kind| kind.name.to_owned()));
+    }
+    let was_empty = names.is_empty();
+    names.retain(|name| {
+        CATALOGUE
+            .family(name)
+            .unwrap_or_default()
+            .iter()
+            .all(is_promised)
+    });
+    // An empty list would select all faults.
+    if names.is_empty() && !was_empty {
+        names.push(NONE.to_owned());
+    }
+    names
 }
 
 /// Replaces the start time of the first fault that has a duration with the trigger `when`.

@@ -15,7 +15,7 @@ use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 
 use super::file::CampaignFile;
-use super::named::Untried;
+use super::named::{Untried, by_kind};
 use super::nightly::TRIAL_OVERHEAD;
 use crate::findings::store::{self, of_system};
 
@@ -27,6 +27,8 @@ pub struct DryRun {
     pub random: usize,
     /// The values from which random trials are generated, by kind.
     pub drawn_from: BTreeMap<String, Vec<String>>,
+    /// The values that the store and the host support, but that the file does not use, by kind.
+    pub unused: BTreeMap<String, Vec<String>>,
     pub side_by_side: usize,
     /// The estimated total duration in seconds.
     pub takes_s: u64,
@@ -93,11 +95,7 @@ impl DiskUse {
 
 /// Returns the values from which random trials are generated, by kind.
 pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
-    let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for named in Untried::for_random_trials(file).all() {
-        let kind = format!("{:?}", named.kind).to_lowercase();
-        all.entry(kind).or_default().push(named.word.clone());
-    }
+    let mut all = by_kind(Untried::for_random_trials(file).all());
     let unnamed = match file.combine.faults.as_slice() {
         [] => "all that this host supports",
         _ => NONE,
@@ -138,6 +136,12 @@ impl fmt::Display for DryRun {
         }
         writeln!(f, "random trials are generated from")?;
         for (kind, values) in &self.drawn_from {
+            writeln!(f, "  {kind:<10}  {}", values.join(", "))?;
+        }
+        if !self.unused.is_empty() {
+            writeln!(f, "available, but not used")?;
+        }
+        for (kind, values) in &self.unused {
             writeln!(f, "  {kind:<10}  {}", values.join(", "))?;
         }
         let DiskUse {

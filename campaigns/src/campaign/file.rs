@@ -4,32 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use keyquake_operator::Leaders;
+use keyquake_nemesis::{FAULTS, FaultKind};
+use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_plan::{Encryption, Programs, RuntimeName, names};
-use keyquake_systems::{SystemError, SystemName, in_directory, text_file};
+use keyquake_systems::{SystemName, in_directory, text_file};
 use keyquake_trials::binaries::{self, split_release};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
 
 const FORMAT: u32 = 1;
-/// The example for stores that support a rollout of releases and keys.
-const EXAMPLE: &str = include_str!("example.toml");
-/// The example for all other stores.
-const STORE_EXAMPLE: &str = include_str!("store-example.toml");
-
-/// Returns the output of `keyquake campaign --example`. `system_name` is the name of a store or the path of a store file.
-pub fn example(system_name: &str) -> Result<String, SystemError> {
-    for_store(system_name, EXAMPLE, STORE_EXAMPLE)
-}
-
-/// Returns `text` if the store supports a rollout of releases and keys, and `other` if not, with `system_name` filled in as
-/// the `system`.
-pub fn for_store(system_name: &str, text: &str, other: &str) -> Result<String, SystemError> {
-    let has_rollout = keyquake_systems::system(system_name.parse()?).has_rollout();
-    let text = if has_rollout { text } else { other };
-    let quoted = toml::Value::from(system_name).to_string();
-    Ok(text.replacen("\"{system}\"", &quoted, 1))
-}
+/// The value of `variant` that selects the store's own settings.
+pub const DEFAULT_VARIANT: &str = "default";
 
 /// A parsed campaign file. Missing fields have the defaults of `keyquake run`.
 #[derive(Clone, Debug, Deserialize)]
@@ -120,6 +105,8 @@ pub struct Combine {
     pub leaders: Vec<Leaders>,
     pub release: Vec<String>,
     pub encryption: Vec<Encryption>,
+    /// Variants from the store file, or [`DEFAULT_VARIANT`].
+    pub variant: Vec<String>,
     /// Each trial has one to three of these faults. If the operator is listed, three out of four trials include it.
     pub faults: Vec<String>,
     /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.
@@ -137,6 +124,23 @@ pub struct Combine {
     /// Seeded bugs of the reference store, for measuring what a campaign detects. Each trial uses one entry, which
     /// may be a comma-separated list.
     pub bug: Vec<String>,
+}
+
+impl Combine {
+    /// Returns the kinds of fault that random trials may use.
+    pub fn fault_kinds(&self) -> Vec<&'static FaultKind> {
+        if self.faults.is_empty() {
+            return FAULTS
+                .into_iter()
+                .filter(|kind| !kind.only_by_name)
+                .collect();
+        }
+        let families = self
+            .faults
+            .iter()
+            .filter_map(|name| CATALOGUE.family(name).ok());
+        families.flatten().collect()
+    }
 }
 
 /// A plan that a campaign runs periodically.
@@ -260,15 +264,6 @@ impl CampaignFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn examples_parse() {
-        for system in SystemName::all() {
-            let file = CampaignFile::parse(&example(system.as_str()).unwrap()).unwrap();
-            assert_eq!((file.system, file.keep), (system, 20_000_000_000));
-            assert!(file.combine.faults.len() > 1);
-        }
-    }
 
     #[test]
     fn paths_are_relative_to_the_file() {

@@ -29,6 +29,8 @@ pub struct CampaignNotes {
     pub waiting: BTreeSet<String>,
     /// The values in the campaign file that no trial has covered.
     pub untried: Untried,
+    /// The values that the store and the host support, but that the campaign file does not use, by kind.
+    pub unused: BTreeMap<String, Vec<String>>,
 }
 
 /// Deduplicates trials. A repetition replaces the original trial, unless the original counts.

@@ -3,10 +3,12 @@
 //! [`nightly`] is the trial queue, [`chooser`] generates each plan so that it increases coverage, and [`summary`] holds
 //! the result. With several shards, [`shared`] connects each [`session`] to the share, and [`merge`] combines them.
 
+pub mod available;
 pub mod backoff;
 pub mod bug_report;
 pub mod chooser;
 pub mod dry_run;
+pub mod example;
 pub mod file;
 pub mod fixed;
 pub mod inconclusive;

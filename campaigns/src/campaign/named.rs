@@ -1,7 +1,7 @@
 //! Tracks which values of a campaign file the trials have covered. A campaign proves nothing about a value that no
 //! trial covered.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use keyquake_plan::untried::{NONE, OPERATOR};
@@ -25,6 +25,8 @@ pub enum NamedKind {
     Workload,
     Release,
     Encryption,
+    /// A variant of the store's settings.
+    Variant,
     Nodes,
     /// A number of Raft groups.
     Groups,
@@ -54,7 +56,7 @@ impl Named {
 
     /// Returns whether a trial that was generated with this value covered it. `tried` contains the features that took
     /// effect.
-    fn was_tried(&self, tried: &Features) -> bool {
+    pub(super) fn was_tried(&self, tried: &Features) -> bool {
         let is_fault = |feature: &str| {
             let fault = feature.strip_prefix("fault ");
             let rest = fault.and_then(|fault| fault.strip_prefix(self.word.as_str()));
@@ -79,6 +81,16 @@ impl fmt::Display for Named {
     }
 }
 
+/// Groups values by their key in the campaign file.
+pub fn by_kind<'a>(values: impl IntoIterator<Item = &'a Named>) -> BTreeMap<String, Vec<String>> {
+    let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for named in values {
+        let kind = format!("{:?}", named.kind).to_lowercase();
+        all.entry(kind).or_default().push(named.word.clone());
+    }
+    all
+}
+
 /// The values that no trial has covered.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -93,6 +105,7 @@ impl Untried {
             .chain(Named::all(NamedKind::Workload, &combine.workload))
             .chain(Named::all(NamedKind::Release, &combine.release))
             .chain(Named::all(NamedKind::Encryption, &combine.encryption))
+            .chain(Named::all(NamedKind::Variant, &combine.variant))
             .chain(Named::all(NamedKind::Nodes, &combine.nodes))
             .chain(Named::all(NamedKind::Groups, &combine.groups))
             .chain(Named::all(NamedKind::Leaders, &combine.leaders))

@@ -24,9 +24,13 @@ const SHOWN: usize = 240;
 pub const SUMMARIES: &str = "campaigns";
 
 /// Returns all tables except those of findings and trials.
-pub fn circumstances(summary: &CampaignSummary) -> [Section; 6] {
+pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
+    let unused = summary
+        .unused
+        .iter()
+        .map(|(kind, values)| vec![kind.clone(), values.join(", ")]);
     let flaky = summary.flaky.iter().map(|id| vec![LinkedText::run(id)]);
     let inconclusive = summary
         .inconclusive
@@ -44,6 +48,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 6] {
             summary.shards.iter().map(shard_row),
         ),
         Section::new("Coverage so far", &["", "covered"], coverage),
+        Section::new("Available, but not used", &["kind", "values"], unused),
         Section::new("Seen only on a busy host", &["run"], flaky),
         Section::new(
             "Inconclusive and failed trials",

@@ -72,6 +72,7 @@ pub fn notes(
         gave_up: notes().find_map(|notes| notes.gave_up.clone()),
         waiting: notes().flat_map(|notes| notes.waiting.clone()).collect(),
         untried: Untried::of_all(work().map(|work| (&work.words, &work.notes.untried))),
+        unused: job.latest().work.notes.unused.clone(),
     }
 }
 

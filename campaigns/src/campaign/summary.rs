@@ -39,6 +39,9 @@ pub struct CampaignSummary {
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
     pub coverage: CoverageSummary,
+    /// The values that the store and the host support, but that the campaign file does not use, by kind.
+    #[serde(default)]
+    pub unused: BTreeMap<String, Vec<String>>,
     /// The trials whose repetition in isolation was valid.
     pub flaky: Vec<String>,
     /// The number of inconclusive and failed trials, by reason.
@@ -177,6 +180,7 @@ impl CampaignSummary {
             known: accepted,
             gone: resolved,
             coverage,
+            unused: notes.unused.clone(),
             flaky: valid.filter_map(|one| one.note.repeats.clone()).collect(),
             inconclusive: reasons(&counting, &notes.failures),
             phases: phases(tonight),

@@ -20,7 +20,10 @@ pub mod result;
 pub mod session;
 pub mod speed;
 
-/// The example for stores that support a rollout of releases and keys.
-pub const EXAMPLE: &str = include_str!("example.toml");
-/// The example for all other stores.
-pub const STORE_EXAMPLE: &str = include_str!("store-example.toml");
+use crate::campaign::example::Templates;
+
+/// The texts of `keyquake gate --example`.
+pub const TEMPLATES: Templates = Templates {
+    rollout: include_str!("example.toml"),
+    other: include_str!("store-example.toml"),
+};

@@ -83,7 +83,8 @@ pub trait TrialQueue {
 }
 
 /// Runs all trials of a queue. On an error, the running trials are stopped before this returns. A trial with a
-/// long-running check no longer needs a cluster, so it frees its slot for another trial.
+/// long-running check no longer needs a cluster, so it frees its slot for another trial, unless the width is
+/// fixed.
 pub fn run_all<Q: TrialQueue>(
     queue: &mut Q,
     mut width: Width,
@@ -127,7 +128,7 @@ pub fn run_all<Q: TrialQueue>(
             'all: loop {
                 let running_now = || running.load(Ordering::SeqCst);
                 let is_stopped = || options.stop.is_stopped();
-                let checking = if width.is_one() {
+                let checking = if width.is_fixed() {
                     0
                 } else {
                     progress.long_checks()
@@ -162,7 +163,7 @@ pub fn run_all<Q: TrialQueue>(
                         }
                         Err(RecvTimeoutError::Timeout) => {}
                     }
-                    if !width.is_one() && progress.long_checks() > checking {
+                    if !width.is_fixed() && progress.long_checks() > checking {
                         continue 'all;
                     }
                 };

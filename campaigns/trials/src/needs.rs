@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use keyquake_cluster::{
-    Groups, NetworkMode, allow_own_networks, can_lose_power, check_clocks, check_devices,
-    enter_own_mounts,
+    Groups, NetworkKind, can_lose_power, check_clocks, check_devices, enter_own_mounts,
 };
 use keyquake_docker::{Engine, ImageSource};
 use keyquake_nemesis::FaultKind;
@@ -84,41 +83,77 @@ impl MissingNeed {
     }
 }
 
+/// For each capability that this host does not have, the reason.
+pub struct HostLimits {
+    links: Option<String>,
+    switch: Option<String>,
+    groups: Option<String>,
+    power: Option<String>,
+    disks: Option<String>,
+    clocks: Option<String>,
+    containers: Option<String>,
+}
+
+impl HostLimits {
+    /// Probes the capabilities that faults need in the process runtime. This does not enter a mount namespace, so it
+    /// assumes that disks can be mounted if power loss can be simulated.
+    pub fn find(network: &NetworkKind) -> HostLimits {
+        let power = (!can_lose_power()).then(|| {
+            "no power-loss simulation: it requires /dev/fuse and permission to mount".to_owned()
+        });
+        HostLimits {
+            links: network
+                .capabilities()
+                .why_not
+                .map(|why| format!("no network namespaces: {why}")),
+            switch: check_devices()
+                .err()
+                .map(|error| format!("no packet switch: {error}")),
+            groups: Groups::possible()
+                .err()
+                .map(|error| format!("no control groups: {error}")),
+            disks: power.clone(),
+            power,
+            clocks: check_clocks().err().map(|error| error.to_string()),
+            containers: None,
+        }
+    }
+
+    /// Returns why this host cannot inject a fault, if it cannot.
+    pub fn prevent(&self, kind: &FaultKind) -> Option<String> {
+        self.unmet(&Needs::of_fault(kind)).next().cloned()
+    }
+
+    fn unmet(&self, needs: &Needs) -> impl Iterator<Item = &String> {
+        let all = [
+            (needs.links, &self.links),
+            (needs.switch, &self.switch),
+            (needs.groups, &self.groups),
+            (needs.power, &self.power),
+            (needs.disks && !needs.power, &self.disks),
+            (needs.clocks, &self.clocks),
+            (needs.containers, &self.containers),
+        ];
+        all.into_iter()
+            .filter_map(|(is_needed, why)| why.as_ref().filter(|_| is_needed))
+    }
+}
+
 /// Returns the requirements that this host does not meet. Call this before starting any thread, because it moves the
-/// process into new namespaces.
-pub fn missing(needs: &[Needs], binaries: &Programs) -> anyhow::Result<Vec<MissingNeed>> {
-    let links = allow_own_networks(NetworkMode::Auto)?
-        .capabilities()
-        .why_not;
-    let links = links.map(|why| format!("no network namespaces: {why}"));
-    let switch = check_devices().err();
-    let switch = switch.map(|error| format!("no packet switch: {error}"));
-    let groups = Groups::possible().err();
-    let groups = groups.map(|error| format!("no control groups: {error}"));
-    let power = (!can_lose_power())
-        .then(|| "no power-loss simulation: it requires /dev/fuse and permission to mount".into());
-    let disks = enter_own_mounts().err().map(|error| error.to_string());
-    let clocks = check_clocks().err().map(|error| error.to_string());
-    let containers = if needs.iter().any(|one| one.containers) {
-        engine_error()?
-    } else {
-        None
-    };
+/// process into a new mount namespace.
+pub fn missing(
+    needs: &[Needs],
+    binaries: &Programs,
+    network: &NetworkKind,
+) -> anyhow::Result<Vec<MissingNeed>> {
+    let mut limits = HostLimits::find(network);
+    limits.disks = enter_own_mounts().err().map(|error| error.to_string());
+    if needs.iter().any(|one| one.containers) {
+        limits.containers = engine_error()?;
+    }
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for one in needs {
-        let requirements = [
-            (one.links, &links),
-            (one.switch, &switch),
-            (one.groups, &groups),
-            (one.power, &power),
-            (one.disks && !one.power, &disks),
-            (one.clocks, &clocks),
-            (one.containers, &containers),
-        ];
-        for why in requirements
-            .into_iter()
-            .filter_map(|(is_needed, why)| why.as_ref().filter(|_| is_needed))
-        {
+        for why in limits.unmet(one) {
             all.entry(why.clone()).or_default().push(one.what.clone());
         }
     }

@@ -31,6 +31,9 @@ pub fn features(plan: &Plan) -> Features {
     add("encryption", &cluster.encryption.to_string());
     add("runtime", &cluster.runtime.to_string());
     add("nodes", &cluster.nodes.to_string());
+    if let Some(variant) = &cluster.variant {
+        add("variant", variant);
+    }
     if cluster.groups > 1 {
         add("groups", &cluster.groups.to_string());
         add("leaders", &cluster.leaders.to_string());

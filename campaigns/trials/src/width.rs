@@ -75,9 +75,9 @@ impl Width {
         }
     }
 
-    /// Returns whether the width is fixed at one trial.
-    pub fn is_one(&self) -> bool {
-        self.load.is_none() && self.now == 1
+    /// Returns whether the width is a hard limit, instead of adapting to the load.
+    pub fn is_fixed(&self) -> bool {
+        self.load.is_none()
     }
 
     /// Measures the host's load, and changes the width by at most one.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{CANDIDATES, HostCapabilities, PlanOptions, plan_with_duration, random_seed};
+use super::{HostCapabilities, PlanOptions, Purpose, plan_with_duration, random_seed};
 use crate::{Plan, Programs, untried};
 
 /// The default duration of a run.
@@ -31,7 +31,7 @@ pub fn plan(
     let seed = shape.seed.unwrap_or_else(random_seed);
     let tried = BTreeMap::new();
     let generate =
-        |time| plan_with_duration(time, (seed, CANDIDATES), shape, binaries, host, &tried);
+        |time| plan_with_duration(time, (seed, Purpose::Run), shape, binaries, host, &tried);
     let plan = generate(shape.time.unwrap_or(USUAL))?;
     plan.check()?;
     if plan.untried.is_empty() {

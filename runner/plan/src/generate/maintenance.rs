@@ -16,7 +16,7 @@ use crate::{ClusterPlan, Encryption};
 
 const FIRST: Duration = Duration::from_secs(2);
 /// The time reserved for a step. It is enough to replace a member on an idle host.
-const TAKES: Duration = Duration::from_secs(7);
+pub const TAKES: Duration = Duration::from_secs(7);
 /// The gap between a fault and the next step.
 const FAULT_GAP: Duration = Duration::from_secs(2);
 const KEY: [u8; 32] = *b"upkeep of a store by its file   ";
@@ -88,7 +88,8 @@ impl MaintenanceSteps {
         schedule
     }
 
-    fn step(&self, rng: &mut SeededRng, is_added: &mut bool) -> PlannedFault {
+    /// Picks a step. `is_added` tracks whether the spare is a member.
+    pub fn step(&self, rng: &mut SeededRng, is_added: &mut bool) -> PlannedFault {
         let member = |node, change| {
             let roll = Roll::default();
             planned(

@@ -10,6 +10,8 @@ mod next_key;
 mod operator;
 mod options;
 mod scenario;
+mod state;
+mod swarm;
 mod variety;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,12 +21,13 @@ use anyhow::ensure;
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
 use keyquake_operator::{CATALOGUE, Scenario};
+use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
 use crate::names::unknown;
 use crate::untried::{self, NONE, OPERATOR};
 use crate::version::newest;
-use crate::{ClusterPlan, DiskSize, FORMAT, Plan, Programs, default_release};
+use crate::{ClusterPlan, DiskSize, Encryption, FORMAT, Plan, Programs, default_release};
 
 pub use self::events::expected_events;
 pub use self::length::plan;
@@ -35,6 +38,15 @@ pub use self::options::PlanOptions;
 const CANDIDATES: u64 = 8;
 /// The release name of a binary that was given without one.
 pub const UNNAMED_RELEASE: &str = "unnamed";
+
+/// What a plan is generated for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// A single run, which tries each requested fault and many workloads.
+    Run,
+    /// One of many trials, each of which concentrates on a few patterns of faults and a few workloads.
+    Trial,
+}
 
 /// The host capabilities that determine which faults can be injected.
 #[derive(Clone, Copy)]
@@ -58,7 +70,20 @@ pub fn candidate_plan(
 ) -> anyhow::Result<Plan> {
     let seed = shape.seed.unwrap_or_else(random_seed);
     let time = shape.time.unwrap_or(length::USUAL);
-    plan_with_duration(time, (seed, 1), shape, binaries, host, tried)
+    plan_with_duration(time, (seed, Purpose::Trial), shape, binaries, host, tried)
+}
+
+/// Checks whether operator steps can be generated for a store, if it is encrypted.
+pub fn has_operator(system: SystemName) -> bool {
+    let store = keyquake_systems::system(system);
+    let cluster = ClusterPlan {
+        encryption: Encryption::Storage,
+        ..ClusterPlan::new(system, 3)
+    };
+    match store.maintenance(&[]) {
+        Some(maintenance) => MaintenanceSteps::of(&cluster, &*maintenance).is_ok(),
+        None => store.has_rollout(),
+    }
 }
 
 /// Returns the plan of a built-in scenario.
@@ -71,10 +96,10 @@ fn random_seed() -> u64 {
     u64::from(rand::random::<u32>())
 }
 
-/// Generates `candidates` schedules for a seed, and returns the plan with the most eventful one.
+/// Generates the plan for a seed. For a single run, this is the most eventful of several candidates.
 fn plan_with_duration(
     time: Duration,
-    (seed, candidates): (u64, u64),
+    (seed, purpose): (u64, Purpose),
     shape: &PlanOptions,
     binaries: &Programs,
     HostCapabilities { network, power }: HostCapabilities<'_>,
@@ -167,15 +192,24 @@ fn plan_with_duration(
     } else {
         None
     };
-    let has_long_fault = !operator && variety::has_long_fault(seed);
+    // The steps of a rollout and of Raft groups need a predictable cluster, so they don't tolerate a swarm's faults.
+    let is_swarm = purpose == Purpose::Trial && (!operator || maintenance_steps.is_some());
+    let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
     // Candidates differ only in the upper half of the seed. Choices that must cycle across seeds use the lower half.
     let with_schedule = |candidate: u64| {
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
             Some(beginning) => keyquake_operator::generate(seed, time, &by_name, beginning),
+            None if is_swarm => swarm::generate(
+                seed,
+                time,
+                cluster.nodes,
+                &enabled,
+                maintenance_steps.as_ref(),
+            ),
             None => keyquake_nemesis::generate::generate(seed, time, cluster.nodes, &enabled),
         };
-        if let Some(maintenance_steps) = &maintenance_steps {
+        if let Some(maintenance_steps) = maintenance_steps.as_ref().filter(|_| !is_swarm) {
             faults = maintenance_steps.between(faults, time, seed);
         }
         if has_groups {
@@ -191,7 +225,7 @@ fn plan_with_duration(
                 (untried, faults) = (missing, others);
             }
         }
-        if !operator {
+        if !operator && !is_swarm {
             clocks::over_next_faults(&mut faults);
         }
         if !plan.cluster.runtime.is_process() {
@@ -205,6 +239,10 @@ fn plan_with_duration(
             ..plan.clone()
         }
     };
+    let candidates = match purpose {
+        Purpose::Run => CANDIDATES,
+        Purpose::Trial => 1,
+    };
     let chosen = events::most_eventful((0..candidates).map(with_schedule));
     let mut plan = chosen.unwrap_or(plan);
     // Pauses test an idle cluster, and the probe would fill them.
@@ -212,6 +250,9 @@ fn plan_with_duration(
         .workloads
         .iter()
         .any(|workload| workload.load != Load::Pauses);
+    if is_swarm {
+        state::vary(&mut plan, shape);
+    }
     if fault_args.is_empty() && next_key::can_rotate_key(&plan) {
         next_key::append_rotation(&mut plan);
     }
@@ -301,7 +342,7 @@ fn workloads(
     seed: u64,
     time: Duration,
 ) -> anyhow::Result<Vec<WorkloadOptions>> {
-    let store = keyquake_systems::system(shape.cluster.system);
+    let store = keyquake_systems::system(shape.cluster.configured_system());
     let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
     let named = list("--workload", &shape.workload)?;
     let chosen = if named.is_empty() {

@@ -93,6 +93,10 @@ pub fn workloads(
     possible.retain(can);
     let is_basic = |options: &WorkloadOptions| [&REGISTER, &APPEND].contains(&options.name);
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = possible.into_iter().partition(is_basic);
+    // A store without registers and lists runs the workloads that it has, at their own rates.
+    if chosen.is_empty() {
+        return others;
+    }
     if time < LONG_ENOUGH {
         return chosen;
     }

@@ -1,0 +1,179 @@
+//! Determines the values that a campaign could combine, given what the store supports and the host allows.
+
+use std::collections::BTreeMap;
+
+use keyquake_cluster::NetworkKind;
+use keyquake_nemesis::{FAULTS, FaultKind};
+use keyquake_operator::CATALOGUE;
+use keyquake_plan::Encryption;
+use keyquake_plan::generate::has_operator;
+use keyquake_plan::untried::OPERATOR;
+use keyquake_systems::SystemName;
+use keyquake_trials::needs::HostLimits;
+
+use super::file::{Combine, DEFAULT_VARIANT};
+use super::named::{Named, NamedKind, by_kind};
+
+/// The cluster sizes: without replication, with the smallest majority, and with room for two failures.
+const NODES: [u16; 3] = [1, 3, 5];
+/// The numbers of Raft groups, for a store that can have several.
+const GROUPS: [u16; 2] = [1, 3];
+
+/// The values that are available for a store on this host. A list is empty if the store has no such setting.
+pub struct Available {
+    pub nodes: Vec<u16>,
+    pub groups: Vec<u16>,
+    pub encryption: Vec<Encryption>,
+    pub variants: Vec<String>,
+    pub faults: Vec<&'static FaultKind>,
+    pub has_operator: bool,
+    /// The faults that are not available, by reason.
+    pub excluded: BTreeMap<String, Vec<&'static str>>,
+}
+
+impl Available {
+    pub fn on_this_host(system: SystemName, network: &NetworkKind) -> Available {
+        let host = HostLimits::find(network);
+        Available::new(system, |kind| host.prevent(kind))
+    }
+
+    /// `host_limit` returns why the host cannot inject a fault.
+    pub fn new(system: SystemName, host_limit: impl Fn(&FaultKind) -> Option<String>) -> Available {
+        let store = keyquake_systems::system(system);
+        let unpromised = unpromised(system, None);
+        let (mut faults, mut excluded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for kind in FAULTS {
+            let of_store = unpromised.get(kind.name).cloned();
+            match of_store.or_else(|| host_limit(kind)) {
+                Some(reason) => excluded.entry(reason).or_default().push(kind.name),
+                None => faults.push(kind),
+            }
+        }
+        let mut variants = store.variants();
+        if !variants.is_empty() {
+            variants.insert(0, DEFAULT_VARIANT.to_owned());
+        }
+        let encryption = if store.has_rollout() {
+            use Encryption::{Keys, Off, Raft, Storage};
+            vec![Off, Keys, Storage, Raft]
+        } else if store.has_encryption() {
+            vec![Encryption::Off, Encryption::Storage]
+        } else {
+            Vec::new()
+        };
+        Available {
+            nodes: NODES.into(),
+            groups: GROUPS
+                .into_iter()
+                .filter(|_| store.has_raft_groups())
+                .collect(),
+            has_operator: has_operator(system),
+            encryption,
+            variants,
+            faults,
+            excluded,
+        }
+    }
+
+    /// Returns the values for `faults`. The partitions share one name, so that they don't dominate the trials.
+    pub fn fault_names(&self) -> Vec<&'static str> {
+        let family = |name: &'static str| {
+            let kinds = CATALOGUE.family("partition").unwrap_or_default();
+            let is_complete = kinds.iter().all(|kind| self.faults.contains(kind));
+            let is_member = kinds.iter().any(|kind| kind.name == name);
+            if is_complete && is_member {
+                "partition"
+            } else {
+                name
+            }
+        };
+        let mut names: Vec<_> = self.faults.iter().map(|kind| family(kind.name)).collect();
+        names.dedup();
+        names.extend(self.has_operator.then_some(OPERATOR));
+        names
+    }
+
+    /// Returns the available values that a file's random trials never use, by kind.
+    pub fn unused(&self, combine: &Combine) -> BTreeMap<String, Vec<String>> {
+        fn missing<T: PartialEq + Clone>(all: &[T], listed: &[T], default: T) -> Vec<T> {
+            let default = [default];
+            let used = if listed.is_empty() { &default } else { listed };
+            all.iter()
+                .filter(|one| !used.contains(one))
+                .cloned()
+                .collect()
+        }
+        let kinds = combine.fault_kinds();
+        let faults = self.faults.iter().filter(|kind| !kinds.contains(kind));
+        let is_operator_unused =
+            self.has_operator && !combine.faults.iter().any(|name| name == OPERATOR);
+        let encryption = missing(&self.encryption, &combine.encryption, Encryption::default());
+        let variants = missing(&self.variants, &combine.variant, DEFAULT_VARIANT.to_owned());
+        // Any number of groups above one exercises the same code.
+        let has_groups = combine.groups.iter().any(|groups| *groups > 1);
+        let groups = self
+            .groups
+            .iter()
+            .filter(|groups| **groups > 1 && !has_groups);
+        let unused: Vec<Named> = Named::all(NamedKind::Fault, faults)
+            .chain(Named::all(
+                NamedKind::Fault,
+                is_operator_unused.then_some(OPERATOR),
+            ))
+            .chain(Named::all(NamedKind::Encryption, encryption))
+            .chain(Named::all(
+                NamedKind::Nodes,
+                missing(&self.nodes, &combine.nodes, 3),
+            ))
+            .chain(Named::all(NamedKind::Groups, groups))
+            .chain(Named::all(NamedKind::Variant, variants))
+            .collect();
+        by_kind(&unused)
+    }
+}
+
+/// Returns the faults that a store does not promise to survive, each with the reason.
+pub fn unpromised(system: SystemName, variant: Option<&str>) -> BTreeMap<&'static str, String> {
+    let mut faults = BTreeMap::new();
+    for (name, reason) in keyquake_systems::system(system).unpromised_faults(variant) {
+        for kind in CATALOGUE.family(&name).unwrap_or_default() {
+            faults.insert(kind.name, reason.clone());
+        }
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::file::CampaignFile;
+
+    #[test]
+    fn lists_the_values_that_a_file_does_not_use() {
+        let text = "format = 1\nsystem = \"nats\"\n[combine]\nnodes = [3, 5]\nfaults = [\"partition\", \"kill\"]\n";
+        let file = CampaignFile::parse(text).unwrap();
+        let no_clocks = |kind: &FaultKind| kind.needs_clocks.then(|| "no ptrace".to_owned());
+        let unused = Available::new(file.system, no_clocks).unused(&file.combine);
+        let unused: Vec<String> = unused
+            .iter()
+            .flat_map(|(kind, values)| values.iter().map(move |value| format!("{kind} {value}")))
+            .collect();
+        for value in [
+            "fault power-loss",
+            "fault operator",
+            "encryption storage",
+            "nodes 1",
+        ] {
+            assert!(unused.iter().any(|one| one == value), "{value}: {unused:?}");
+        }
+        for value in [
+            "fault clock",
+            "fault partition-one",
+            "encryption raft",
+            "nodes 5",
+            "groups 3",
+        ] {
+            assert!(unused.iter().all(|one| one != value), "{value}: {unused:?}");
+        }
+    }
+}

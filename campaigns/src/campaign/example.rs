@@ -1,0 +1,115 @@
+//! Generates the example files of campaigns and gates, which combine everything that is available.
+
+use std::fmt::Write;
+
+use keyquake_systems::SystemName;
+use toml::Value;
+
+use super::available::Available;
+
+/// The maximum length of a line in an example.
+const WIDTH: usize = 120;
+
+/// The texts of an example file, with the placeholders `{system}`, `{combine}` and `{random}`.
+pub struct Templates {
+    /// The text for stores that support a rollout of releases and keys.
+    pub rollout: &'static str,
+    pub other: &'static str,
+}
+
+pub const CAMPAIGN: Templates = Templates {
+    rollout: include_str!("example.toml"),
+    other: include_str!("store-example.toml"),
+};
+
+impl Templates {
+    /// Returns the example for a store. `spelling` is its name or the path of its store file.
+    pub fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
+        let template = if keyquake_systems::system(system).has_rollout() {
+            self.rollout
+        } else {
+            self.other
+        };
+        // A trial has up to three faults, so this many trials are enough to try each of them.
+        let random = available.fault_names().len().div_ceil(2);
+        template
+            .replacen("{random}", &random.to_string(), 1)
+            .replacen("{combine}\n", &combine(available), 1)
+            .replacen("\"{system}\"", &Value::from(spelling).to_string(), 1)
+    }
+}
+
+fn combine(available: &Available) -> String {
+    let strings = |names: Vec<String>| names.into_iter().map(Value::from);
+    let numbers =
+        |all: &[u16]| Vec::from_iter(all.iter().map(|number| Value::from(i64::from(*number))));
+    let encryption = available.encryption.iter().map(ToString::to_string);
+    let mut text = "# Each trial picks one value from each of these lists.\n".to_owned();
+    text += &list("nodes", numbers(&available.nodes));
+    text += &list("groups", numbers(&available.groups));
+    if !available.groups.is_empty() {
+        text += &list("leaders", ["together", "apart"].map(Value::from));
+    }
+    text += &list("encryption", strings(encryption.collect()));
+    text += &list("variant", strings(available.variants.clone()));
+    text += "# Each trial picks one to three faults.";
+    if available.has_operator {
+        text += " Three out of four trials also have the steps of the operator.";
+    }
+    text += "\n";
+    text += &list(
+        "faults",
+        available.fault_names().into_iter().map(Value::from),
+    );
+    for (reason, faults) in &available.excluded {
+        let reason = reason.replace('\n', " ");
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "# Omitted: {} ({reason})", faults.join(", "));
+    }
+    text
+}
+
+/// Formats a key with a list of values, or nothing if the list is empty.
+fn list(key: &str, values: impl IntoIterator<Item = Value>) -> String {
+    let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    let line = format!("{key} = [{}]\n", values.join(", "));
+    match values.len() {
+        0 => String::new(),
+        _ if line.len() <= WIDTH => line,
+        _ => {
+            let rows: Vec<String> = values.chunks(6).map(|row| row.join(", ")).collect();
+            format!("{key} = [\n  {},\n]\n", rows.join(",\n  "))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_nemesis::FaultKind;
+
+    use super::*;
+    use crate::campaign::file::CampaignFile;
+
+    #[test]
+    fn examples_use_everything_that_is_available() {
+        for system in SystemName::all() {
+            let available = Available::new(system, |_| None);
+            for templates in [CAMPAIGN, crate::gate::TEMPLATES] {
+                let text = templates.example(system.as_str(), system, &available);
+                let file = CampaignFile::parse(&text).unwrap();
+                assert_eq!(file.system, system);
+                assert_eq!(available.unused(&file.combine), [].into());
+            }
+        }
+    }
+
+    #[test]
+    fn example_explains_omitted_faults() {
+        let no_links = |kind: &FaultKind| kind.needs_links.then(|| "no namespaces".to_owned());
+        let system = SystemName::Reference;
+        let text = CAMPAIGN.example("reference", system, &Available::new(system, no_links));
+        let kinds = CampaignFile::parse(&text).unwrap().combine.fault_kinds();
+        assert!(kinds.len() > 5 && kinds.iter().all(|kind| !kind.needs_links));
+        assert!(text.contains("network-hold (no namespaces)"), "{text}");
+    }
+}

@@ -1,0 +1,83 @@
+//! Varies the state in which faults hit a trial's store: which workloads use it, and whether it is empty or saturated.
+
+use std::time::Duration;
+
+use keyquake_nemesis::{PlannedFault, SeededRng};
+use keyquake_workloads::{APPEND, Load, REGISTER, WATCH};
+
+use super::PlanOptions;
+use crate::Plan;
+
+const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
+/// The maximum number of default workloads in a trial.
+const WORKLOADS_MAX: u64 = 3;
+/// Shorter trials keep their workloads, because they would complete too few operations to check.
+const LONG_ENOUGH: Duration = Duration::from_secs(20);
+/// A rate that few stores reach on a test host, so that the number of clients is the limit.
+const FULL_SPEED: f64 = 5_000.0;
+const FULL_SPEED_CLIENTS: u32 = 32;
+
+/// Changes the workloads of a plan, except for the settings that the user chose in `shape`.
+pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
+    for workload in &mut plan.workloads {
+        workload.extra_watchers = workload.name == &WATCH;
+    }
+    if plan.time < LONG_ENOUGH {
+        return;
+    }
+    let mut rng = SeededRng::new(KEY, plan.seed);
+    if shape.workload.is_empty() {
+        concentrate(plan, &mut rng, shape.rate.is_none());
+    }
+    match rng.below(5) {
+        0 => start_late(plan),
+        1 if shape.rate.is_none() => saturate(plan),
+        _ => {}
+    }
+}
+
+/// Keeps a few workloads, which take over the operations of the others.
+fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
+    let all = plan.workloads.len();
+    plan.workloads = rng.shuffled(&plan.workloads);
+    plan.workloads
+        .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
+    if may_change_rates {
+        let factor = all as f64 / plan.workloads.len() as f64;
+        // The rate of large values is limited by the disk.
+        for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
+            workload.rate = (workload.rate * factor).ceil();
+        }
+    }
+}
+
+/// Starts the workloads after a quarter of the run, so that the first faults hit an empty store.
+fn start_late(plan: &mut Plan) {
+    let start = Duration::from_secs(plan.time.as_secs() / 4);
+    // The other faults only take effect if the store is in use.
+    let works_when_idle = |fault: &PlannedFault| {
+        fault.when.is_none() && fault.kind.isolates.is_some() || fault.kind.step
+    };
+    let is_early = |fault: &&PlannedFault| fault.at <= start;
+    if plan.faults.iter().filter(is_early).all(works_when_idle) {
+        plan.probe = false;
+        for workload in &mut plan.workloads {
+            workload.starts_at = start;
+        }
+    }
+}
+
+/// Runs one workload of small writes as fast as the store allows.
+fn saturate(plan: &mut Plan) {
+    let workloads = plan.workloads.iter_mut();
+    let mut fitting =
+        workloads.filter(|one| [&REGISTER, &APPEND].contains(&one.name) && !one.large_values);
+    if let Some(workload) = fitting.next() {
+        workload.rate = FULL_SPEED;
+        workload.clients = FULL_SPEED_CLIENTS;
+        // Concurrent operations on one key make the check expensive.
+        workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
+        workload.load = Load::Steady;
+        workload.readers = 0;
+    }
+}
