@@ -38,10 +38,20 @@ fn grace_entries(purpose: Purpose) -> u64 {
 
 #[derive(Default)]
 struct Rotations {
-    /// Maps each purpose, writer and key ID to its last use.
-    last: BTreeMap<(Purpose, u16, u32), LastUse>,
+    /// Maps each purpose and writer to its last use of the key.
+    last: BTreeMap<(Purpose, KeyWriter), LastUse>,
     /// Maps each key ID and node ID to the lowest index by which a registry is known to have had the row.
     registered_by: BTreeMap<(u32, u16), u64>,
+    /// The same bound for the epochs that a node registered after its first one.
+    reregistered_by: BTreeMap<KeyWriter, u64>,
+}
+
+/// One process's use of a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct KeyWriter {
+    node_id: u16,
+    key_id: u32,
+    epoch: u16,
 }
 
 impl Rotations {
@@ -59,7 +69,30 @@ impl Rotations {
             let slot = (row.key_id, row.node_id);
             let index = self.registered_by.entry(slot).or_insert(end);
             *index = end.min(*index);
+            if row.last_seen > row.first_seen {
+                let writer = KeyWriter {
+                    node_id: row.node_id,
+                    key_id: row.key_id,
+                    epoch: row.last_seen,
+                };
+                let index = self.reregistered_by.entry(writer).or_insert(end);
+                *index = end.min(*index);
+            }
         }
+    }
+
+    /// Returns the index from which an earlier process's registration for a newer key also applies to `writer`.
+    ///
+    /// A node that has lost its disk replays the log, and keeps using the old key until it has registered again.
+    fn bound_since(&self, writer: KeyWriter) -> u64 {
+        let last_epoch = KeyWriter {
+            epoch: u16::MAX,
+            ..writer
+        };
+        // The node may have registered yet another epoch before its disk was copied.
+        let bounds = self.reregistered_by.range(writer..=last_epoch);
+        let bound = bounds.map(|(_, index)| *index).min();
+        bound.filter(|_| writer.epoch > 0).unwrap_or(0)
     }
 }
 
@@ -85,7 +118,12 @@ impl InvariantChecker for Rotations {
                 (_, Source::Entry(_)) => Purpose::Raft,
                 _ => Purpose::Storage,
             };
-            let writer = (purpose, opened.nonce.node_id(), key_id);
+            let writer = KeyWriter {
+                node_id: opened.nonce.node_id(),
+                key_id,
+                epoch: opened.nonce.epoch(),
+            };
+            let writer = (purpose, writer);
             let last = self.last.get(&writer).map(|last| last.index);
             if last < Some(index) {
                 let location = disk.location(item);
@@ -118,9 +156,15 @@ impl InvariantChecker for Rotations {
             }
         }
         let members = all.known.members();
-        for ((purpose, writer, key_id), last) in &self.last {
-            let newer = keys.registered_before(*purpose, *writer, *key_id, last.index);
-            if let (Some((newer, since)), Some(name)) = (newer, members.get(writer)) {
+        for (&(purpose, writer), last) in &self.last {
+            if last.index <= self.bound_since(writer) + grace_entries(purpose) {
+                continue;
+            }
+            let KeyWriter {
+                node_id, key_id, ..
+            } = writer;
+            let newer = keys.registered_before(purpose, node_id, key_id, last.index);
+            if let (Some((newer, since)), Some(name)) = (newer, members.get(&node_id)) {
                 let text = format!(
                     "{name} encrypted index {} with the old key {key_id}, although it had been registered for the \
                      newer key {newer} since index {since}",

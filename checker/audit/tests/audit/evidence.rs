@@ -41,7 +41,7 @@ pub fn registered() -> Disks {
     disks
 }
 
-fn registry_row(key: u32, node: u16, last_seen: u16) -> (Vec<u8>, Vec<u8>) {
+pub fn registry_row(key: u32, node: u16, last_seen: u16) -> (Vec<u8>, Vec<u8>) {
     let slot = [&key.to_be_bytes()[..], b"|", &node.to_be_bytes()].concat();
     let value = [
         &u64::from(node).to_be_bytes()[..],
