@@ -4,6 +4,7 @@
 //! element may therefore expire early or late by the difference between the two clocks. Within that window, it may be
 //! present on one node and absent on another. It must be present before the window, and absent after it.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
@@ -35,6 +36,8 @@ struct OperationLines {
     lines: [Option<u64>; 2],
     started_ns: u64,
     end_ns: u64,
+    is_removal: bool,
+    is_ok: bool,
 }
 
 /// Returns the largest possible difference between two clocks in this period.
@@ -67,9 +70,21 @@ pub(crate) fn without_skewed_expiry(
         return Ok(None);
     }
     let (mut operations, lifetimes) = read(history)?;
+    // An excluded removal explains why concurrent operations did not find the element, so they are excluded too.
+    let mut removed_from: HashMap<Element, u64> = HashMap::new();
+    operations.sort_by_key(|operation| Reverse(operation.end_ns));
     operations.retain(|operation| {
         let lifetime = lifetimes.get(&operation.element);
-        lifetime.is_some_and(|lifetime| is_in_window(operation, *lifetime, clocks))
+        let removal_ns = removed_from.get(&operation.element).copied();
+        // An operation without a result contradicts nothing, but may explain the results of others.
+        let is_excluded = operation.is_ok
+            && (lifetime.is_some_and(|lifetime| is_in_window(operation, *lifetime, clocks))
+                || removal_ns.is_some_and(|removal_ns| operation.end_ns >= removal_ns));
+        if is_excluded && operation.is_removal {
+            let earliest = operation.started_ns.min(removal_ns.unwrap_or(u64::MAX));
+            removed_from.insert(operation.element, earliest);
+        }
+        is_excluded
     });
     if operations.is_empty() {
         return Ok(None);
@@ -99,6 +114,7 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
             if let Some(position) = open.remove(&entry.process) {
                 operations[position].lines[1] = Some(entry.index);
                 operations[position].end_ns = entry.time_ns;
+                operations[position].is_ok = entry.kind == Kind::Ok;
             }
             continue;
         }
@@ -137,6 +153,8 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
                     lines: [Some(entry.index), None],
                     started_ns: entry.time_ns,
                     end_ns: entry.time_ns,
+                    is_removal: entry.function == "remove",
+                    is_ok: false,
                 });
             }
             // Entries without a node mark the lifetime. A removal marks when the element may expire, and a later read

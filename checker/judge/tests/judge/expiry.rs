@@ -3,7 +3,7 @@
 use std::fs;
 
 use keyquake_judge::{Expectations, Verdict, WrongClock, check_objects};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::objects::history;
 
@@ -12,6 +12,15 @@ const SECOND: u64 = 1_000_000_000;
 /// Returns the verdict on an element that is added at 20 s, may expire at 30 s and must have expired at 32 s. Each
 /// read is a time in seconds, and whether it found the element.
 fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
+    verdict_with_removal(reads, None, clocks)
+}
+
+/// Like [`verdict`], with a client's removal that has a start, an end and a completion type.
+fn verdict_with_removal(
+    reads: &[(u64, bool)],
+    removal: Option<(u64, u64, &str)>,
+    clocks: &[WrongClock],
+) -> Verdict {
     let mut operations = vec![
         (20, Some("n1"), "add", Some(json!(null))),
         (30, None, "remove", None),
@@ -20,17 +29,27 @@ fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
     let read =
         |&(second, found): &(u64, bool)| (second, Some("n2"), "contains", Some(json!(found)));
     operations.extend(reads.iter().map(read));
-    operations.sort_by_key(|operation| operation.0);
-    let mut text = String::new();
+    let line = |second: u64,
+                process: usize,
+                node: Option<&str>,
+                f: &str,
+                kind: &str,
+                value: Value| {
+        json!({
+            "time": second * SECOND, "key": 5, "process": process, "node": node, "f": f, "type": kind, "value": value,
+        })
+    };
+    let mut lines = Vec::new();
     for (process, (second, node, f, response)) in operations.into_iter().enumerate() {
-        let completion = response.map(|response| ("ok", response));
-        for (kind, value) in [("invoke", json!(1))].into_iter().chain(completion) {
-            let line = json!({
-                "time": second * SECOND, "key": 5, "process": process, "node": node, "f": f, "type": kind, "value": value,
-            });
-            text += &format!("{line}\n");
-        }
+        lines.push(line(second, process, node, f, "invoke", json!(1)));
+        lines.extend(response.map(|value| line(second, process, node, f, "ok", value)));
     }
+    if let Some((start, end, kind)) = removal {
+        lines.push(line(start, 99, Some("n3"), "remove", "invoke", json!(1)));
+        lines.push(line(end, 99, Some("n3"), "remove", kind, json!(true)));
+    }
+    lines.sort_by_key(|line| line["time"].as_u64());
+    let text = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
     let directory = tempfile::tempdir().unwrap();
     let history = history("set", &directory.path().join("2.jsonl"), "expiry");
     fs::write(&history.path, text).unwrap();
@@ -80,4 +99,15 @@ fn unrelated_clock_skew_excuses_nothing() {
     let late = [(36, true)];
     assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
     assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);
+}
+
+#[test]
+fn a_removal_that_ends_within_the_skew_explains_earlier_reads() {
+    let clocks = [wrong((19, 50), 2, 0)];
+    for kind in ["ok", "info"] {
+        let verdict =
+            |second| verdict_with_removal(&[(second, false)], Some((24, 29, kind)), &clocks);
+        assert_eq!(verdict(25), Verdict::Valid, "{kind}");
+        assert_eq!(verdict(23), Verdict::Violated, "{kind}");
+    }
 }
