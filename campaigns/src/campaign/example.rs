@@ -30,8 +30,8 @@ impl Templates {
         } else {
             self.other
         };
-        // A trial has up to three faults, so this many trials are enough to try each of them.
-        let random = available.fault_names().len().div_ceil(2);
+        // Trials prefer values that no earlier trial had, so this many cover every fault.
+        let random = available.fault_names().len();
         template
             .replacen("{random}", &random.to_string(), 1)
             .replacen("{combine}\n", &combine(available), 1)

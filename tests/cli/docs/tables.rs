@@ -216,7 +216,8 @@ fn every_workload_has_a_row() {
     );
 }
 
-/// The `SELF-` invariants check keyquake itself, so no store can violate them.
+/// The `SELF-` invariants check keyquake itself, so no store can violate them. REV and WATCH apply only to the
+/// protocols of etcd and NATS, which the reference store lacks, so the checker's own tests inject their anomalies.
 #[test]
 fn every_invariant_of_a_store_has_a_seeded_bug() {
     let texts = |list: &str, field: &str| {
@@ -225,7 +226,7 @@ fn every_invariant_of_a_store_has_a_seeded_bug() {
         texts.collect::<BTreeSet<_>>()
     };
     let mut invariants = texts("invariants", "id");
-    invariants.retain(|id| !id.starts_with("SELF-"));
+    invariants.retain(|id| !id.starts_with("SELF-") && !["REV", "WATCH"].contains(&id.as_str()));
     assert_eq!(invariants, texts("bugs", "breaks"));
 }
 
