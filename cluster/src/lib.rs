@@ -33,7 +33,7 @@ pub use cgroup::{CgroupError, Groups, NodeResources};
 pub use cluster::{Cluster, ClusterError, FrozenNode};
 pub use disk::{
     Disk, DiskError, DiskFailure, DiskFill, DiskKind, DiskStep, Disks, FailureKind, FileEvent,
-    FileSystem, HeldStep, Loss, Lost, NodeDirs, StepPattern,
+    FileSystem, HeldStep, Loss, Lost, NodeDirs, StepPattern, path_ends_with,
 };
 pub use heal::{HealReport, HealedRun, heal};
 pub use lossy_switch::{Affected, Diversion, Impairment, LinkCounts, PacketSwitch, check_devices};

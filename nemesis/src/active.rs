@@ -31,6 +31,8 @@ struct Shown {
     active: Vec<ActiveFault>,
     /// The schedule indexes of all faults that have started.
     started: BTreeSet<u32>,
+    /// The nodes on which a fault has damaged a file.
+    damaged: BTreeSet<u16>,
 }
 
 impl ActiveFaults {
@@ -47,6 +49,16 @@ impl ActiveFaults {
     /// Marks a fault as started, whether or not it takes effect.
     pub(crate) fn mark_started(&self, fault: u32) {
         self.shown().started.insert(fault);
+    }
+
+    /// Checks whether a fault has damaged a file of this node. For the rest of the run, the node may then exit or
+    /// stop serving.
+    pub fn is_damaged(&self, node: u16) -> bool {
+        self.shown().damaged.contains(&node)
+    }
+
+    pub(crate) fn mark_damaged(&self, node: u16) {
+        self.shown().damaged.insert(node);
     }
 
     fn shown(&self) -> MutexGuard<'_, Shown> {

@@ -8,6 +8,7 @@ use crate::faults::FAULTS;
 use crate::kind::FaultKind;
 use crate::planned::PlannedFault;
 use crate::rng::SeededRng;
+use crate::schedule::confine_damage;
 use crate::target::Target;
 
 /// The range of start times of the first fault. All times are in milliseconds, in multiples of 100.
@@ -72,6 +73,7 @@ pub fn generate(
         schedule.push(PlannedFault::generated(&mut rng, at, hold, kind, target));
         at += hold + rng.between(FAULT_GAP);
     }
+    confine_damage(&mut schedule, nodes);
     schedule
 }
 

@@ -243,7 +243,14 @@ mod tests {
         let always = names(|kind| kind.terminates_nodes);
         assert_eq!(
             always,
-            ["kill", "restart", "crash-loop", "power-loss", "bit-flip"]
+            [
+                "kill",
+                "restart",
+                "crash-loop",
+                "power-loss",
+                "bit-flip",
+                "file-damage"
+            ]
         );
         let mut may = names(FaultKind::may_terminate_nodes);
         may.retain(|kind| !always.contains(kind));

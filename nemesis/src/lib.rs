@@ -40,7 +40,7 @@ pub use planned::PlannedFault;
 pub use record::{FaultOutcome, FaultRecord, FaultSink, OutcomeRecord, ScheduleReport};
 pub use rng::SeededRng;
 pub use runner::{Probes, run};
-pub use schedule::{ScheduleError, Seconds, validate};
+pub use schedule::{ScheduleError, Seconds, confine_damage, validate};
 pub use target::{Target, Targets, position};
 pub use trigger::{Progress, Trigger, Watcher, When};
 pub use until::Until;

@@ -89,8 +89,10 @@ async fn progress(
     until: Instant,
 ) -> (u64, Vec<ReplicaProgress>) {
     query(running, group, &mut nodes).await;
+    // A damaged node may report any index.
     let goal = nodes
         .iter()
+        .filter(|node| !running.active.is_damaged(node.index))
         .filter_map(|node| node.last)
         .max()
         .unwrap_or_default();
@@ -139,6 +141,9 @@ async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
 
 /// Returns why a member is allowed to be down or stalled. Other invariants check whether that state is legal.
 async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
+    if running.active.is_damaged(node) {
+        return Some("the plan damaged its files".to_owned());
+    }
     let spec = running.cluster.spec(node).await.ok()?;
     let setup = running.operator.as_ref()?.setup(&spec).ok();
     let can_serve = setup.is_none_or(|setup| running.rollout.would_serve(node, setup));

@@ -224,14 +224,14 @@ async fn end_early(
     std::future::pending().await
 }
 
-/// Starts the nodes that are down, because all nodes must serve after the last fault.
+/// Starts the nodes that are down, because all undamaged members must serve after the last fault.
 async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::Result<()> {
     let RunningCluster {
         cluster, rollout, ..
     } = running;
     let deadline = tokio::time::Instant::now() + REPAIR_TIMEOUT;
     for spec in &running.specs {
-        if rollout.is_outside(spec.index) {
+        if rollout.is_outside(spec.index) || running.active.is_damaged(spec.index) {
             continue;
         }
         if !cluster.status(spec.index).is_up() {

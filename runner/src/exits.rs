@@ -127,9 +127,12 @@ impl RunningCluster {
         }
     }
 
-    /// Returns whether an operator step explains a node's exit. Waits for a call in flight first, because it may be
-    /// the cause.
+    /// Returns whether file damage or an operator step explains a node's exit. Waits for a call in flight first,
+    /// because it may be the cause.
     async fn is_explained(&self, node: u16) -> bool {
+        if self.active.is_damaged(node) {
+            return true;
+        }
         let until = Instant::now() + CALL_TIMEOUT;
         while !self.rollout.explains(node) && self.rollout.has_open_call() && Instant::now() < until
         {

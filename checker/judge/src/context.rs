@@ -33,7 +33,7 @@ impl CheckContext {
         Ok(CheckContext {
             stats: std::mem::take(&mut survey.counter).finish(torn.as_ref(), expectations),
             majorities: starved.map(|starved| without(&survey.majorities.found, starved)),
-            halted: HaltedTimes::of(&timeline),
+            halted: HaltedTimes::of(&timeline, &expectations.damaged_nodes),
             timeline,
             survey,
         })

@@ -44,6 +44,8 @@ pub struct Expectations {
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
     /// The periods in which nodes had wrong clocks, with the offsets.
     pub wrong_clocks: Vec<WrongClock>,
+    /// The nodes with damaged files, each with the time from which it need not serve. Its responses are still checked.
+    pub damaged_nodes: BTreeMap<u16, u64>,
     /// The initial number of members, or `None` if the history has no plan. Availability during faults is only
     /// checked if it is known.
     pub members: Option<u16>,
@@ -152,6 +154,7 @@ impl Expectations {
             terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),
+            damaged_nodes: BTreeMap::new(),
             members: None,
             member_changes: BTreeMap::new(),
             leaders: Vec::new(),

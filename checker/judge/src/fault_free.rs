@@ -1,6 +1,6 @@
 //! Finds the periods of a run without a fault or an outage by design. Operations must succeed in these periods.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use elle_rs::history::{Event, FaultStep, Kind, Phase};
 use keyquake_record::{StarvedTime, fault_number};
@@ -70,6 +70,8 @@ pub(crate) struct FaultFreePeriods {
     nodes: BTreeSet<u16>,
     /// The nodes that faults have hit since the last fault-free period.
     hit: BTreeSet<u16>,
+    /// See [`Expectations::damaged_nodes`].
+    damaged_nodes: BTreeMap<u16, u64>,
     outages: NodeOutages,
     /// The remaining times in which the store's processes were starved of CPU.
     starved: VecDeque<StarvedTime>,
@@ -80,6 +82,7 @@ impl FaultFreePeriods {
     pub fn new(expectations: &Expectations, starved: &[StarvedTime]) -> FaultFreePeriods {
         FaultFreePeriods {
             outages: NodeOutages::new(expectations.max_backoff_ns),
+            damaged_nodes: expectations.damaged_nodes.clone(),
             starved: starved.iter().copied().collect(),
             ..FaultFreePeriods::default()
         }
@@ -162,6 +165,12 @@ impl FaultFreePeriods {
     }
 
     fn start_disruption(&mut self, event: &Event, start_event: String, fault: Option<u32>) {
+        // A damaged node may be down, so a fault on fewer other nodes can cost the majority.
+        for (&node, &since_ns) in &self.damaged_nodes {
+            if since_ns <= event.time_ns() {
+                self.hit.insert(node);
+            }
+        }
         self.nodes.extend(&self.hit);
         let after_majority = 2 * self.hit.len() > self.nodes.len();
         self.hit.clear();

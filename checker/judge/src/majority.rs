@@ -108,6 +108,8 @@ pub(crate) struct Majorities {
     exited: BTreeSet<u16>,
     /// The nodes that a step has halted, or that refused to start.
     halted: BTreeSet<u16>,
+    /// See [`Expectations::damaged_nodes`].
+    damaged_nodes: BTreeMap<u16, u64>,
     outages: NodeOutages,
     /// The members that must serve as of the last event, in the form of [`MajorityTime::members`].
     now: BTreeMap<u16, u64>,
@@ -120,6 +122,7 @@ impl Majorities {
             facts: expectations.facts.clone(),
             effects: expectations.fault_effects.iter().copied().collect(),
             changes: expectations.member_changes.clone(),
+            damaged_nodes: expectations.damaged_nodes.clone(),
             leaders: expectations.leaders.iter().copied().collect(),
             bound_ns: expectations.recovery_bound_ns,
             outages: NodeOutages::new(expectations.max_backoff_ns),
@@ -303,7 +306,7 @@ impl Majorities {
 
     /// Recomputes the members that must serve from `now_ns` on, and starts a new period if anything has changed.
     fn update(&mut self, now_ns: u64) {
-        let majority = self.majority();
+        let majority = self.majority(now_ns);
         let stays = |leader: &u16| {
             let next = self.leaders.front();
             let is_soon = |next: &Leadership| next.since_ns <= now_ns.saturating_add(self.bound_ns);
@@ -362,7 +365,7 @@ impl Majorities {
 
     /// Returns the members that form a connected majority. The set is empty if there is no such majority, or if it
     /// can't be determined.
-    fn majority(&self) -> BTreeSet<u16> {
+    fn majority(&self, now_ns: u64) -> BTreeSet<u16> {
         let is_anywhere = |one: &Disturbance| matches!(one, Disturbance::Anywhere);
         let Some(all) = self.voters().filter(|_| !self.is_out_by_design) else {
             return BTreeSet::new();
@@ -371,6 +374,11 @@ impl Majorities {
             return BTreeSet::new();
         }
         let mut up = &(&(&all - &self.exited) - &self.halted) - &self.down;
+        up.retain(|node| {
+            self.damaged_nodes
+                .get(node)
+                .is_none_or(|since_ns| now_ns < *since_ns)
+        });
         let (mut cut, mut is_degraded) = (Vec::new(), false);
         for one in self.active.values() {
             match one {

@@ -37,7 +37,13 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
                 && outcome.event.node.is_some()
                 && outcome.is_halt_or_rejection()
         };
+        // A fault on a damaged node also counts as healed if the node stays down.
+        let is_damaged = |node: &u16| {
+            let since_ns = expectations.damaged_nodes.get(node);
+            since_ns.is_some_and(|since_ns| *since_ns <= fault.start_ns())
+        };
         if fault.at(FaultStep::Healed).is_some()
+            && !fault.nodes.iter().any(is_damaged)
             && terminating_faults.always.contains(&kind)
             && !timeline.outcomes.iter().any(stays_down)
         {

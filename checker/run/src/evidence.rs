@@ -12,6 +12,8 @@ use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, Timeline};
 use keyquake_results::{RunDir, RunInfo};
 
+use super::expectations::damaged_nodes;
+
 /// Returns the evidence of a run. `raft_id` maps a node's name to its ID in the Raft group.
 pub fn of_run(
     run: &RunDir,
@@ -38,6 +40,10 @@ pub fn of_run(
         index,
         calls: at_start.chain(calls(plan, timeline)).collect(),
         tampered: tampered(plan, timeline, &raft_id),
+        damaged: damaged_nodes(timeline)
+            .into_keys()
+            .map(|node| raft_id(&node_name(node)))
+            .collect(),
         power_losses: power_losses(plan, timeline, &raft_id),
     }
 }
@@ -68,7 +74,10 @@ fn tampered(
     timeline: &Timeline,
     name: &impl Fn(&str) -> String,
 ) -> BTreeMap<String, u64> {
-    let mut since = BTreeMap::new();
+    let mut since: BTreeMap<String, u64> = damaged_nodes(timeline)
+        .into_iter()
+        .map(|(node, since_ns)| (name(&node_name(node)), since_ns))
+        .collect();
     let mut removed = BTreeSet::<u16>::new();
     for (_, planned, fault) in started(plan, timeline) {
         let change = Member::of(planned).map(|member| member.change);

@@ -8,7 +8,7 @@ use keyquake_judge::{
     Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, TerminatingFaults,
     WrongClock,
 };
-use keyquake_nemesis::{FAULTS, FaultKind, planned_clock_change};
+use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, planned_clock_change};
 use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{RecordedRun, Timeline};
@@ -88,9 +88,24 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         failed_processes: observed.failed_processes,
         busy: observed.busy,
         wrong_clocks: wrong_clocks(plan, &run.timeline),
+        damaged_nodes: damaged_nodes(&run.timeline),
         facts: run.facts.clone(),
         ..general_expectations()
     }
+}
+
+/// Returns the nodes on which `file-damage` took effect, each with the start time of the first such fault.
+pub fn damaged_nodes(timeline: &Timeline) -> BTreeMap<u16, u64> {
+    let mut nodes = BTreeMap::<u16, u64>::new();
+    for fault in timeline.faults.values() {
+        if fault.facts.kind == FILE_DAMAGE.name && fault.at(FaultStep::Effective).is_some() {
+            for &node in &fault.nodes {
+                let since_ns = nodes.entry(node).or_insert(u64::MAX);
+                *since_ns = fault.start_ns().min(*since_ns);
+            }
+        }
+    }
+    nodes
 }
 
 /// Returns one entry for each clock fault that started. A fault that was not healed lasts until the history ends.

@@ -22,6 +22,7 @@ use std::time::Instant;
 pub use ballast::{Disk, DiskFill};
 pub use failure::{DiskFailure, FailureKind};
 pub use forgetful_disk::{FileSystem, Loss, Lost};
+pub use pattern::ends_with as path_ends_with;
 pub use steps::{DiskStep, FileEvent, HeldStep, StepPattern};
 pub use sync_calls::SyncCalls;
 

@@ -1,6 +1,7 @@
 //! File patterns, which match the end of a path. `*` matches any characters.
 
-pub(super) fn ends_with(path: &str, end: &str) -> bool {
+/// Checks whether a path matches the pattern `end`.
+pub fn ends_with(path: &str, end: &str) -> bool {
     let mut rest = path;
     let mut parts = end.rsplit('*');
     if let Some(last) = parts.next() {

@@ -9,10 +9,12 @@ mod bit_flip;
 mod clock;
 mod clock_change;
 mod crash_loop;
+mod damaged_file;
 mod disk_error;
 mod disk_slow;
 mod down;
 mod failing_disk;
+mod file_damage;
 mod full_disk;
 mod kill;
 mod links;
@@ -40,6 +42,7 @@ pub use crash_loop::CRASH_LOOP;
 pub use disk_error::DISK_ERROR;
 pub use disk_slow::DISK_SLOW;
 pub use down::is_shutdown_exit;
+pub use file_damage::FILE_DAMAGE;
 pub use full_disk::FULL_DISK;
 pub use kill::KILL;
 pub use memory_limit::MEMORY_LIMIT;
@@ -80,6 +83,7 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&CLOCK, clock::make),
     (&NETWORK_DEGRADED, network::degraded),
     (&NETWORK_HOLD, network::hold),
+    (&FILE_DAMAGE, file_damage::make),
 ];
 
 /// Every fault, in the order that generated schedules depend on.
@@ -94,7 +98,7 @@ pub(crate) fn maker(kind: &FaultKind) -> Option<Make> {
 /// How long a node may take to shut down before it is killed.
 pub const GRACE: Duration = Duration::from_secs(5);
 
-/// Starts a node if it is down, and waits until it serves or exits as expected.
+/// Starts a node if it is down, and waits until it serves or exits as expected. A damaged node need not serve.
 pub async fn ensure_serving(context: &Context<'_>, node: u16) -> Result<String, String> {
     ensure_serving_within(context, node, HEAL_WITHIN).await
 }
@@ -105,6 +109,9 @@ async fn ensure_serving_within(
     node: u16,
     timeout: Duration,
 ) -> Result<String, String> {
+    if context.active.is_damaged(node) {
+        return file_damage::serve_or_stop(context, node).await;
+    }
     let started = Instant::now();
     let name = context.cluster.id(node);
     let status = context.cluster.status(node);

@@ -39,13 +39,16 @@ impl Runner<'_> {
             }
             Target::Follower => {
                 let leader = self.find_leader(1, size, within).await?;
-                // Prefer a node that no other fault holds.
+                // Prefer a node that no other fault holds, and that file damage has not taken down.
                 let members = self.context.members();
                 let others: Vec<_> = (1..size)
                     .map(|step| (leader + step) % size)
                     .filter(|node| members.contains(node))
                     .collect();
-                let is_free = |node: &&u16| !self.progress.holds_node(**node);
+                let is_lost = |node: u16| {
+                    self.active.is_damaged(node) && !self.context.cluster.status(node).is_up()
+                };
+                let is_free = |node: &&u16| !self.progress.holds_node(**node) && !is_lost(**node);
                 let follower = others.iter().find(is_free).or(others.first());
                 let follower = *follower.ok_or("the leader is the only member")?;
                 let how = format!(

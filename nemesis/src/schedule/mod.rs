@@ -9,6 +9,7 @@
 //! ```
 
 mod entry;
+mod minority;
 mod seconds;
 mod trigger;
 
@@ -16,12 +17,14 @@ use std::time::Duration;
 
 use keyquake_cluster::node_name;
 
+use self::minority::DamagedNodes;
 use crate::group::{ActiveEntries, Groups};
 use crate::kind::FaultKind;
 use crate::planned::PlannedFault;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 
+pub use minority::confine_damage;
 pub use seconds::Seconds;
 
 #[derive(Debug, thiserror::Error)]
@@ -36,8 +39,8 @@ pub struct ScheduleError {
 }
 
 /// Validates a schedule against the size of a cluster. All named nodes must exist, entries must be in chronological
-/// order and have enough nodes, and no two entries may conflict. The `spares` are numbered after the members and can
-/// be named too.
+/// order and have enough nodes, no two entries may conflict, and only a minority may be damaged. The `spares` are
+/// numbered after the members and can be named too.
 ///
 /// Returns the time at which the last fault ends if every trigger fires as late as possible.
 pub fn validate(
@@ -48,6 +51,7 @@ pub fn validate(
     let all = nodes + spares;
     let groups = Groups::of(schedule);
     let mut active = ActiveEntries::at_schedule_start(schedule, &groups);
+    let mut damaged = DamagedNodes::default();
     let mut end = Duration::ZERO;
     let mut last_at = Duration::ZERO;
     for (number, planned) in schedule.iter().enumerate() {
@@ -82,6 +86,7 @@ pub fn validate(
         if planned.target == Target::Follower && nodes < 2 {
             return Err(refuse("a cluster of one node has no follower".into()));
         }
+        damaged.next(planned, nodes).map_err(&refuse)?;
         planned
             .kind
             .check_size(&planned.target, nodes)

@@ -9,6 +9,7 @@ mod clocks;
 mod disks;
 mod downs;
 mod failing_disks;
+mod file_damage;
 mod limits;
 mod links;
 mod loopback;
@@ -51,6 +52,8 @@ const ANYWHERE: &[Scenario] = &[
         downs::crash_loop_of_the_dead,
     ),
     ("detects_interrupted_crash_loop", downs::crash_loop_broken),
+    ("file_damage_takes_effect", file_damage::takes_effect),
+    ("detects_file_damage_without_a_file", file_damage::no_file),
     ("detects_limits_without_cgroups", limits::without_groups),
     ("full_disk_takes_effect", disks::full_disk),
     ("full_disk_restarts_node_that_exited", disks::full_disk_ends),

@@ -69,7 +69,16 @@ impl<'a> Auditor<'a> {
         for (position, paths) in known.subject.nodes.iter().enumerate() {
             let has_data = !self.reader.tally.missing.has_no_data(paths);
             let ring = known.final_node(position).ring;
-            partial.push(has_data.then(|| self.read_times(&paths.data_dir, ring)));
+            let is_damaged = known
+                .evidence()
+                .is_some_and(|evidence| evidence.damaged.contains(&paths.name));
+            partial.push(has_data.then(|| {
+                if is_damaged {
+                    Groups::new()
+                } else {
+                    self.read_times(&paths.data_dir, ring)
+                }
+            }));
         }
         if let Some(evidence) = known.evidence() {
             self.copies(evidence);

@@ -6,7 +6,7 @@
 mod host_load;
 mod index;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 pub use host_load::MachineLoad;
@@ -28,6 +28,8 @@ pub struct RunEvidence {
     /// Maps each node to the time at which the plan first tampered with its files. Later evidence from that node
     /// cannot count against the store.
     pub tampered: BTreeMap<String, u64>,
+    /// The nodes among `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
+    pub damaged: BTreeSet<String>,
     /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
     /// were discarded.
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use keyquake_cluster::{Groups, NetworkKind, node_name};
-use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
+use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, hits_clients};
 use keyquake_operator::{CATALOGUE, Scenario};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
@@ -119,7 +119,7 @@ fn plan_with_duration(
         [] => Vec::new(),
         named => kinds(named, cluster.nodes)?,
     };
-    let enabled = match named.as_slice() {
+    let enabled: Vec<&'static FaultKind> = match named.as_slice() {
         [] if !operator => FAULTS
             .into_iter()
             .filter(|kind| !kind.only_by_name)
@@ -129,6 +129,10 @@ fn plan_with_duration(
             .collect(),
         _ => by_name.concat(),
     };
+    ensure!(
+        !(operator && enabled.contains(&&FILE_DAMAGE)),
+        "`{FILE_DAMAGE}` can't be combined with `{OPERATOR}`; remove one of them from --faults"
+    );
     let (release, releases) = releases(&list("--release", &shape.release)?)?;
     let system = cluster.system;
     let store = keyquake_systems::system(system);
