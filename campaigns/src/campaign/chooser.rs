@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use keyquake_nemesis::{FaultKind, SeededRng};
+use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
 use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::{NONE, OPERATOR};
@@ -171,8 +171,10 @@ impl<'a> Chooser<'a> {
         let selected = variant.clone().filter(|name| name != DEFAULT_VARIANT);
         let faults = promised(self.file, selected.as_deref()).into_iter();
         let (operator, others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
-        let operates = !operator.is_empty() && (operates || others.is_empty());
         let mut faults = some(&mut self.rng, &others, 3);
+        // Operator steps expect every node to serve.
+        let allows_steps = !faults.iter().any(|name| name == FILE_DAMAGE.name);
+        let operates = !operator.is_empty() && allows_steps && (operates || others.is_empty());
         faults.extend(operator.into_iter().filter(|_| operates));
         let workload = some(&mut self.rng, &combine.workload, 4);
         let encryption = pick(&mut self.rng, &combine.encryption);

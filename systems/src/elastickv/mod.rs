@@ -1,5 +1,6 @@
 //! elastickv, and the reference store, which speaks the same protocols.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,6 +103,12 @@ impl System for Elastickv {
 
     fn is_built_in(&self) -> bool {
         self.name == SystemName::Reference
+    }
+
+    fn unpromised_faults(&self, _variant: Option<&str>) -> BTreeMap<String, String> {
+        let reason = "its storage engine treats a damaged journal as a torn write";
+        let damage = ("file-damage".to_owned(), reason.to_owned());
+        self.is_built_in().then_some(damage).into_iter().collect()
     }
 
     fn needs_binaries(&self) -> bool {

@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
-use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When};
+use keyquake_nemesis::{
+    FILE_DAMAGE, FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When,
+    confine_damage,
+};
 use keyquake_operator::TASK;
 
 use super::maintenance::{MaintenanceSteps, TAKES};
@@ -59,6 +62,8 @@ pub fn generate(
 ) -> Vec<PlannedFault> {
     let mut rng = SeededRng::new(KEY, seed);
     let mut patterns = rng.shuffled(&PATTERNS);
+    // Faults that would hit a damaged node are moved to the leader, which an overlapping fault may already hold.
+    patterns.retain(|pattern| *pattern != Pattern::Overlap || !enabled.contains(&&FILE_DAMAGE));
     patterns.truncate(1 + rng.below(PATTERNS_MAX) as usize);
     let mut at = rng.between(FIRST_AT);
     let mut swarm = Swarm {
@@ -94,6 +99,7 @@ pub fn generate(
         at = healed_at(&episode) + swarm.rng.between(FAULT_GAP);
         schedule.extend(episode);
     }
+    confine_damage(&mut schedule, nodes);
     schedule
 }
 
