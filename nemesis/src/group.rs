@@ -179,7 +179,7 @@ impl<'a> ActiveEntries<'a> {
         let planned = &self.schedule[number];
         let from = match &planned.when {
             None => planned.at,
-            Some(when) if matches!(when.trigger, Trigger::During(_)) => {
+            Some(when) if matches!(when.trigger, Trigger::During(_) | Trigger::Sent(_)) => {
                 self.groups.start(number) + planned.at
             }
             Some(_) => return None,

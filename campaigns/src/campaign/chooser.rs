@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
 use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
@@ -263,6 +263,10 @@ fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
 
 /// Replaces the start time of the first fault that has a duration with the trigger `when`.
 fn triggered(plan: &Plan, when: &Table) -> anyhow::Result<Plan> {
+    ensure!(
+        plan.workloads.iter().all(|one| one.starts_at.is_zero()),
+        "a trigger could time out before the workloads start"
+    );
     let mut text: Table = plan.to_toml()?.parse()?;
     let mut faults = text
         .get_mut("faults")

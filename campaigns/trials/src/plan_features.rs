@@ -96,6 +96,7 @@ pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
 fn trigger(trigger: &Trigger) -> String {
     match trigger {
         Trigger::During(call) => format!("during {call}"),
+        Trigger::Sent(call) => format!("after {call}"),
         Trigger::Between { call, .. } => format!("between {call}"),
         Trigger::Operations(_) => "operations".to_owned(),
         Trigger::Log { .. } => "log".to_owned(),

@@ -294,7 +294,7 @@ fn rejects_invalid_triggers_with_line_number() {
         (
             during,
             "{ }",
-            "`when` needs exactly one of `during` or `between` (a call)",
+            "`when` needs exactly one of `during`, `sent` or `between` (a call)",
         ),
         (
             during,

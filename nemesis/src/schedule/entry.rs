@@ -204,6 +204,9 @@ impl Entry {
             (None, Some(Trigger::During(call)), _) if within.is_some() => Err(format!(
                 "`during` waits until `{call}` returns, so it does not take `within`"
             )),
+            (None, Some(Trigger::Sent(call)), _) if within.is_some() => Err(format!(
+                "`sent` waits until `{call}` is sent, so it does not take `within`"
+            )),
             (None, Some(Trigger::File { .. }), Some(after)) if !after.is_zero() => Err(format!(
                 "`{kind}` starts while the process is blocked in the `file` operation, so it does not take `after`"
             )),

@@ -14,6 +14,8 @@ pub(super) struct WrittenTrigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     during: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    sent: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     between: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     operations: Option<u64>,
@@ -35,22 +37,26 @@ pub(super) struct WrittenTrigger {
 
 impl WrittenTrigger {
     /// Converts the fields into a trigger, resolving calls and queries in the catalogue. The catalogue does not
-    /// know the tasks of a store, so `during` may also name the task of an `earlier` entry.
+    /// know the tasks of a store, so `during` and `sent` may also name the task of an `earlier` entry.
     pub(super) fn read(
         self,
         catalogue: &Catalogue,
         earlier: &[PlannedFault],
     ) -> Result<Trigger, String> {
         let node = self.node.as_deref().map(position).transpose()?;
-        let during = self.during.map(|name| {
+        let call_or_task = |name: String| {
             let is_sent = |entry: &PlannedFault| entry.call() == Some(name.as_str());
             if !earlier.iter().rev().any(is_sent) {
                 call(catalogue, &name).map_err(|error| {
                     format!("{error}, or the `name` of the preceding `task` step")
                 })?;
             }
-            Ok(Trigger::During(name))
-        });
+            Ok(name)
+        };
+        let during = self
+            .during
+            .map(|name| call_or_task(name).map(Trigger::During));
+        let sent = self.sent.map(|name| call_or_task(name).map(Trigger::Sent));
         let between = self.between.map(|name| between(catalogue, &name));
         let operations = self.operations.map(|count| match count {
             0 => Err("`operations` must be at least 1".to_owned()),
@@ -84,12 +90,20 @@ impl WrittenTrigger {
             let node = node.ok_or("`file` requires `node`: the node that owns the file")?;
             Ok(Trigger::File { step, node })
         });
-        let triggers = [during, between, operations, log, response_trigger, file];
+        let triggers = [
+            during,
+            sent,
+            between,
+            operations,
+            log,
+            response_trigger,
+            file,
+        ];
         let mut found = triggers.into_iter().flatten();
         let (Some(trigger), None) = (found.next(), found.next()) else {
             return Err(
-                "`when` needs exactly one of `during` or `between` (a call), `operations` (a number), `log` (a \
-                 text), `answer` (a query) or `file` (a path suffix)"
+                "`when` needs exactly one of `during`, `sent` or `between` (a call), `operations` (a number), `log` \
+                 (a text), `answer` (a query) or `file` (a path suffix)"
                     .to_owned(),
             );
         };
@@ -170,6 +184,10 @@ impl From<&Trigger> for WrittenTrigger {
         match trigger {
             Trigger::During(call) => WrittenTrigger {
                 during: Some(call.clone()),
+                ..written
+            },
+            Trigger::Sent(call) => WrittenTrigger {
+                sent: Some(call.clone()),
                 ..written
             },
             Trigger::Between { call, .. } => WrittenTrigger {

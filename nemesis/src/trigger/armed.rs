@@ -22,6 +22,7 @@ pub(crate) struct ArmedTrigger<'a> {
 
 enum Kind<'a> {
     During(InFlight, &'a str),
+    Sent(InFlight, &'a str),
     Between(Between<'a>),
     Operations {
         wanted: u64,
@@ -54,6 +55,7 @@ impl<'a> ArmedTrigger<'a> {
         };
         let kind = match &when.trigger {
             Trigger::During(call) => Kind::During(flight.clone(), call),
+            Trigger::Sent(call) => Kind::Sent(flight.clone(), call),
             Trigger::Between {
                 call,
                 question: query,
@@ -112,6 +114,14 @@ impl<'a> ArmedTrigger<'a> {
                     what,
                     held: None,
                 });
+            }
+            Kind::Sent(flight, call) => {
+                let sent = flight.was_sent().await;
+                Fired {
+                    since: sent.map_err(|reason| format!("{call}: {reason}"))?,
+                    what: format!("{call} was sent"),
+                    held: None,
+                }
             }
             Kind::Between(between) => return between.reach(after, self.by).await,
             Kind::Operations { wanted, before } => {

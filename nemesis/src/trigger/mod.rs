@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 pub struct When {
     pub trigger: Trigger,
     /// The timeout, counted from when the trigger is armed or, for `between`, from when the call is sent. The default
-    /// is 10 s. `during` has no timeout, because it ends with its call.
+    /// is 10 s. `during` and `sent` have no timeout, because they end with their call.
     pub within: Option<Duration>,
 }
 
@@ -30,6 +30,8 @@ pub struct When {
 pub enum Trigger {
     /// `{ during = "CALL" }`: the call or task has been sent, and its response has not arrived.
     During(String),
+    /// `{ sent = "CALL" }`: the call or task has been sent, whether or not its response has arrived.
+    Sent(String),
     /// `{ between = "CALL" }`: one member reports the result of the call, and another does not yet.
     Between {
         call: &'static str,
@@ -94,7 +96,7 @@ impl When {
     /// Returns how long the trigger may take once it is armed, as far as the plan determines this.
     pub(crate) fn waits_at_most(&self) -> Duration {
         match self.trigger {
-            Trigger::During(_) => Duration::ZERO,
+            Trigger::During(_) | Trigger::Sent(_) => Duration::ZERO,
             _ => self.within.unwrap_or(WITHIN),
         }
     }
@@ -104,7 +106,7 @@ impl Trigger {
     /// Returns the call to which the trigger refers. That call must precede the trigger in the plan.
     pub(crate) fn call(&self) -> Option<&str> {
         match self {
-            Trigger::During(call) => Some(call.as_str()),
+            Trigger::During(call) | Trigger::Sent(call) => Some(call.as_str()),
             Trigger::Between { call, .. } => Some(*call),
             _ => None,
         }
@@ -124,7 +126,7 @@ impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of = |node: &Option<u16>| node.map_or_else(|| "any node".to_owned(), node_name);
         match self {
-            Trigger::During(call) => write!(f, "{call} was sent"),
+            Trigger::During(call) | Trigger::Sent(call) => write!(f, "{call} was sent"),
             Trigger::Between { call, .. } => write!(f, "the first member applied {call}"),
             Trigger::Operations(count) => write!(f, "operation {count} completed"),
             Trigger::Log { text, node } => write!(f, "{} logged {text:?}", of(node)),

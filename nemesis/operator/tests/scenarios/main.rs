@@ -58,6 +58,10 @@ const ANYWHERE: &[Scenario] = &[
     ("task_runs_on_each_node", maintenance::task_done),
     ("detects_failed_task", maintenance::task_failed),
     ("a_kill_interrupts_a_task", maintenance::task_interrupted),
+    (
+        "a_kill_follows_a_finished_task",
+        maintenance::fault_follows_finished_task,
+    ),
     ("rejects_unsupported_steps", maintenance::others_refused),
     ("a_member_is_replaced", members::replaced),
     (

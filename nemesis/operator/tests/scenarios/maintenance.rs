@@ -1,6 +1,7 @@
 //! Tests the key rotation and task steps of a store defined by a store file.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NetworkMode, NodeSpec, enter_own_network};
@@ -42,7 +43,10 @@ impl Maintenance for NextKey {
         flight: &InFlight,
     ) -> Result<String, String> {
         match task {
-            "compact" => Ok(format!("{} is smaller", node.id)),
+            "compact" => {
+                let response = async { Ok(format!("{} is smaller", node.id)) };
+                flight.track(response, async {}).await
+            }
             "hang" => flight.track(std::future::pending(), async {}).await,
             _ => Err("it is as small as can be".to_owned()),
         }
@@ -168,6 +172,30 @@ pub fn task_interrupted() {
         let seen = evidence(&records, 0, FaultStep::Effective);
         let expected = "`hang` on n3 was interrupted by fault 2 (kill): no response within 2s";
         assert!(seen.starts_with(expected), "{seen}");
+        fixture.end().await;
+    });
+}
+
+pub fn fault_follows_finished_task() {
+    let kind = loopback();
+    block_on(async {
+        let fixture = serving(&kind, 3).await;
+        let supervisor = Maintained {
+            maintenance: &NextKey(""),
+            rollout: &Rollout::unmodelled(3, 0),
+        };
+        let schedule = [
+            task("compact"),
+            PlannedFault {
+                at: Duration::from_millis(200),
+                when: when(Trigger::Sent("compact".to_owned())),
+                ..fault(&KILL, Target::Nodes(vec![2]), 300)
+            },
+        ];
+        let (records, _) =
+            perform_supervised(&fixture, &supervisor, &*BLIND, &schedule, async {}).await;
+        let seen = evidence(&records, 1, FaultStep::Effective);
+        assert!(seen.contains("compact was sent"), "{seen}");
         fixture.end().await;
     });
 }

@@ -25,6 +25,8 @@ const LONG: (u64, u64) = (9_000, 12_000);
 const SOON: (u64, u64) = (0, 500);
 /// The time that is reserved for a task.
 const TASK_TAKES: u64 = 1_000;
+/// The time that is reserved for the start of a damaged node, which may only fail after a timeout.
+const DAMAGED_START_TAKES: Duration = Duration::from_secs(5);
 /// The maximum number of patterns in a trial.
 const PATTERNS_MAX: u64 = 3;
 
@@ -109,6 +111,7 @@ fn healed_at(episode: &[PlannedFault]) -> u64 {
     for entry in episode {
         let takes = match entry.kind {
             kind if kind == &TASK => Duration::from_millis(TASK_TAKES),
+            kind if kind == &FILE_DAMAGE => entry.hold + DAMAGED_START_TAKES,
             kind if kind.step => TAKES,
             _ => entry.hold,
         };
@@ -229,10 +232,9 @@ impl Swarm {
             let at = step.at + Duration::from_millis(BRIEF.0);
             return vec![fault, PlannedFault { at, ..step }];
         }
-        // Tasks take between a millisecond and a second. A `during` trigger would be missed if the task finished
-        // first, so use a trigger that fires as soon as it is armed, which is when the task starts.
-        fault.when = Some(When {
-            trigger: Trigger::Operations(1),
+        // Tasks take between a millisecond and a second, and a `during` trigger is missed if the task finishes first.
+        fault.when = step.call().map(|task| When {
+            trigger: Trigger::Sent(task.to_owned()),
             within: None,
         });
         let magnitude = 1 << self.rng.below(8);
