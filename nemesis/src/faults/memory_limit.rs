@@ -71,8 +71,7 @@ impl MemoryLimit {
                 .allowance(node)
                 .await
                 .map_err(|error| error.to_string())?;
-            // The kernel counts in pages.
-            let bytes = (now.used + SPARE).max(LEAST).next_multiple_of(4096);
+            let bytes = limit_for(now.used);
             let read = match context.cluster.limit_memory(node, Some(bytes)).await {
                 Ok(read) => read,
                 Err(error) => {
@@ -99,6 +98,11 @@ impl MemoryLimit {
         }
         Err(refusal)
     }
+}
+
+fn limit_for(used: u64) -> u64 {
+    // The kernel counts in pages.
+    (used + SPARE).max(LEAST).next_multiple_of(4096)
 }
 
 fn shown(bytes: Option<u64>) -> String {
@@ -147,6 +151,11 @@ impl Limited {
                     now.used,
                     REACHED_WITHIN.as_secs()
                 ));
+            }
+            // A node that has freed memory would stay below its limit. If it grows meanwhile, the next poll retries.
+            let lower = limit_for(now.used);
+            if lower < self.bytes && context.cluster.limit_memory(self.node, Some(lower)).await.is_ok() {
+                self.bytes = lower;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

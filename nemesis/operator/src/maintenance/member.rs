@@ -326,7 +326,15 @@ impl ChangeMembers<'_> {
 
     /// Returns the members according to the leader, including learners.
     async fn members_now(&self, context: &Context<'_>) -> Result<Vec<u16>, String> {
-        let leader = leader(context).await.ok_or("there is no known leader")?;
+        // The query for the leader can time out on a busy host, and a change may cause an election.
+        let until = Instant::now() + CHANGE_TIMEOUT;
+        let leader = loop {
+            match leader(context).await {
+                Some(leader) => break leader,
+                None if Instant::now() < until => tokio::time::sleep(RETRY_INTERVAL).await,
+                None => return Err("failed to list the members: there is no known leader".to_owned()),
+            }
+        };
         let mut members = Vec::new();
         for node in 0..context.cluster.node_count() {
             if self
