@@ -1,9 +1,11 @@
 //! Passes every disk snapshot to every invariant checker. Copies made during the run come first, oldest first,
 //! followed by the final disks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use keyquake_judge::Place;
 
@@ -11,7 +13,7 @@ use super::facts::Facts;
 use super::versions::Versions;
 use super::{AuditState, INVARIANTS, InvariantChecker, conclude};
 use crate::disk::{self, Data, DiskContents};
-use crate::evidence::RunEvidence;
+use crate::evidence::{NodeCopy, RunEvidence};
 use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Node, Occurrence, Reader};
 use crate::keyring::Keyring;
@@ -20,6 +22,8 @@ use crate::subject::NodePaths;
 
 /// The memory budget for caching logs between their two uses. Logs beyond it are read twice.
 const KEPT_BYTES_MAX: usize = 256 << 20;
+/// The number of copies that are read concurrently. Each is held in memory until it has been checked.
+const READ_AHEAD: usize = 3;
 
 /// The ID, directory and parsed contents of each Raft group.
 type Groups = Vec<(u64, PathBuf, DiskContents)>;
@@ -89,7 +93,7 @@ impl<'a> Auditor<'a> {
         for (position, partial) in partial.into_iter().enumerate() {
             if let Some(partial) = partial {
                 let node = known.final_node(position);
-                self.inspect_node(&node, partial);
+                self.inspect_node(&node, read_rest(partial));
                 for (place, path) in self.reader.final_files(&node) {
                     self.scan(&node, place, &path);
                 }
@@ -139,29 +143,52 @@ impl<'a> Auditor<'a> {
                 FirstPass::Dropped
             });
         }
-        for ((copy, paths), partial) in copies.iter().zip(partial) {
-            let node = known.node_during_run(paths, copy.time_ns, copy.is_down());
-            self.reader.tally.evidence.copies += 1;
-            match partial {
-                FirstPass::Unchanged => {}
-                FirstPass::Kept(found) => self.inspect_node(&node, found),
-                FirstPass::Dropped => self.inspect_node(&node, read_initial(&paths.data_dir)),
+        // Opening a storage engine takes longer than checking its rows, so the next copies are read meanwhile.
+        thread::scope(|scope| {
+            let mut readers = copies.iter().zip(partial).map(|((_, paths), partial)| {
+                scope.spawn(move || match partial {
+                    FirstPass::Unchanged => Groups::new(),
+                    FirstPass::Kept(found) => read_rest(found),
+                    FirstPass::Dropped => read_rest(read_initial(&paths.data_dir)),
+                })
+            });
+            let mut pending = VecDeque::from_iter(readers.by_ref().take(READ_AHEAD));
+            for (copy, paths) in &copies {
+                let reader = pending.pop_front().expect("each copy has a reader");
+                let groups = reader.join().unwrap_or_else(|panic| resume_unwind(panic));
+                pending.extend(readers.next());
+                self.inspect_copy(evidence, copy, paths, groups);
             }
-            let deleted = evidence.deleted_files(copy);
-            let keys = paths.sidecar.as_deref().and_then(Path::parent);
-            let dirs = [
-                (Some(&*paths.data_dir), None),
-                (keys, Some(Place::Sidecar)),
-                (deleted.as_deref(), Some(Place::Other)),
-            ];
-            for (dir, place) in dirs {
-                let Some(dir) = dir.filter(|dir| dir.is_dir()) else {
-                    continue;
-                };
-                for (place, path) in self.reader.files_in(&node, dir, place) {
-                    if self.scanned.insert(identity(&path)) {
-                        self.scan(&node, place, &path);
-                    }
+        });
+    }
+
+    fn inspect_copy(
+        &mut self,
+        evidence: &RunEvidence,
+        copy: &NodeCopy,
+        paths: &NodePaths,
+        groups: Groups,
+    ) {
+        let node = self
+            .reader
+            .known
+            .node_during_run(paths, copy.time_ns, copy.is_down());
+        self.reader.tally.evidence.copies += 1;
+        self.inspect_node(&node, groups);
+        let deleted = evidence.deleted_files(copy);
+        let keys = paths.sidecar.as_deref().and_then(Path::parent);
+        let dirs = [
+            (Some(&*paths.data_dir), None),
+            (keys, Some(Place::Sidecar)),
+            (deleted.as_deref(), Some(Place::Other)),
+        ];
+        for (dir, place) in dirs {
+            let Some(dir) = dir.filter(|dir| dir.is_dir()) else {
+                continue;
+            };
+            for (place, path) in self.reader.files_in(&node, dir, place) {
+                if self.scanned.insert(identity(&path)) {
+                    self.scan(&node, place, &path);
                 }
             }
         }
@@ -194,14 +221,14 @@ impl<'a> Auditor<'a> {
         groups
     }
 
-    /// Reads the rest of a node's files and passes them to every checker, one Raft group at a time.
-    fn inspect_node(&mut self, node: &Node<'_>, partial: Groups) {
-        for (group, dir, partial) in partial {
+    /// Passes a node's files to every checker, one Raft group at a time.
+    fn inspect_node(&mut self, node: &Node<'_>, groups: Groups) {
+        for (group, _, found) in groups {
             let node = Node {
                 group,
                 ..node.clone()
             };
-            self.inspect_group(&node, disk::read_on(&dir, partial));
+            self.inspect_group(&node, found);
         }
     }
 
@@ -242,6 +269,15 @@ fn read_initial(data_dir: &Path) -> Groups {
         (group, dir, found)
     };
     disk::groups(data_dir).into_iter().map(read_group).collect()
+}
+
+/// Reads the files that [`read_initial`] has skipped.
+fn read_rest(groups: Groups) -> Groups {
+    let read_group = |(group, dir, partial): (u64, PathBuf, DiskContents)| {
+        let found = disk::read_on(&dir, partial);
+        (group, dir, found)
+    };
+    groups.into_iter().map(read_group).collect()
 }
 
 fn bytes_of_logs(groups: &Groups) -> usize {
