@@ -101,6 +101,8 @@ fn go_frame(trace: &[&str]) -> Option<String> {
         .windows(2)
         .filter(|pair| pair[1].contains(".go:"))
         .filter_map(|pair| Some((pair[0].rsplit_once('(')?.0, pair[1])))
+        // Structured log lines may quote a whole stack trace.
+        .filter(|(function, _)| !function.contains(['"', ' ']))
         .filter(|(function, _)| {
             // Only the standard library has import paths without a domain.
             let has_domain = function
@@ -173,6 +175,9 @@ mod tests {
             "engine.(*Engine).step"
         );
         assert_eq!(frame_of(library).unwrap(), "raft.(*log).commitTo");
+        let json = r#"{"caller":"apply.go:6","stacktrace":"example.org/grpc.(*Server).serve"}"#;
+        let quoted = format!("{json}\n{json}\n{library}");
+        assert_eq!(frame_of(&quoted).unwrap(), "raft.(*log).commitTo");
     }
 
     #[test]

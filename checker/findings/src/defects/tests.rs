@@ -188,6 +188,16 @@ fn two_panics_with_one_message_differ_by_their_frame() {
 }
 
 #[test]
+fn title_quotes_the_message_of_a_json_log_line() {
+    let finding = Finding {
+        said: Some(r#"{"level":"panic","msg":"txn failed","error":"canceled"}"#.to_owned()),
+        ..finding("exit", Some("n1"), Some(3))
+    };
+    let found = occurrences(&[("ROL-RESTART", finding)]).remove(0);
+    assert_eq!(found.title(), "Node exits: txn failed: canceled");
+}
+
+#[test]
 fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
     for mechanism in [
         "single entries are missing",

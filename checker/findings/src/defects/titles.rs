@@ -116,7 +116,8 @@ fn of_exit(defect: &Defect<'_>) -> String {
         _ => "Node fails to restart",
     };
     let line = finding.said.as_deref().unwrap_or_default();
-    let error = error_name(line).map_or_else(|| excerpt(&message(line)), str::to_owned);
+    let text = || json_message(line).unwrap_or_else(|| message(line));
+    let error = error_name(line).map_or_else(|| excerpt(&text()), str::to_owned);
     let frame = finding
         .mechanism
         .as_ref()
@@ -126,6 +127,16 @@ fn of_exit(defect: &Defect<'_>) -> String {
     } else {
         format!("{event}{frame}: {error}")
     }
+}
+
+/// Returns the message and the error of a log line in JSON, as zap and slog write it.
+fn json_message(line: &str) -> Option<String> {
+    let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+    let message = fields["msg"].as_str()?;
+    Some(match fields["error"].as_str() {
+        Some(error) => format!("{message}: {error}"),
+        None => message.to_owned(),
+    })
 }
 
 /// Shortens an error to the part that is specific to it.
