@@ -11,6 +11,9 @@ use crate::exact_run::ExactRun;
 /// The version of `run.json` that this code writes, and the newest that it can read.
 pub const RUN_FORMAT: u32 = 1;
 
+/// The release that a plan records for a binary that was given without one.
+const UNNAMED_RELEASE: &str = "unnamed";
+
 /// The configuration and environment of a run. The fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunInfo {
@@ -177,7 +180,10 @@ impl RunInfo {
 
     /// Returns the store with its releases and its variant, if any: `NAME RELEASE, variant VARIANT`.
     pub fn store_label(&self) -> String {
-        let store = format!("{} {}", self.system, self.releases());
+        let store = match self.releases().as_str() {
+            UNNAMED_RELEASE => self.system.clone(),
+            releases => format!("{} {releases}", self.system),
+        };
         match &self.variant {
             Some(variant) => format!("{store}, variant {variant}"),
             None => store,

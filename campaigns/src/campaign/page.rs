@@ -39,7 +39,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let phases = summary
         .phases
         .iter()
-        .map(|(phase, mean)| vec![phase.clone(), format!("{mean:.1} s")]);
+        .map(|(phase, mean)| vec![phase_label(phase).to_owned(), format!("{mean:.1} s")]);
     [
         Section::new("Gaps in this campaign", &["reason"], gaps),
         Section::new(
@@ -57,6 +57,16 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
         ),
         Section::new("Time per phase", &["phase", "mean"], phases),
     ]
+}
+
+/// Returns the name under which a phase of the JSON summary is shown.
+fn phase_label(phase: &str) -> &str {
+    match phase {
+        "main" => "workloads",
+        "final" => "final reads",
+        "judge" => "checking",
+        other => other,
+    }
 }
 
 fn sections(summary: &CampaignSummary) -> Vec<Section> {

@@ -50,7 +50,7 @@ pub fn facts_of(
     };
     if let Some(info) = info {
         add("Run", "store", info.store_label());
-        add("Run", "began", super::layout::minute(info.started));
+        add("Run", "started", super::layout::minute(info.started));
     }
     if let Some(judgement) = judgement {
         add("Verdicts", "all", judgement.verdict.to_string());
