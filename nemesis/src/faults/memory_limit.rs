@@ -34,6 +34,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 /// The number of bytes that a node may use beyond its current usage.
 const SPARE: u64 = 1 << 20;
+/// How long a node keeps [`SPARE`] if it does not use it.
+const SPARE_FOR: Duration = Duration::from_secs(1);
 /// The smallest limit. Docker rejects limits below 6 MiB.
 const LEAST: u64 = 8 << 20;
 /// The number of attempts to set the limit. Setting it can fail if the node grows after it was measured.
@@ -71,7 +73,7 @@ impl MemoryLimit {
                 .allowance(node)
                 .await
                 .map_err(|error| error.to_string())?;
-            let bytes = limit_for(now.used);
+            let bytes = limit_for(now.used + SPARE);
             let read = match context.cluster.limit_memory(node, Some(bytes)).await {
                 Ok(read) => read,
                 Err(error) => {
@@ -100,9 +102,9 @@ impl MemoryLimit {
     }
 }
 
-fn limit_for(used: u64) -> u64 {
+fn limit_for(bytes: u64) -> u64 {
     // The kernel counts in pages.
-    (used + SPARE).max(LEAST).next_multiple_of(4096)
+    bytes.max(LEAST).next_multiple_of(4096)
 }
 
 fn shown(bytes: Option<u64>) -> String {
@@ -113,7 +115,7 @@ impl Limited {
     /// Waits until the node reaches its limit or is OOM-killed.
     async fn wait_for_limit(&mut self, context: &Context<'_>) -> Result<String, String> {
         let name = context.cluster.id(self.node);
-        let deadline = Instant::now() + REACHED_WITHIN;
+        let started = Instant::now();
         loop {
             let now = context.cluster.allowance(self.node).await;
             match context.cluster.status(self.node) {
@@ -144,7 +146,7 @@ impl Limited {
                 let times = counted(times, "time");
                 return Ok(format!("{name} reached its limit {times} and survived"));
             }
-            if Instant::now() > deadline {
+            if started.elapsed() > REACHED_WITHIN {
                 return Err(format!(
                     "{name} is limited to {} bytes of memory, but uses {} and did not reach the limit within {} s",
                     self.bytes,
@@ -152,9 +154,17 @@ impl Limited {
                     REACHED_WITHIN.as_secs()
                 ));
             }
-            // A node that has freed memory would stay below its limit. If it grows meanwhile, the next poll retries.
+            // A node that frees memory or grows slowly would stay below its limit. Lowering the limit fails if the
+            // node has grown meanwhile.
             let lower = limit_for(now.used);
-            if lower < self.bytes && context.cluster.limit_memory(self.node, Some(lower)).await.is_ok() {
+            if started.elapsed() > SPARE_FOR
+                && lower < self.bytes
+                && context
+                    .cluster
+                    .limit_memory(self.node, Some(lower))
+                    .await
+                    .is_ok()
+            {
                 self.bytes = lower;
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -332,7 +332,9 @@ impl ChangeMembers<'_> {
             match leader(context).await {
                 Some(leader) => break leader,
                 None if Instant::now() < until => tokio::time::sleep(RETRY_INTERVAL).await,
-                None => return Err("failed to list the members: there is no known leader".to_owned()),
+                None => {
+                    return Err("failed to list the members: there is no known leader".to_owned());
+                }
             }
         };
         let mut members = Vec::new();

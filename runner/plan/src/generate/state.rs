@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, SeededRng};
-use keyquake_workloads::{APPEND, Load, REGISTER, WATCH};
+use keyquake_workloads::{APPEND, Load, REGISTER, WATCH, WorkloadOptions};
 
 use super::PlanOptions;
-use crate::Plan;
+use crate::{Encryption, Plan};
 
 const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
 /// The maximum number of default workloads in a trial.
@@ -40,6 +40,11 @@ pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
 fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
     let all = plan.workloads.len();
     plan.workloads = rng.shuffled(&plan.workloads);
+    if plan.cluster.encryption != Encryption::Off {
+        // The audit needs values that must still be on disk at the end.
+        let lasting = plan.workloads.iter().position(is_register_or_append);
+        plan.workloads.swap(0, lasting.unwrap_or_default());
+    }
     plan.workloads
         .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
     if may_change_rates {
@@ -69,10 +74,8 @@ fn start_late(plan: &mut Plan) {
 
 /// Runs one workload of small writes as fast as the store allows.
 fn saturate(plan: &mut Plan) {
-    let workloads = plan.workloads.iter_mut();
-    let mut fitting =
-        workloads.filter(|one| [&REGISTER, &APPEND].contains(&one.name) && !one.large_values);
-    if let Some(workload) = fitting.next() {
+    let mut workloads = plan.workloads.iter_mut();
+    if let Some(workload) = workloads.find(|one| is_register_or_append(one)) {
         workload.rate = FULL_SPEED;
         workload.clients = FULL_SPEED_CLIENTS;
         // Concurrent operations on one key make the check expensive.
@@ -80,4 +83,9 @@ fn saturate(plan: &mut Plan) {
         workload.load = Load::Steady;
         workload.readers = 0;
     }
+}
+
+/// Checks whether a workload writes small values to registers or lists.
+fn is_register_or_append(workload: &WorkloadOptions) -> bool {
+    [&REGISTER, &APPEND].contains(&workload.name) && !workload.large_values
 }
