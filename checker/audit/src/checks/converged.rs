@@ -100,7 +100,10 @@ impl Convergence {
         if let Some(reason) = compared.as_mut().ok().filter(|_| rows > 0) {
             *reason += &format!("; no rollback in {}", counted(rows, "row check"));
         }
-        let is_about = self.replicas.several() || all.tally.missing.nodes() > 0;
-        is_about.then_some(compared)
+        // Spare nodes and removed members have directories too, but nothing to compare with a single member.
+        let members = evidence.and_then(|evidence| evidence.index.catch_up(group));
+        let has_one_member = members.is_some_and(|members| members.nodes.len() == 1);
+        let applies = self.replicas.several() && !has_one_member || all.tally.missing.nodes() > 0;
+        applies.then_some(compared)
     }
 }

@@ -107,6 +107,24 @@ fn stuck_replica_violates_convergence() {
 }
 
 #[test]
+fn convergence_does_not_apply_to_a_single_member() {
+    let mut evidence = evidence();
+    evidence.index.settled = Some(CatchUp {
+        index: 91,
+        waited_ns: 0,
+        until_ns: None,
+        nodes: vec![ReplicaProgress {
+            node: "n1".to_owned(),
+            applied: Some(91),
+            moved: false,
+            excused: None,
+            service: None,
+        }],
+    });
+    assert!(audited(&registered(), evidence).invariant("CONV").is_none());
+}
+
+#[test]
 fn reports_member_that_does_not_serve() {
     let disks = registered();
     let check = |service: Option<MemberService>| {
