@@ -13,7 +13,7 @@ pub struct ExactRun {
     /// Identifies the kernel, binaries and libraries in the VM. The same seed produces a different run in a different
     /// VM.
     pub machine: String,
-    /// The digest of the run's entire output, taken before the run was checked.
+    /// The digest of the run's entire output, computed before the run was checked.
     pub digest: String,
 }
 

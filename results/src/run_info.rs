@@ -1,6 +1,6 @@
 //! `run.json`: the metadata needed to understand and repeat a run.
 //!
-//! The file is written at the start of a run, so that a killed run has one, and again at the end.
+//! The file is written at the start of a run, so that it exists even if the run is killed, and again at the end.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use crate::exact_run::ExactRun;
 /// The version of `run.json` that this code writes, and the newest that it can read.
 pub const RUN_FORMAT: u32 = 1;
 
-/// The release that a plan records for a binary that was given without one.
+/// The release name that a plan records for a binary whose release was not specified.
 const UNNAMED_RELEASE: &str = "unnamed";
 
 /// The configuration and environment of a run. The fields are serialized in this order.
@@ -30,8 +30,8 @@ pub struct RunInfo {
     /// The variant of the store's configuration, if the plan selects one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<String>,
-    /// The seeded bugs that were enabled in the reference store. Runs from before this field existed list them only
-    /// in the plan.
+    /// The seeded bugs that were enabled in the reference store. Runs that predate this field list them only in the
+    /// plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bugs: Vec<String>,
     /// The nodes, in the order of the node numbers in the history.
@@ -67,7 +67,7 @@ pub struct RunInfo {
     pub suite_version: String,
 }
 
-/// Returns the runtime of runs from before the `runtime` field existed.
+/// Returns the default runtime for runs that predate the `runtime` field.
 fn process() -> String {
     "process".to_owned()
 }
@@ -104,8 +104,8 @@ pub struct HostInfo {
 }
 
 impl HostInfo {
-    /// Describes the hardware, which must match for timings to be comparable: "AMD EPYC 7B13, 2 cores, 24 GB".
-    /// Returns `None` if the CPU model is unknown, as in files from before it was recorded.
+    /// Describes the hardware, which must match for timings to be comparable: "AMD EPYC 7B13, 2 cores, 24 GB". Returns
+    /// `None` if the CPU model is unknown, as it is in files that predate that field.
     pub fn kind(&self) -> Option<String> {
         let cpu = self.processor.as_ref()?;
         // Round to whole gigabytes, because the amount of memory that the kernel reserves varies between hosts.
@@ -139,8 +139,8 @@ pub struct ImageInfo {
     pub digests: Vec<String>,
 }
 
-/// The keys of a run, and the steps that activated them before the workloads started. Paths are relative to the run
-/// directory.
+/// The encryption keys of a run, and the steps that activated them before the workloads started. Paths are relative to
+/// the run directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncryptionInfo {
     /// The encryption level that was set up: `off`, `keys`, `storage` or `raft`.
@@ -149,12 +149,13 @@ pub struct EncryptionInfo {
     pub kek: String,
     /// The path of each node's sidecar, in node order.
     pub sidecars: Vec<String>,
-    /// The key changes made during setup, in order. Key changes from the plan are recorded in the history instead.
+    /// The encryption key changes made during setup, in order. Those made by the plan are recorded in the history
+    /// instead.
     #[serde(default)]
     pub steps: Vec<KeyStep>,
 }
 
-/// A key change that the store accepted.
+/// An encryption key change that the store accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyStep {
     /// The name of the change, such as `bootstrap` or `enable-storage-envelope`.
@@ -190,8 +191,8 @@ impl RunInfo {
         }
     }
 
-    /// Returns a label such as "seeded bug stale-read", which distinguishes the run from runs of real stores, or
-    /// `None` if no bug is enabled.
+    /// Returns a label such as "seeded bug stale-read", or `None` if no bug is enabled. The label distinguishes the run
+    /// from runs against real stores.
     pub fn seeded_bugs(&self) -> Option<String> {
         let names = self.bugs.join(", ");
         match self.bugs.len() {

@@ -10,7 +10,7 @@ use crate::client_error::ClientError;
 use crate::object::ObjectAction;
 use crate::revision_log::RevisionLog;
 
-/// The value that a history records for bytes that keyquake never writes.
+/// The value that a history records when a store returns bytes that keyquake never writes.
 ///
 /// Workloads write small numbers starting at 1, so a checker sees this as a value that was never written. The actual
 /// bytes are in the event's `error`.
@@ -69,11 +69,12 @@ pub enum Protocol {
 
 /// A client with a single connection to a store.
 ///
-/// It connects on first use, reconnects after an error, and never sends an operation twice. A caller that cancels
-/// [`invoke`](Client::invoke) also drops the client.
+/// The client connects on first use, reconnects after an error, and never sends an operation twice. A caller that
+/// cancels [`invoke`](Client::invoke) also drops the client.
 #[async_trait]
 pub trait Client: Send {
-    /// Performs an operation. If a failed operation may have taken effect, it must return `Info`, never `Fail`.
+    /// Performs an operation. If the operation fails but may have taken effect, this method must return `Info`, never
+    /// `Fail`.
     async fn invoke(&mut self, action: &Action) -> Completion;
 
     /// Performs an operation on an object that is neither a register nor a list.
@@ -90,7 +91,7 @@ pub trait Client: Send {
 /// The operations that a store supports over one protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    /// Reads and writes of single keys. It is `false` if the store does not support the protocol at all.
+    /// Reads and writes of single keys. This is `false` if the store does not support the protocol at all.
     pub registers: bool,
     /// Atomic writes that return the old value.
     pub swap: bool,
@@ -148,11 +149,12 @@ pub trait Connect: Send + Sync {
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
 
-    /// Makes all clients that are created from now on record the revisions in their responses, if the store has any.
+    /// Makes all subsequently created clients record the revisions in their responses, if the store reports revisions.
     fn record_revisions(&self, _log: RevisionLog) {}
 
-    /// Returns a task that runs the extra watchers of the `watch` workload on the first `nodes` nodes until it is
-    /// dropped. They report to the revision log. A store with [`Capabilities::watches`] must implement this.
+    /// Returns a task that runs the `watch` workload's extra watchers on the first `nodes` nodes until the task is
+    /// dropped. The watchers report to the revision log. A store with [`Capabilities::watches`] must implement this
+    /// method.
     fn extra_watchers(&self, _nodes: u16, _rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
     }
@@ -162,7 +164,7 @@ pub trait LeaderHint: Send + Sync {
     /// Returns the index of the leader, if known. It must be cheap, because it is called before every operation.
     fn leader(&self) -> Option<u16>;
 
-    /// Returns true if followers may return stale values by design, so that only the leader may be read.
+    /// Returns true if followers may return stale values by design, so that reads must go to the leader.
     fn has_stale_followers(&self) -> bool {
         false
     }

@@ -5,7 +5,7 @@
 #[error("{}: {text}", kind.class())]
 pub struct ClientError {
     pub kind: ClientErrorKind,
-    /// The message of the store, the network or the client. It is only for display.
+    /// The message from the store, the network or the client. It is only for display.
     pub text: String,
 }
 
@@ -24,7 +24,7 @@ pub enum ClientErrorKind {
     Timeout,
     /// The server responded with an error. A write may still have taken effect.
     Rejected(&'static str),
-    /// The request can't have this response. The checker reports it as a violation.
+    /// The response is not valid for the request. The checker reports this as a violation.
     MalformedResponse,
     /// The client abandoned the operation, because a step that it depends on failed.
     Aborted(&'static str),

@@ -81,8 +81,8 @@ pub async fn final_reads(
     Ok(total)
 }
 
-/// Performs reads from the queue until it is empty or the deadline passes. If `leader` is given, it replaces the
-/// nodes that the queue selects.
+/// Performs the queued reads until none are left or the deadline passes. If `leader` is given, it overrides the nodes
+/// that the queue selects.
 async fn read(
     queue: Arc<ReadQueue>,
     mut client: LogicalClient,

@@ -1,11 +1,11 @@
 //! Records the expiry of elements with a TTL, as synthetic operations that the set model can check.
 //!
-//! Once an element may expire, the history gets a removal that never completes. Once it must have expired, the history
-//! gets a read that finds nothing. That read is omitted for a store that lets elements outlive their TTL, which only
-//! guarantees that none expires early.
+//! At the earliest time that an element may expire, a removal that never completes is added to the history. Once the
+//! element must have expired, a read that finds nothing is added. That read is omitted if the store lets elements
+//! outlive their TTL, because such a store only guarantees that no element expires early.
 //!
-//! A change of the TTL moves both times. Only the client that added an element changes its TTL, and it stops after
-//! an error, so at most one such request per element is in flight.
+//! Changing the TTL moves both of these times. Only the client that added an element changes its TTL, and that client
+//! stops after an error, so at most one such request per element is in flight.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +19,7 @@ use crate::object::{Collection, ObjectAction};
 use crate::operation::Operation;
 use crate::recorder::{ObjectRecord, RecordError, Recorder};
 
-/// How early an element may expire. A busy host may wake the task that records the removal late.
+/// How early an element may expire. This allows for a busy host being late to wake the task that records the removal.
 const EARLY_SLACK: Duration = Duration::from_millis(500);
 /// How late an element may expire. Nodes use their own clocks with millisecond resolution, and may be busy.
 const LATE_SLACK: Duration = Duration::from_millis(250);
@@ -33,7 +33,7 @@ pub(crate) struct Lifetimes {
     workload: u16,
     /// Whether elements may outlive their TTL.
     late_expiry: bool,
-    /// The elements for which something remains to be recorded.
+    /// The elements that still have markers to be recorded.
     elements: Mutex<HashMap<Element, Lifetime>>,
 }
 
@@ -67,8 +67,8 @@ impl Lifetimes {
         self.update(element, |lifetime, now| lifetime.send(ttl, is_change, now));
     }
 
-    /// Registers the outcome of a request. Call this before recording its completion, so that a removal that is due
-    /// precedes the response that shows it.
+    /// Registers the outcome of a request. Call this before recording its completion, so that any synthetic removal
+    /// that is due is recorded before the response that reflects it.
     pub fn completed(self: &Arc<Self>, operation: &Operation, outcome: &Completion<Operation>) {
         let Some((element, action)) = element_of(operation) else {
             return;
@@ -81,7 +81,7 @@ impl Lifetimes {
             return;
         }
         let kind = match outcome {
-            // A change of a missing element has no effect.
+            // Changing the TTL of a missing element has no effect.
             Completion::Ok(Operation::Object(ObjectAction::Expire {
                 present: Some(false),
                 ..
@@ -94,8 +94,8 @@ impl Lifetimes {
         });
     }
 
-    /// Records what is due for an element, before and after applying `change`. If `change` returns a time, a task
-    /// records what is due by then.
+    /// Records the markers that are due for an element, both before and after applying `change`. If `change` returns a
+    /// time, spawns a task that wakes at that time and records the markers that have become due.
     fn update(
         self: &Arc<Self>,
         element: Element,
@@ -204,8 +204,8 @@ fn ttl_of(action: &ObjectAction) -> Option<Duration> {
 enum Marker {
     /// A removal that never completes.
     Removal,
-    /// An addition that never completes. A store may accept a change before the deadline and commit it afterwards,
-    /// so an element that was absent may reappear.
+    /// An addition that never completes. A store may accept a TTL change before the element's deadline and commit it
+    /// afterwards, so an element that was absent may reappear.
     Revival,
     /// A read that finds nothing.
     Absence,
@@ -217,9 +217,9 @@ struct Lifetime {
     may_expire: Option<Instant>,
     must_expire: Option<Instant>,
     request: Option<Request>,
-    /// Whether the history has a removal.
+    /// Whether a synthetic removal has been recorded in the history.
     has_removal: bool,
-    /// Whether a change may still take effect, and the history has no revival for it yet.
+    /// Whether a TTL change may still take effect and no revival has been recorded for it yet.
     may_revive: bool,
 }
 
@@ -233,7 +233,7 @@ struct Request {
 impl Lifetime {
     /// Registers a request that sets the TTL. Returns the time at which a marker may become due.
     fn send(&mut self, ttl: Option<Duration>, is_change: bool, now: Instant) -> Option<Instant> {
-        // An element that the history shows as expired stays that way.
+        // Once the history shows an element as expired, a TTL change does not revive it.
         if is_change && self.is_over() {
             return None;
         }

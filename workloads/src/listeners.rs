@@ -1,7 +1,7 @@
-//! Listeners are writing clients with a long timeout, like the [readers](crate::readers).
+//! Listeners are clients that write, but use a long timeout like the [readers](crate::readers).
 //!
-//! A partitioned or paused node may respond to a write only after several seconds. While a listener waits for such a
-//! response, another client replaces it, so that the node receives as many requests as it would from clients that
+//! A partitioned or paused node may take several seconds to respond to a write. While a listener waits for such a
+//! response, another client takes its place, so that the node receives as many requests as it would from clients that
 //! time out.
 
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) enum Progress {
     Waits(u32, PendingOperation),
 }
 
-/// The listeners of one workload, which are every second client of each node.
+/// The listeners of one workload. Every second client of each node is a listener.
 pub(crate) struct Listeners {
     op_timeout: Duration,
     /// The timeout of a listener, or `None` if there are no listeners.
@@ -55,7 +55,7 @@ impl Listeners {
         self.patience.filter(|_| is_listener)
     }
 
-    /// Returns the timeout for the client at index `position`, given that the workload ends after `left`.
+    /// Returns the timeout for the client at index `position`. `left` is the time remaining until the workload ends.
     pub(crate) fn timeout(&self, position: u32, left: Duration) -> Duration {
         let timeout = self.patience(position).unwrap_or(self.op_timeout);
         timeout.min(left + self.op_timeout)

@@ -22,7 +22,7 @@ const BURSTS_S: (f64, f64) = (1.0, 3.0);
 const PAUSES_S: (f64, f64) = (5.0, 3.0);
 
 impl Load {
-    /// Returns the positive factor to apply to the rate after `passed` of the total duration `total_duration`.
+    /// Returns the positive factor by which to multiply the rate once `passed` out of `total_duration` has elapsed.
     pub(crate) fn share(self, passed: Duration, total_duration: Duration) -> f64 {
         let passed_s = passed.as_secs_f64();
         match self {

@@ -16,8 +16,8 @@ use crate::recorder::{RecordError, Recorder};
 use crate::validated::Validated;
 use crate::workload::KnownValues;
 
-/// The backoff after an operation that was not `ok`. Clients of a dead or leaderless node fail immediately, and
-/// without a backoff they would take most arrivals from the other clients.
+/// The backoff after an operation that was not `ok`. Clients of a dead or leaderless node fail immediately, so without
+/// a backoff they would consume most of the scheduled operations and starve the other clients.
 const REST: Duration = Duration::from_millis(50);
 
 /// The state that all clients of one workload share.
@@ -121,7 +121,7 @@ impl LogicalClient {
     }
 
     /// Performs an operation on `node`, and then immediately reads the written key through `next`. This exposes a
-    /// lagging node, which many concurrent clients could mask.
+    /// lagging node, whose lag might otherwise be masked by many concurrent clients.
     pub(crate) async fn relay(
         &mut self,
         operation: Operation,

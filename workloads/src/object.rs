@@ -9,7 +9,8 @@ use serde_json::{Value as Json, json};
 /// The balance of an account that was never written.
 pub const OPENING_BALANCE: i64 = 100;
 
-/// The kinds of collections. Expiring strings count as a collection, in which each string is present or absent.
+/// The kinds of collections. A set of expiring strings is treated as a collection, in which each string is either
+/// present or absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CollectionKind {
     Set,
@@ -200,7 +201,7 @@ pub enum ObjectAction {
 }
 
 impl ObjectAction {
-    /// Returns a receive of one message that leaves the message visible.
+    /// Returns an action that receives one message but leaves it visible.
     pub fn peek(queue: Key) -> Self {
         Self::Receive {
             queue,

@@ -23,8 +23,8 @@ const BETWEEN_WAVES: Duration = Duration::from_secs(1);
 /// The range of delays in milliseconds after which quitters disconnect. Some disconnect while still connecting.
 const HANG_UP_MS: Range<u32> = 5..25;
 
-/// Starts a workload's quitters, which arrive in waves after a third of its duration. Dropping the result cancels
-/// them.
+/// Starts a workload's quitters, which arrive in waves once a third of the workload's duration has passed. Dropping the
+/// result cancels them.
 pub(crate) fn start(
     options: &WorkloadOptions,
     context: &Arc<ClientContext>,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use keyquake_record::{KeyChange, RevisionEntry, RevisionResponse, WatchMessage};
 
-/// The number of values that are recorded per response. A response can contain an entire collection.
+/// The maximum number of values recorded per response. The limit is needed because a response can contain an entire
+/// collection.
 const READ_MAX: usize = 4;
 
 /// The destination of the revision log.
@@ -16,7 +17,7 @@ pub(crate) trait RevisionSink: Send + Sync {
     fn append(&self, node: u16, entry: RevisionEntry);
 }
 
-/// Records the revisions of one node. The default value discards them.
+/// Records the revisions of one node. A default-constructed log discards them.
 #[derive(Clone, Default)]
 pub struct RevisionLog {
     sink: Option<Arc<dyn RevisionSink>>,
@@ -44,14 +45,14 @@ impl RevisionLog {
         self.sink.as_ref().map_or(0, |sink| sink.now_ns())
     }
 
-    /// Records a response with the newest of the values that it returned.
+    /// Records a response, keeping only the newest few of the values that it returned.
     pub fn received(&self, mut response: RevisionResponse) {
         response.read.sort_by_key(|read| Reverse(read.revision));
         response.read.truncate(READ_MAX);
         self.record(RevisionEntry::Response(response));
     }
 
-    /// Records a message of the watch with this ID, which must be unique in the run.
+    /// Records a message for the watch with this ID. The ID must be unique within the run.
     pub fn watched(&self, id: u64, message: WatchMessage) {
         self.record(RevisionEntry::Watch { id, message });
     }

@@ -125,8 +125,8 @@ impl Setup {
 
 /// Runs each workload from its `starts_at` until the duration `until` has passed, or until `stop` becomes true.
 ///
-/// Returns once every operation that was sent has completed, which takes at most `op_timeout` longer. Fails early if
-/// the history cannot be written. This function records only operations, so the caller must record the phases.
+/// Returns once every operation that was sent has completed, which takes at most an additional `op_timeout`. Fails
+/// early if the history cannot be written. This function records only operations, so the caller must record the phases.
 pub async fn run(
     setup: &Setup,
     stop: watch::Receiver<bool>,

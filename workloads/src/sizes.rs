@@ -1,7 +1,7 @@
 //! The sizes of written values.
 //!
-//! Most values are a few characters long, some are empty, and some are as large as a store must support. A value's
-//! number determines its size, so that every byte can be verified when it is read back.
+//! Most values are a few characters long, some are empty, and some have the largest size that a store must support. A
+//! value's number determines its size, so that every byte can be verified when the value is read back.
 
 use elle_rs::history::Value;
 
@@ -52,8 +52,8 @@ fn value_length(value: Value) -> Option<usize> {
     Some(*length as usize)
 }
 
-/// Returns the value for the write with this `number`. At intervals that depend on `rate`, it is a large value of at
-/// most `longest` bytes.
+/// Returns the value for the write with this `number`. At intervals that depend on `rate`, the result is a large value
+/// of at most `longest` bytes.
 pub(crate) fn with_length(number: Value, rate: f64, longest: u64) -> Value {
     let is_turn = |every_s: &f64| {
         let every = ((rate * WRITES * every_s) as Value).max(3);

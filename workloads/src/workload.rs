@@ -32,12 +32,13 @@ pub struct Workload {
     pub keys: u32,
     /// The options that only this workload accepts.
     pub own_options: &'static [&'static str],
-    /// Returns a required operation that the store does not support, if any, and a hint for the error message.
+    /// If the workload requires an operation that the store does not support, returns that operation and a hint for the
+    /// error message.
     pub missing_operation:
         fn(&WorkloadOptions, Capabilities) -> Option<(&'static str, &'static str)>,
     /// Creates the generator, whose keys start at the given key.
     pub generator: fn(&WorkloadOptions, Capabilities, Key, ChaCha8Rng) -> Box<dyn Generator>,
-    /// Returns an operation that reads a key. For an object that is read in parts, the number selects the part.
+    /// Returns an operation that reads a key. For an object that is read in parts, the last argument selects the part.
     pub read: fn(&WorkloadOptions, Key, u64) -> Operation,
     /// The checker model for the workload's own history. It is `None` for registers and lists, which are recorded in
     /// the run's main history.
@@ -85,7 +86,7 @@ pub struct KnownValues {
     values: HashMap<Key, Value>,
     /// The element that the client last added to each collection, unless it has since tried to remove it.
     added: HashMap<Key, Value>,
-    /// An element that the client added and whose TTL it may change, with its TTL in milliseconds.
+    /// An element that this client added and may change the TTL of, along with its TTL in milliseconds.
     expiring: Option<(Collection, Value, u64)>,
     /// The messages that the client has yet to acknowledge, with their queues.
     unacknowledged: VecDeque<(Key, Delivery)>,
@@ -138,7 +139,7 @@ impl KnownValues {
                 lifetime_ms: Some(lifetime_ms),
                 ..
             } => self.expiring = self.expiring.or(Some((*to, *element, *lifetime_ms))),
-            // The client keeps an element for as long as it renews it.
+            // The client keeps tracking an element only as long as it keeps renewing the element's TTL.
             ObjectAction::Expire {
                 renews, present, ..
             } => {
@@ -200,7 +201,7 @@ pub struct WorkloadOptions {
     pub readers: u32,
     /// How long readers wait for a response.
     pub patience: Duration,
-    /// The number of clients that immediately read back each key that they write, through the next node.
+    /// The number of clients that follow each write with an immediate read of the same key through the next node.
     pub relays: u32,
     pub load: Load,
     /// How long after the start of the main phase the workload sends its first operation.

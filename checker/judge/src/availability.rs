@@ -1,9 +1,9 @@
 //! AVAIL: while no fault is active, operations succeed within the recovery bound.
 //!
-//! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if
-//! nothing has succeeded yet when the next fault starts or the history ends, and the bound has not expired.
-//! Availability is not checked during an outage by design (a majority must not apply committed entries), and the
-//! verdict mentions such outages. For a workload that starts late, the bound starts with the workload.
+//! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if it
+//! ends before any operation succeeds and before the bound expires, because the next fault starts or the history ends.
+//! Availability is not checked during an outage by design (when a majority must not apply committed entries), and the
+//! verdict mentions such outages. For a workload that starts late, the bound is measured from the workload's start.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
 //! outage ([`crate::cause`]), which may be much earlier.
@@ -28,8 +28,7 @@ use crate::unserved_majority;
 
 const ID: Invariant = Invariant::Avail;
 
-/// Checks availability twice: in all fault-free periods, and excluding the times in which the nodes were starved of
-/// CPU.
+/// Checks availability twice: once over all fault-free periods, and once with the periods of CPU starvation excluded.
 pub(crate) struct Availability<'a> {
     of_all: ObservedService<'a>,
     without_starved_times: Option<ObservedService<'a>>,
@@ -75,7 +74,7 @@ impl Checker for Availability<'_> {
     }
 }
 
-/// Returns the times in which host load may explain why the store was slow.
+/// Returns the periods in which host load may explain why the store was slow.
 fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     match &expectations.busy[..] {
         [] => &expectations.starved,
@@ -169,7 +168,7 @@ impl<'a> ObservedService<'a> {
                 }
             }
         }
-        // Cluster-wide outages go first, so that they suppress the findings for individual nodes.
+        // Sort cluster-wide outages first, so that they suppress the findings for individual nodes.
         added_up.sort_by_key(|stop| matches!(stop.scope, Scope::Kind(kind) if kind.node.is_some()));
         for stop in added_up {
             let Scope::Kind(kind) = stop.scope else {
@@ -238,8 +237,8 @@ impl<'a> ObservedService<'a> {
 
 /// Discounts violations that CPU starvation may have caused.
 ///
-/// `verdict` ignores the host's load. If it is violated, `again` repeats the check without the `starved` times. A
-/// violation that disappears in the second check makes the verdict inconclusive.
+/// `verdict` was computed without regard to host load. If it is violated, `again` repeats the check with the `starved`
+/// periods excluded. If the violation then disappears, the verdict becomes inconclusive.
 pub(crate) fn without_starved_times(
     verdict: Option<InvariantVerdict>,
     starved: &[StarvedTime],
@@ -350,7 +349,8 @@ fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bo
     last.is_some_and(|outcome| outcome.observed.parse() != Ok(Outcome::Serves))
 }
 
-/// Describes the outages by design that were not checked, as a suffix for the verdict's reason.
+/// Returns a suffix for the verdict's reason that describes the outages by design, during which availability was not
+/// checked.
 fn by_design(events: &[Event]) -> String {
     let mut reasons = events.iter().filter_map(|event| match event {
         Event::Outage(outage) if outage.begins => Some(outage),
@@ -367,7 +367,8 @@ fn by_design(events: &[Event]) -> String {
     }
 }
 
-/// The recovery of a workload in one fault-free period.
+/// Returns whether an operator step affected the node after the node's last success, and the node is not known to have
+/// been serving afterwards. For example, it may have been removed, or may have halted as expected.
 enum Recovery {
     /// No operation has succeeded yet. Holds the invocation indices of the attempts.
     Waiting(Vec<u64>),
@@ -503,8 +504,8 @@ fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectation
     finding
 }
 
-/// Returns the finding for a type of operation that did not succeed for longer than the bound, summed over several
-/// fault-free periods.
+/// Returns the finding for a type of operation whose time without a success, summed over several fault-free periods,
+/// exceeds the bound.
 fn not_served(
     run: &Run<'_>,
     stop: &ServiceStop,

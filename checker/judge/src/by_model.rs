@@ -61,7 +61,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     }
 }
 
-/// Describes how many parts needed a search, and why the first of them did.
+/// Describes how many parts of the history required a search, and why the first one did.
 fn describe_search(report: &linear::Report) -> String {
     let is_searched = |part: &&PartReport| part.method == Method::Search;
     let searched = || report.parts.iter().filter(is_searched);
@@ -94,7 +94,7 @@ fn level_id(level: Level) -> &'static str {
     }
 }
 
-/// Returns the verdict for a report on transactions. Its ID is that of the isolation level.
+/// Returns the verdict for a report on transactions. The verdict uses the invariant ID of the isolation level.
 pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
     let counts = report.outcome.counts;
     let level = report.outcome.level.name();

@@ -16,7 +16,7 @@ const FAULT_LOOKBACK_NS: u64 = 60_000_000_000;
 
 /// The most likely cause of an outage.
 pub(crate) struct Cause {
-    /// The fault or step that caused it, if known.
+    /// The fault or step that caused the outage, if known.
     pub fault: Option<u32>,
     /// Describes the event, as a clause that can follow "when".
     pub description: String,
@@ -36,8 +36,8 @@ pub(crate) fn between(run: &Run<'_>, last_ns: u64, until_ns: u64) -> Option<Caus
     first_exit(run.timeline, &recent).or_else(|| active_fault(events, last_ns))
 }
 
-/// Returns the first process that exited or halted in this period. A call that halts every node takes precedence over
-/// exits, and these over the members that the call halted.
+/// Returns the first exit or halt in the given period. A call that halts every node takes precedence, followed by a
+/// process exit, followed by the halt of an individual member.
 fn first_exit(timeline: &Timeline, period: &RangeInclusive<u64>) -> Option<Cause> {
     let halt = |is_call: bool| {
         let halt = timeline.outcomes.iter().find(|outcome| {
@@ -84,7 +84,8 @@ fn shorten(evidence: &str) -> String {
     }
 }
 
-/// Returns the last fault or step that was active at the last success, or else the first one that started after it.
+/// Returns the most recent fault or step that was active at the time of the last success. If there is none, returns the
+/// first one that started after that success.
 fn active_fault<'a>(events: impl Iterator<Item = &'a Event>, last_ns: u64) -> Option<Cause> {
     let mut active = None;
     for event in events {

@@ -5,8 +5,8 @@ use keyquake_record::grouped;
 
 use crate::judgement::{InvariantVerdict, Judgement, Stats, Verdict};
 
-/// The maximum number of operations in a certificate's witness. Each takes 8 bytes in memory, and about as many in
-/// the file.
+/// The maximum number of operations in a certificate's witness. Each takes 8 bytes in memory, and about the same on
+/// disk.
 pub(crate) const OPERATIONS_MAX: u64 = 10_000_000;
 
 /// The verdicts on a history, with their certificates.
@@ -17,7 +17,7 @@ pub struct Judged {
     pub certified: Vec<Certified>,
 }
 
-/// The verdict on an invariant with its certificate.
+/// An invariant's verdict and its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certified {
     /// The invariant: `LIN` or `SSER`.
@@ -35,7 +35,8 @@ impl Certified {
         }
     }
 
-    /// Certifies a verdict. `operations` is the number of operations that the witness of a valid verdict would list.
+    /// Creates the certificate for a verdict. `operations` is the number of operations that the witness would list if
+    /// the verdict is valid.
     pub(crate) fn new(
         verdict: &InvariantVerdict,
         stats: &Stats,

@@ -17,7 +17,7 @@ use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Operation, Run, violated};
 
-/// Copies the findings that a step may have caused to the corresponding rollout invariant.
+/// Copies each finding that a step may have caused into the verdict of the corresponding rollout invariant.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     let named = operations(invariants);
     if named.is_empty() {
@@ -126,7 +126,7 @@ fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findi
 struct Barrier {
     /// The time just before the call was made.
     from_ns: u64,
-    /// The time at which its response arrived.
+    /// The time at which the call's response arrived.
     until_ns: u64,
 }
 
@@ -161,9 +161,9 @@ impl Barrier {
             && changes(&operation.invocation.action)
     }
 
-    /// Returns whether the barrier was never lifted, as far as clients can observe. That is the case if the outage at
-    /// `since_ns` started no earlier than the barrier, and no write that was sent after the barrier succeeded. Writes
-    /// that were sent earlier don't count, because their responses may arrive late.
+    /// Returns whether, from the clients' point of view, the barrier was never lifted. This holds if the outage at
+    /// `since_ns` started no earlier than the barrier, and no write sent after the barrier succeeded. Writes sent
+    /// earlier are ignored, because their responses may arrive late.
     fn was_never_lifted(&self, run: &Run<'_>, since_ns: u64) -> bool {
         let succeeded = |operation: &Operation<'_>| {
             let is_later = operation.invocation.time_ns > self.until_ns;
@@ -197,11 +197,11 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
         let (Some(node), Some(observed)) = (event.node, observed) else {
             continue;
         };
-        // An outcome about the node's files or keys does not show the state of its process.
+        // An outcome that describes the node's files or keys says nothing about the state of its process.
         if matches!(observed, Outcome::Changed | Outcome::Unchanged) {
             continue;
         }
-        // Any other outcome ends the node's previous halt: it was either restarted or has halted again.
+        // Any other outcome ends the node's previous halt, because the node has either restarted or halted again.
         for halt in halts.iter_mut().filter(|halt| halt.node == node) {
             halt.until_ns.get_or_insert(event.time_ns);
         }
@@ -219,8 +219,8 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
 }
 
 impl Halt {
-    /// Returns whether this member served the read while it was halted. Writes don't count, because it may forward
-    /// them.
+    /// Returns whether the operation is a read that this member served while halted. Writes are ignored, because a
+    /// halted member may forward them.
     fn served(&self, operation: &Operation<'_>) -> bool {
         let Some(response) = operation.response else {
             return false;

@@ -1,4 +1,5 @@
-//! What the checks of both history formats share: the timeline, and the periods in which service is due.
+//! State shared by the checks of both history formats: the timeline, and the periods in which the store must be
+//! available.
 
 use elle_rs::history::Event;
 use keyquake_record::Timeline;
@@ -39,7 +40,8 @@ impl CheckContext {
         })
     }
 
-    /// Returns the times in which service is due, both including and excluding the times of CPU starvation.
+    /// Returns two versions of the periods in which the store must be available: with and without the periods of CPU
+    /// starvation.
     pub fn due(&self) -> [DueTimes<'_>; 2] {
         let fault_free = [&self.survey.fault_free, &self.survey.without_starved_times];
         [0, 1].map(|at: usize| DueTimes {
@@ -49,7 +51,7 @@ impl CheckContext {
         })
     }
 
-    /// Returns a view of some of the history's events.
+    /// Returns a view of a subset of the history's events.
     pub fn run<'a>(&'a self, events: &'a [Event]) -> Run<'a> {
         Run::new(events, &self.stats, &self.timeline)
     }

@@ -34,7 +34,8 @@ impl Checker for ErrorCheck {
             .filter(|one| is_failed_write(run, one))
             .count();
         let mut reported: FxHashSet<Put> = FxHashSet::default();
-        // The longest list scanned so far for each key. A read of a prefix of it does not need to be scanned again.
+        // The longest list scanned so far for each key. A read that returns a prefix of that list does not need to be
+        // scanned.
         let mut scanned: FxHashMap<Key, &[Value]> = FxHashMap::default();
         for operation in run
             .operations()
@@ -87,8 +88,8 @@ impl Checker for ErrorCheck {
     }
 }
 
-/// Returns whether an operation is a failed write. If a run is checked in parts, a transaction counts only in the
-/// part with the first key that it writes.
+/// Returns whether an operation is a failed write. If a run is checked in parts, a transaction is counted only in the
+/// part that contains the first key it writes.
 fn is_failed_write(run: &Run<'_>, operation: &Operation<'_>) -> bool {
     let mut first = None;
     each_put(operation, |put| {
@@ -100,7 +101,7 @@ fn is_failed_write(run: &Run<'_>, operation: &Operation<'_>) -> bool {
 /// A written value: whether it was appended to a list, its key, and the value itself.
 type Put = (bool, Key, Value);
 
-/// The values that only failed operations tried to write.
+/// The values that were written only by failed operations.
 struct Writes {
     failed: FxHashMap<Put, Pair>,
     lists: FxHashSet<Key>,
@@ -129,7 +130,7 @@ impl Writes {
         Writes { failed, lists }
     }
 
-    /// Returns the values of failed writes that an acknowledged operation observed.
+    /// Returns the values that an acknowledged operation observed even though their writes failed.
     fn seen_by<'a>(
         &self,
         operation: &Operation<'a>,

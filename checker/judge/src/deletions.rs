@@ -1,8 +1,9 @@
 //! Checks collections and strings whose keys are deleted and reused. Deleted elements must stay deleted, and a
 //! recreated key must start empty.
 //!
-//! Each element is written once, and is checked against its own [lifetime](crate::lifetime). Sizes, and responses
-//! that only show whether the key exists, are checked against the lifetimes of all elements of the key.
+//! Each element is written once, and is checked against its own [lifetime](crate::lifetime). A response that only
+//! reveals the collection's size, or whether the key exists, is checked against the lifetimes of all of the key's
+//! elements.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -263,7 +264,7 @@ impl Operation {
     }
 }
 
-/// Finds two values of a string that must have been present at the same time.
+/// Finds two values of a string key that must have been present at the same time.
 fn overlapping_values(
     elements: &[(u64, Lifetime, Option<Presence>)],
 ) -> Option<(Anomaly, Vec<u64>, String)> {

@@ -1,4 +1,4 @@
-//! The times of a run in which clients must be served.
+//! The periods of a run in which clients must be served.
 
 use crate::fault_free::FaultFreePeriod;
 use crate::halted::HaltedTimes;
@@ -10,11 +10,11 @@ pub(crate) struct DueTimes<'a> {
     pub fault_free: &'a [FaultFreePeriod],
     /// The periods in which an intact majority must serve despite a fault.
     pub majorities: &'a [MajorityTime],
-    /// The times in which individual nodes are exempt.
+    /// The periods in which individual nodes are not required to serve.
     pub halted: &'a HaltedTimes,
 }
 
-/// A period in which service is due, as seen at one point in time.
+/// A period in which the store must be available, as seen at one point in time.
 #[derive(Clone, Copy)]
 pub(crate) struct DueTime<'a> {
     pub since_ns: u64,

@@ -18,16 +18,16 @@ pub struct WrittenTwice {
     /// The client's key.
     pub key: Key,
     pub value: Value,
-    /// The invocation index of the operation that wrote it.
+    /// The invocation index of the operation that wrote the value.
     pub op: Option<u64>,
-    /// The times of its first and last commit, in milliseconds since the Unix epoch.
+    /// The times of the value's first and last commit, in milliseconds since the Unix epoch.
     pub times_ms: [u64; 2],
-    /// The value that finally overwrote it, if any.
+    /// The value that finally overwrote this one, if any.
     pub replaced_by: Option<Value>,
 }
 
 struct KeyOperation<'a> {
-    /// The positions of its invocation and completion in the list of events.
+    /// The positions of the operation's invocation and completion in the list of events.
     invoked: u32,
     completed: Option<u32>,
     started_ns: u64,
@@ -58,7 +58,7 @@ impl KeyOperation<'_> {
 /// The operations on one key, by invocation index.
 type OfKey<'a> = BTreeMap<u64, KeyOperation<'a>>;
 
-/// Adds a finding for each duplicate write that explains a finding of LIN. The new findings come first.
+/// Adds a finding for each duplicate write that explains a LIN finding. The new findings are listed first.
 pub(crate) fn add(result: &mut Judgement, written_twice: &[WrittenTwice], events: &[Event]) {
     let mut invariants = result.invariants.iter_mut();
     let Some(lin) = invariants.find(|one| one.id == Invariant::Lin) else {
@@ -116,8 +116,8 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
     }
 }
 
-/// Returns whether the duplicate write explains a finding. It does if an operation of the finding observed the value,
-/// and the last such operation started before the final overwrite was acknowledged.
+/// Returns whether the duplicate write explains a finding. This is the case if one of the finding's operations observed
+/// the value, and the last such operation started before the final overwrite was acknowledged.
 fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool {
     let named = finding.ops.iter().filter_map(|op| of_key.get(op));
     let saw = named.filter(|one| one.saw(write.value));
@@ -188,7 +188,8 @@ mod tests {
             key: 3,
             value: Some(value),
         };
-        // 10 reappears after 11, and is then overwritten by 12. The last read is stale regardless of the duplicate.
+        // The value 10 reappears after 11, and is then overwritten by 12. The last read is stale regardless of the
+        // duplicate write.
         for (process, action) in [write(10), write(11), read(10), write(12), read(10)]
             .into_iter()
             .enumerate()

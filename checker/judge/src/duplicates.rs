@@ -1,7 +1,8 @@
-//! Finds elements that occur several times in a collection, although a client added each of them once.
+//! Finds elements that occur several times in a collection even though each was added only once.
 //!
-//! The set model has no duplicates, so a size that counts one would be reported as a second violation. The history is
-//! therefore checked again without the sizes of these collections, and any remaining violations are reported too.
+//! The set model does not allow duplicates, so a size that includes a duplicate would be reported as a second
+//! violation. The history is therefore checked again without the size queries on these collections, and any remaining
+//! violations are reported too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -14,7 +15,8 @@ use serde_json::Value;
 
 use crate::finding::Finding;
 
-/// The class of a client's note on such a response, followed by the element: `duplicate-elements 5: …`.
+/// The prefix of the note that a client attaches to a response with duplicates. The element follows it:
+/// `duplicate-elements 5: …`.
 const ANOMALY: Anomaly = Anomaly::DuplicateElements;
 
 /// The findings for responses with duplicate elements, one per element.

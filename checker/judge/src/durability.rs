@@ -1,8 +1,8 @@
 //! DUR: acknowledged writes are still present after all faults have healed.
 //!
-//! Only the reads of the final phase count. An append is lost if no final read of its key contains it. A register
-//! only shows its latest value, so a write is lost if every final read returned nil, or a value whose write had
-//! completed before this write started.
+//! Only the reads of the final phase are considered. An append is lost if no final read of its key contains it. A
+//! register only shows its latest value, so a write is lost if every final read returned either nil or an older value.
+//! A value is older if its write completed before the write in question started.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -147,7 +147,7 @@ fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
             continue;
         };
         seen.keys += 1;
-        // An append that had not completed when the first final read started may be missing from it.
+        // An append that was still incomplete when the first final read started may be missing from that read.
         let due = || {
             let before = |pair: &Pair| pair.complete.is_some_and(|at| at < first.invoke);
             list.appends.iter().filter(move |(_, pair)| before(pair))
@@ -208,7 +208,7 @@ struct Register {
     /// The operation that wrote each value, or `None` if several operations wrote it.
     writers: FxHashMap<Value, Option<Pair>>,
     acknowledged: usize,
-    /// The acknowledged write that started last, among those that completed before the final phase.
+    /// Of the acknowledged writes that completed before the final phase, the one that started last.
     last: Option<Pair>,
     reads: Vec<(Option<Value>, Pair)>,
 }

@@ -1,4 +1,4 @@
-//! The inputs of the checks other than the history: the thresholds that a run must meet, and facts about the run.
+//! Everything that the checks need besides the history: the thresholds that a run must meet, and facts about the run.
 
 use std::collections::BTreeMap;
 
@@ -8,46 +8,48 @@ use keyquake_record::{Facts, FailedProcess, Leadership, ProbeLog, StarvedTime, T
 /// The thresholds for checking a run, and what is known about its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations {
-    /// The minimum number of successful operations for a conclusive verdict on a workload. At least a tenth of this
-    /// number must be reads, and a tenth writes.
+    /// The minimum number of successful operations for a conclusive verdict on a workload. Reads and writes must each
+    /// reach at least a tenth of this number.
     pub min_ok_per_workload: u64,
     /// The minimum number of operations that must start while another operation on the same key is in flight. Without
     /// contention, the order of the operations is not tested.
     pub min_contended_per_workload: u64,
     /// How long the store may take to serve again after a fault is healed or the run starts, in nanoseconds.
     pub recovery_bound_ns: u64,
-    /// The store's maximum reconnect backoff, in nanoseconds. A node's backoff is never longer than its peer was
-    /// unreachable, and it extends the recovery bound.
+    /// The store's maximum reconnect backoff, in nanoseconds. A node's backoff is added to the recovery bound, and
+    /// never exceeds the time for which its peer was unreachable.
     pub max_backoff_ns: u64,
     /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
     pub stall_recovery_ns: u64,
     /// The results of the availability probe, if the run had one.
     pub probes: Option<ProbeLog>,
-    /// The times in which the store's processes were starved of CPU, oldest first. Availability is not required in
-    /// them.
+    /// The periods in which the store's processes were starved of CPU, oldest first. Availability is not required
+    /// during these periods.
     pub starved: Vec<StarvedTime>,
-    /// The processes that exited with an error code, whether or not the history records that.
+    /// The processes that exited with an error code, whether or not the history records the exit.
     pub failed_processes: Vec<FailedProcess>,
-    /// The times in which the store's processes got less CPU than they needed, oldest first. They include the starved
-    /// times. The store may be slow in them.
+    /// The periods in which the store's processes got less CPU than they needed, oldest first. These include the
+    /// `starved` periods. The store is allowed to be slow during them.
     pub busy: Vec<StarvedTime>,
     /// The number of faults in the plan, or `None` if the history has no plan.
     pub planned_faults: Option<u32>,
-    /// A message about the requested faults that the plan does not inject, if there are any.
+    /// A message that describes any faults that were requested but that the plan does not inject.
     pub untried: Option<String>,
     /// Whether some workloads record their operations in object histories ([`crate::check_objects`]).
     pub has_objects: bool,
-    /// The name of each workload in the plan, and how many nanoseconds into the main phase it starts.
+    /// The name of each workload in the plan, and its start time in nanoseconds from the start of the main phase.
     pub workload_starts: Vec<(&'static str, u64)>,
     pub terminating_faults: TerminatingFaults,
-    /// The effect of each fault on the cluster, by name. The effect of a fault or step that is not listed is unknown.
+    /// The effect of each fault on the cluster, by fault name. Faults and steps that are not listed have an unknown
+    /// effect.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
     /// The periods in which nodes had wrong clocks, with the offsets.
     pub wrong_clocks: Vec<WrongClock>,
-    /// The nodes with damaged files, each with the time from which it need not serve. Its responses are still checked.
+    /// The nodes with damaged files, each with the time after which it is no longer required to serve. Any responses
+    /// from such a node are still checked.
     pub damaged_nodes: BTreeMap<u16, u64>,
-    /// The initial number of members, or `None` if the history has no plan. Availability during faults is only
-    /// checked if it is known.
+    /// The initial number of members, or `None` if the history has no plan. Availability during faults is checked only
+    /// if this number is known.
     pub members: Option<u16>,
     /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
@@ -55,7 +57,7 @@ pub struct Expectations {
     pub leaders: Vec<Leadership>,
     /// The periods in which the Raft groups had different leaders, oldest first.
     pub leaders_apart: Vec<TimeApart>,
-    /// The stored facts of the history's events.
+    /// The structured data ("facts") stored for the history's events.
     pub facts: Facts,
     /// Whether followers reject writes by design.
     pub changes_at_leader_only: bool,
@@ -66,7 +68,7 @@ pub struct Expectations {
     pub key_groups: KeyGroups,
 }
 
-/// The Raft group of each key, indexed by the key modulo the length. Empty if the cluster has a single group.
+/// The Raft group of each key, indexed by the key modulo the vector's length. Empty if the cluster has a single group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyGroups(pub Vec<u16>);
 
@@ -97,17 +99,18 @@ pub struct WrongClock {
 /// The effect of an active fault on the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEffect {
-    /// Its nodes are unreachable for the others, which elect a leader among themselves.
+    /// The affected nodes are unreachable from the other nodes, which elect a leader among themselves.
     DisablesNodes,
-    /// Its nodes are slow, return errors or are only intermittently reachable. One of them may still be the leader.
+    /// The affected nodes are slow, return errors or are only intermittently reachable. One of them may still be the
+    /// leader.
     DegradesNodes,
-    /// It cuts the links that are listed in its facts.
+    /// The fault cuts the links that are listed in its facts.
     CutsLinks,
-    /// Its nodes have wrong clocks, and otherwise run normally.
+    /// The affected nodes have skewed clocks, but otherwise run normally.
     SkewsClocks,
-    /// It is an operator step, which must not interrupt the service of the cluster.
+    /// An operator step, which must not interrupt the cluster's service.
     Step,
-    /// It is a maintenance task, which may block its nodes.
+    /// A maintenance task, which may block the nodes that it runs on.
     Task,
 }
 

@@ -15,13 +15,13 @@ use serde_json::Value;
 
 use crate::expectations::WrongClock;
 
-/// How early an element may expire with correct clocks. The synthetic removals allow for the same.
+/// How early an element may expire when clocks are correct. The synthetic removals use the same slack.
 const EARLY_SLACK_MS: u64 = 500;
 
 /// An expiring element, identified by its key and value.
 type Element = (Option<Key>, u64);
 
-/// The lifetime of an element with correct clocks, in nanoseconds since the start of the run.
+/// The lifetime that an element has when clocks are correct, in nanoseconds since the start of the run.
 #[derive(Clone, Copy)]
 struct Lifetime {
     added_ns: u64,
@@ -30,7 +30,7 @@ struct Lifetime {
     must_go_ns: u64,
 }
 
-/// A client's read or removal of one element, with its lines in the history and its times.
+/// A client's read or removal of one element, with its line numbers in the history and its timestamps.
 struct OperationLines {
     element: Element,
     lines: [Option<u64>; 2],
@@ -42,7 +42,7 @@ struct OperationLines {
 
 /// Returns the largest possible difference between two clocks in this period.
 pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64 {
-    // A store may keep its time monotonic. It then stays ahead after the fault, until the real time catches up.
+    // A store may enforce monotonic time. Its time then stays ahead after the fault, until real time catches up.
     let overlaps = |clock: &&WrongClock| {
         clock.from_ns <= until_ns && from_ns <= clock.until_ns.saturating_add(clock.ahead_ns)
     };
@@ -60,8 +60,8 @@ fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongC
         && operation.started_ns <= lifetime.must_go_ns.saturating_add(skew_ns)
 }
 
-/// Removes the operations whose result clock skew leaves open. Returns the remaining history and the number of
-/// removed operations, or `None` if there are none. Removed lines are left empty, so that line numbers don't change.
+/// Removes the operations for which clock skew makes either result valid. Returns the remaining history and the number
+/// of operations removed, or `None` if nothing was removed. Removed lines are left empty to preserve line numbers.
 pub(crate) fn without_skewed_expiry(
     history: &Path,
     clocks: &[WrongClock],
@@ -70,7 +70,8 @@ pub(crate) fn without_skewed_expiry(
         return Ok(None);
     }
     let (mut operations, lifetimes) = read(history)?;
-    // An excluded removal explains why concurrent operations did not find the element, so they are excluded too.
+    // An excluded removal may be the reason why concurrent operations did not find the element, so exclude those
+    // operations too.
     let mut removed_from: HashMap<Element, u64> = HashMap::new();
     operations.sort_by_key(|operation| Reverse(operation.end_ns));
     operations.retain(|operation| {
@@ -130,8 +131,8 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
             may_go_ns: u64::MAX,
             must_go_ns: u64::MAX,
         };
-        // A node with a wrong clock may expire the element before a change reaches it, so the earliest deadline
-        // counts. It may also accept a change after the element should have expired.
+        // A node with a skewed clock may expire the element before a TTL change reaches it, so use the earliest
+        // deadline. Such a node may also accept a TTL change after the element should have expired.
         if let Some(lifetime_ms) = entry.lifetime_ms {
             let lifetime = lifetimes.entry(element).or_insert(unbounded);
             lifetime.must_go_ns = u64::MAX;
@@ -157,8 +158,8 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
                     is_ok: false,
                 });
             }
-            // Entries without a node mark the lifetime. A removal marks when the element may expire, and a later read
-            // marks when it must have expired.
+            // Entries without a node are synthetic markers of the element's lifetime. A removal marks when the element
+            // may expire, and a later read marks when it must have expired.
             (None, "remove") => {
                 let lifetime = lifetimes.entry(element).or_insert(unbounded);
                 lifetime.may_go_ns = lifetime.may_go_ns.min(entry.time_ns);

@@ -1,4 +1,5 @@
-//! Finds the periods of a run without a fault or an outage by design. Operations must succeed in these periods.
+//! Finds the periods of a run that have neither a fault nor an outage by design. Operations must succeed in these
+//! periods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,7 +15,7 @@ pub(crate) struct FaultFreePeriod {
     /// The index of the event that starts the period.
     pub from: u64,
     pub since_ns: u64,
-    /// Describes that event, as a phrase that can follow "after".
+    /// Describes the event that starts the period, as a phrase that can follow "after".
     pub start_event: String,
     /// The fault whose healing started the period.
     pub fault: Option<u32>,
@@ -37,8 +38,9 @@ impl FaultFreePeriod {
         recovery_bound_ns.saturating_add(self.reconnect_ns)
     }
 
-    /// Returns for how long service has been due in this period, up to `now_ns`. After a fault that hit a majority,
-    /// service is due from the first success or from the end of the recovery bound, whichever comes first.
+    /// Returns how long the store has been required to serve in this period, as of `now_ns`. After a fault that hit a
+    /// majority, this is measured from the first success or from the expiry of the recovery bound, whichever comes
+    /// first.
     pub fn service_due_ns(&self, now_ns: u64, recovery_bound_ns: u64) -> u64 {
         let until_ns = self.until_ns.map_or(now_ns, |until| until.min(now_ns));
         let recovered_ns = self.since_ns.saturating_add(recovery_bound_ns);
@@ -73,12 +75,12 @@ pub(crate) struct FaultFreePeriods {
     /// See [`Expectations::damaged_nodes`].
     damaged_nodes: BTreeMap<u16, u64>,
     outages: NodeOutages,
-    /// The remaining times in which the store's processes were starved of CPU.
+    /// The periods of CPU starvation that have not been processed yet.
     starved: VecDeque<StarvedTime>,
 }
 
 impl FaultFreePeriods {
-    /// Creates an empty list. The `starved` times are excluded from the fault-free periods.
+    /// Creates an empty list. The `starved` periods are excluded from the fault-free periods.
     pub fn new(expectations: &Expectations, starved: &[StarvedTime]) -> FaultFreePeriods {
         FaultFreePeriods {
             outages: NodeOutages::new(expectations.max_backoff_ns),
@@ -145,7 +147,7 @@ impl FaultFreePeriods {
         }
     }
 
-    /// Applies the starved times up to this event, each of which interrupts the current period.
+    /// Processes the periods of CPU starvation up to this event. Each one interrupts the current fault-free period.
     fn starve(&mut self, event: &Event) {
         let now_ns = event.time_ns();
         while let Some(next) = self.starved.front().filter(|next| next.from_ns <= now_ns) {
@@ -165,7 +167,7 @@ impl FaultFreePeriods {
     }
 
     fn start_disruption(&mut self, event: &Event, start_event: String, fault: Option<u32>) {
-        // A damaged node may be down, so a fault on fewer other nodes can cost the majority.
+        // A damaged node may be down, so it takes fewer faulty nodes for the cluster to lose its majority.
         for (&node, &since_ns) in &self.damaged_nodes {
             if since_ns <= event.time_ns() {
                 self.hit.insert(node);

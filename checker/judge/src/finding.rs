@@ -1,4 +1,4 @@
-//! A violation of an invariant and its location, in a form for both people and scripts.
+//! An invariant violation and its location, in a form that is both human-readable and machine-readable.
 
 use std::fmt;
 use std::path::Path;
@@ -17,7 +17,7 @@ pub struct Finding {
     pub anomaly: String,
     /// The client's key, if the anomaly concerns a single key.
     pub key: Option<Key>,
-    /// The invocation indices of the operations that demonstrate it.
+    /// The invocation indices of the operations that demonstrate the anomaly.
     pub ops: Vec<u64>,
     /// The history that contains these operations, relative to the run directory. `None` means `history.kqh`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,15 +37,15 @@ pub struct Finding {
     /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// A key that distinguishes it from other findings of the same anomaly: the call, the workload. It is part of
-    /// finding IDs, and is never reworded.
+    /// Distinguishes this finding from others with the same anomaly, for example by naming the call or the workload. It
+    /// is part of finding IDs, so it must never be reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
-    /// A key for its cause, as far as the evidence shows it, such as the first frame in the store's code for a crash.
-    /// It can be part of finding IDs too.
+    /// Identifies the cause, as far as the evidence shows it. For a crash, this is the first stack frame in the store's
+    /// code. It can also be part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
-    /// Missing in verdicts of released versions; read it with [`Finding::circumstances`].
+    /// Absent from verdicts written by released versions, so access it through [`Finding::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<FindingFacts>,
 }
@@ -97,7 +97,7 @@ impl Location {
         Location { key_id, ..self }
     }
 
-    /// Returns this location with the log index of an entry or row.
+    /// Returns this location with the log index of an entry or row added.
     pub fn index(self, index: u64) -> Location {
         let log_index = Some(index);
         Location { log_index, ..self }
@@ -136,7 +136,7 @@ impl fmt::Display for Finding {
 }
 
 impl Finding {
-    /// Returns the finding's facts, and reconstructs them if a released version stored the finding.
+    /// Returns the finding's facts. They are reconstructed if the finding was written by a released version.
     pub fn circumstances(&self) -> Option<FindingFacts> {
         let recovered = || legacy::finding(self.about.as_deref()?);
         self.facts.clone().or_else(recovered)

@@ -15,7 +15,7 @@ use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 
-/// The note for verdicts that were reached without these reads.
+/// The note added to a verdict when reads during faults were excluded from the check.
 const EXCLUDED_NOTE: &str =
     "reads during faults were not checked, because a former leader may serve stale values";
 
@@ -23,9 +23,9 @@ const EXCLUDED_NOTE: &str =
 pub(crate) struct FaultTimes {
     /// How long the store may take to recover from a fault.
     recovery_ns: u64,
-    /// The start and end of the period, by fault number.
+    /// The start and end of each period, keyed by fault number.
     times: BTreeMap<u32, (u64, u64)>,
-    /// Whether the final phase has started, in which all faults are over.
+    /// Whether the final phase has started, by which time all faults have ended.
     is_over: bool,
 }
 
@@ -107,7 +107,7 @@ pub(crate) fn without_late_reads(again: InvariantVerdict) -> InvariantVerdict {
     }
 }
 
-/// A view of a history in which the reads during faults have failed.
+/// A view of a history in which the reads during faults are marked as failed.
 pub(crate) struct WithoutLateReads<'a, H: ?Sized> {
     history: &'a H,
     times: FaultTimes,

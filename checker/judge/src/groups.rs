@@ -1,9 +1,9 @@
 //! GROUP-ATOMIC and GROUP-ORDER: transactions that span several Raft groups.
 //!
-//! A history that is strict serializable satisfies both invariants. Otherwise, each group's part of the transactions
-//! is checked separately. If all parts are correct, the anomaly is between the groups. It violates atomicity if
-//! snapshot isolation would have prevented it, or if it involves an indeterminate write to several groups. Any other
-//! anomaly only violates the order.
+//! A strict serializable history satisfies both invariants. For any other history, each group's part of the
+//! transactions is checked separately. If all parts are correct, the anomaly spans groups. Such an anomaly violates
+//! atomicity if snapshot isolation would have prevented it, or if it involves an indeterminate write to several groups.
+//! Otherwise it violates only GROUP-ORDER.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ use crate::run::{inconclusive, valid};
 /// The anomalies that snapshot isolation forbids even though every transaction is observed atomically.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
-/// The indeterminate transactions that write to several groups. Such a transaction may have been applied partially
-/// even if no single read covers both parts, and the checks of individual groups can't detect that.
+/// The indeterminate transactions that write to several groups. Such a transaction may have been partially applied even
+/// if no single read covers both groups. The per-group checks can't detect this case.
 #[derive(Default)]
 pub(crate) struct OpenWrites {
     /// The invocation indices of the transactions.
@@ -26,7 +26,7 @@ pub(crate) struct OpenWrites {
 }
 
 impl OpenWrites {
-    /// Processes the next event of a history. `written` is the set of groups that its operation writes to.
+    /// Processes the next event of a history. `written` is the set of groups that the event's operation writes to.
     pub(crate) fn add(&mut self, (index, process, kind): (u64, u32, Kind), written: BTreeSet<u16>) {
         if kind == Kind::Invoke && written.len() > 1 {
             self.all.insert(index);
@@ -42,14 +42,14 @@ impl OpenWrites {
 /// A second check of a history that is not strict serializable.
 #[derive(Clone, Copy)]
 pub(crate) enum Recheck {
-    /// Checks only the steps on this group's keys, for strict serializability.
+    /// Checks strict serializability, using only the transaction steps that access this group's keys.
     Group(u16),
-    /// Checks the complete history, for snapshot isolation.
+    /// Checks snapshot isolation, using the complete history.
     Snapshots,
 }
 
-/// Splits `combined`, the verdict on a workload's transactions. Afterwards `combined` only covers anomalies within a group,
-/// and the returned verdicts cover those between groups.
+/// Splits `combined`, the verdict on a workload's transactions. On return, `combined` covers only anomalies within a
+/// group, and the returned verdicts cover the cross-group anomalies.
 ///
 /// `recheck` returns `None` if the model can't be split by group, as for bank accounts, where only the total is
 /// checked.

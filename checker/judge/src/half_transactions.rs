@@ -60,8 +60,9 @@ impl Reads {
         Ok(reads)
     }
 
-    /// Returns an append that persisted, and an append to a group where none of the transaction's appends was ever
-    /// observed, even though the keys were read later.
+    /// Returns two of a transaction's appends as evidence that it was partially applied. The first append persisted.
+    /// The second went to a group in which none of the transaction's appends was ever observed, even though their keys
+    /// were read later.
     fn halves(&self, appends: &[(Key, Value)], groups: &KeyGroups) -> Option<[(Key, Value); 2]> {
         let has_stayed = |(key, value): &&(Key, Value)| {
             let last = self.last.get(key);

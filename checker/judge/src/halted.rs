@@ -9,7 +9,7 @@ use keyquake_rollout::Outcome;
 
 #[derive(Default)]
 pub(crate) struct HaltedTimes {
-    /// The periods of each node, which may be open-ended.
+    /// The downtime periods of each node. A period may be open-ended.
     by_node: BTreeMap<u16, Vec<Range<u64>>>,
 }
 

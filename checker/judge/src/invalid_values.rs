@@ -1,7 +1,7 @@
 //! Describes responses with a value that no client wrote.
 //!
-//! Clients record such a response as a sentinel that no workload writes, with a note about the actual bytes. Findings
-//! quote the note instead of the sentinel.
+//! Clients record such a response as a sentinel value that no workload writes, and attach a note that describes the
+//! actual bytes. Findings quote the note instead of the sentinel.
 
 use elle_rs::Finding;
 use elle_rs::history::Value;

@@ -135,8 +135,9 @@ pub(crate) fn split_by_group<H: Recorded + ?Sized>(
     let was_violated = combined.verdict == Verdict::Violated;
     let mut across = groups::split_verdict(combined, "append", &groups, recheck, open_writes)?;
     if was_violated {
-        // If an acknowledged transaction is missing from one group, that group is inconsistent on its own. The checks
-        // above then blame the group, so partially applied transactions need a separate search.
+        // If an acknowledged transaction is missing from one group, that group is inconsistent by itself, and the
+        // checks above attribute the anomaly to that group. Partially applied transactions therefore need a separate
+        // search.
         let halves = half_transactions::find(history, key_groups)?;
         if !halves.is_empty() {
             let reason = "append: Transactions remain partially applied".to_owned();

@@ -132,12 +132,12 @@ impl fmt::Display for InvariantVerdict {
 /// The most likely cause of one or more violations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCause {
-    /// The invariant of the finding that represents the cause. The next two fields come from the same finding.
+    /// The invariant of the cause's representative finding. The next two fields come from the same finding.
     pub invariant: String,
     /// The anomaly's name.
     pub anomaly: String,
     pub explanation: String,
-    /// The number of locations or keys in which it was found.
+    /// The number of locations or keys in which the anomaly was found.
     pub count: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
@@ -147,8 +147,8 @@ pub struct RootCause {
     /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// A key that distinguishes it from other causes with the same anomaly, and is the same in every run: the call,
-    /// the workload or the kind of file.
+    /// Distinguishes this cause from others with the same anomaly by naming the call, the workload or the kind of file.
+    /// It is stable across runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
     /// Findings that the cause may explain.
@@ -160,7 +160,7 @@ pub struct RootCause {
 pub struct Consequence {
     pub invariant: String,
     pub anomaly: String,
-    /// The number of locations or keys in which it was found.
+    /// The number of locations or keys in which the anomaly was found.
     pub count: u64,
 }
 
@@ -204,7 +204,7 @@ pub struct FaultStats {
     pub armed: u32,
     /// The faults that were observed to be in effect until the end of their hold time.
     pub effective: u32,
-    /// The faults that had no observable effect, or lost it during their hold time.
+    /// The faults that had no observable effect, or whose effect ended before their hold time did.
     pub ineffective: u32,
     pub healed: u32,
     /// The faults that could not be healed.

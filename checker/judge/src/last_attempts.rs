@@ -1,8 +1,8 @@
 //! Reclassifies operations that were recorded as failed, but may have taken effect.
 //!
-//! A store may retry a request internally, and respond with the result of the last attempt. Stored histories may
-//! record some of these responses as `fail`. The operation is still indeterminate, because an earlier attempt may
-//! have taken effect.
+//! A store may retry a request internally, and respond with the result of the last attempt. Stored histories may record
+//! some of these responses as `fail`, but the operation is in fact indeterminate, because an earlier attempt may have
+//! taken effect.
 
 use std::borrow::Cow;
 

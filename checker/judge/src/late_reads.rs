@@ -1,5 +1,5 @@
-//! Checks eventually consistent reads. Each read must return a value that was written, and that was not overwritten
-//! too long ago.
+//! Checks eventually consistent reads. Each read must return a value that was written. If that value has been
+//! overwritten, the overwrite must be recent.
 //!
 //! The recovery bound limits how stale a read may be. Time during which a fault was active does not count.
 
@@ -191,8 +191,8 @@ fn why(anomaly: Anomaly) -> &'static str {
 
 /// An index for finding when a value was overwritten.
 struct Replacements {
-    /// One entry per acknowledged write, sorted by start time. It holds the start time, and the earliest
-    /// acknowledgement of this write or of any write that started later.
+    /// One entry per acknowledged write, sorted by start time. Each entry holds the write's start time, and the
+    /// earliest acknowledgement time among that write and all writes that started later.
     earliest_acks: Vec<(u64, u64)>,
 }
 
@@ -215,8 +215,8 @@ impl Replacements {
         Replacements { earliest_acks }
     }
 
-    /// Returns the time by which the value that was read had certainly been overwritten, if that was before the read.
-    /// Returns an anomaly as the error if the register can't have held the value.
+    /// If the value returned by `read` had certainly been overwritten before the read, returns the time by which that
+    /// had happened. If the register can't have held the value, returns the anomaly as an error.
     fn overwritten_since(&self, register: &Register, read: &Read) -> Result<Option<u64>, Anomaly> {
         let written_ns = match read.value.map(|value| register.writes.get(&value)) {
             None => None,

@@ -1,10 +1,11 @@
-//! The times at which late workloads start. The availability checks expect nothing of a workload before its start.
+//! The start times of delayed workloads. The availability checks ignore a workload until it has started.
 
 use elle_rs::history::{Event, Phase};
 
 use crate::run::Workload;
 
-/// Converts the planned delays of the workloads into times of the run. A workload without a delay starts at time 0.
+/// Converts the planned delays of the workloads into start times within the run. A workload without a delay starts at
+/// time 0.
 pub(crate) struct LateStarts {
     /// The shortest delay of each kind of workload in the main history.
     delays_ns: [u64; Workload::ALL.len()],
@@ -15,7 +16,7 @@ pub(crate) struct LateStarts {
 }
 
 impl LateStarts {
-    /// Takes the name and the delay of each workload in the plan.
+    /// Creates the start times from the name and delay of each workload in the plan.
     pub fn new(planned: &[(&'static str, u64)]) -> Self {
         let shortest = |workload: Workload| {
             let named = planned.iter().filter(|(name, _)| *name == workload.name());

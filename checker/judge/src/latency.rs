@@ -1,8 +1,9 @@
-//! AVAIL: the store does not become slower, regardless of faults, steps and which node leads.
+//! AVAIL: the store does not slow down, regardless of faults, operator steps or which node is the leader.
 //!
-//! The check compares latencies in fault-free periods: at the end of the run and at its start, after and before each
-//! fault or step, and under each leader and the other leaders. A busy host only causes temporary slowdowns, whereas a
-//! degraded store is slow all the time. The check therefore uses the fastest window of the slow period.
+//! The check makes three latency comparisons, all within fault-free periods: the end of the run against its start,
+//! after each fault or step against before it, and each leader against the other leaders. A busy host only causes
+//! temporary slowdowns, whereas a degraded store is slow all the time. The check therefore uses the fastest window of
+//! the slow period.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +17,19 @@ use crate::finding::{Finding, Location};
 use crate::run::seconds;
 
 const WINDOW_NS: u64 = 500_000_000;
-/// The time that is skipped at the start of a fault-free period. Requests that the fault delayed complete first, and
-/// new connections are slow.
+/// How much time to skip at the start of a fault-free period, when requests delayed by the fault are still completing
+/// and new connections are slow.
 const SETTLED_NS: u64 = 1_000_000_000;
 /// The minimum number of responses in a window. A window with fewer is merged with the next one.
 const RESPONSES_MIN: u64 = 10;
-/// The minimum number of windows in a comparison, and the maximum number at each end of a run.
+/// The minimum number of windows on each side of a comparison, and the maximum number taken from each end of a run.
 const COMPARED: (usize, usize) = (4, 10);
-/// A slowdown is certain if the latency has grown by the factor `TIMES`, and also by `LONGER_NS`. A busy host can
-/// cause smaller differences.
+/// A slowdown is certain if the latency has grown both by a factor of `TIMES` and by at least `LONGER_NS`. A busy host
+/// can cause smaller differences.
 const TIMES: u64 = 3;
 const LONGER_NS: u64 = 50_000_000;
-/// A smaller increase is suspicious if the median is this many times as long, and this much longer. Other users of the
-/// disk can cause that too, so the run is inconclusive.
+/// The thresholds for a smaller but suspicious increase in median latency, as a factor and an absolute increase in
+/// nanoseconds. Other users of the disk can also cause such an increase, so it only makes the run inconclusive.
 const SUSPICIOUS: (u64, u64) = (10, 5_000_000);
 
 /// The responses to clients in a window.
@@ -63,7 +64,7 @@ type Windows = BTreeMap<u64, Responses>;
 /// Collects the latencies of a run, one operation at a time.
 #[derive(Default)]
 pub(crate) struct LatencyTracker {
-    /// The times in which the host was busy, which increases latency.
+    /// The periods in which the host was busy, which increases latency.
     busy: Vec<StarvedTime>,
     is_over: bool,
     /// The invocation time of each process's current operation.
@@ -90,7 +91,7 @@ enum Compared {
     Ends,
     /// The periods after and before a fault or step.
     Change,
-    /// The periods in which this node led, and in which other nodes led.
+    /// The periods in which this node was the leader, and those in which another node was.
     Leader(u16),
 }
 
@@ -101,7 +102,7 @@ struct Speed {
 }
 
 impl LatencyTracker {
-    /// Creates a tracker that ignores the responses in the `busy` times.
+    /// Creates a tracker that ignores responses during the `busy` periods.
     pub fn without(busy: &[StarvedTime]) -> LatencyTracker {
         LatencyTracker {
             busy: busy.to_vec(),
@@ -157,8 +158,8 @@ impl LatencyTracker {
         }
     }
 
-    /// Returns a slowdown of the store, or else of one of its nodes. `changes` are the times at which faults and
-    /// steps ended.
+    /// Returns a slowdown of the whole store or, if there is none, of one of its nodes. `changes` holds the times at
+    /// which faults and steps ended.
     pub fn slowdown(&self, changes: &[u64], leaders: &[Leadership]) -> Option<Slowdown> {
         let all = enough(&self.all);
         let ends_of_all = ends(&all).map(|(first, last)| (Compared::Ends, first, last));
@@ -167,8 +168,8 @@ impl LatencyTracker {
             let last = |windows: &[(u64, Responses)]| {
                 windows[windows.len().saturating_sub(COMPARED.1)..].to_vec()
             };
-            // A slowdown must last until the end of the run. Only the first and last windows of a long one are
-            // compared.
+            // A slowdown must last until the end of the run. If that period is long, only its first and last windows
+            // are compared.
             let mut after = later[..later.len().min(COMPARED.1)].to_vec();
             after.extend(last(&later[after.len()..]));
             (Compared::Change, last(before), after)
@@ -192,7 +193,7 @@ impl LatencyTracker {
             .iter()
             .filter_map(|(node, windows)| Some((*node, ends(&enough(windows))?)))
             .collect();
-        // Followers are slower than the leader, and the leader may have changed. The slowest node is therefore the
+        // Followers are slower than the leader, and the leader may have changed, so use the slowest node as the
         // baseline.
         let firsts = nodes.iter().map(|(_, (first, _))| median(first));
         let before = firsts.max_by_key(|speed| speed.wait_ns);

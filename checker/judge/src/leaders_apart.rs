@@ -1,4 +1,4 @@
-//! Merges the outages that occur while different nodes lead the Raft groups into one finding.
+//! Reports a single finding for all outages that occur while the Raft groups have different leaders.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{RecordedOperation, RecordedRun, TimeApart, counted};
@@ -7,11 +7,11 @@ use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::Judgement;
 
-/// Substrings of the errors that a store returns in that situation.
+/// Substrings of the errors that a store returns while its Raft groups have different leaders.
 const REJECTIONS: [&str; 2] = ["not leader", "spans multiple shard leaders"];
 
-/// Replaces the outages that started with such errors by one finding, if the groups had different leaders for more
-/// than half of the recovery bound. Each node and workload would otherwise have its own finding.
+/// If the groups had different leaders for more than half of the recovery bound, replaces the outages that started with
+/// one of [`REJECTIONS`] with a single finding. Otherwise each node and workload would have its own finding.
 pub(crate) fn merge_outages(
     result: &mut Judgement,
     run: &RecordedRun,
@@ -57,7 +57,7 @@ pub(crate) fn merge_outages(
     }
 }
 
-/// Returns the first such error among the operations of a finding.
+/// Returns the first error among a finding's operations that matches [`REJECTIONS`].
 fn first_rejection(run: &RecordedRun, finding: &Finding) -> Option<String> {
     let mut rejection = None;
     let visit = |operation: RecordedOperation| {

@@ -22,8 +22,8 @@ pub struct Lifetime {
     pub is_certain: bool,
     /// The reads that found the element.
     pub found: Vec<Span>,
-    /// The reads that did not find the element, and the acknowledged deletions. None of them may lie entirely within
-    /// the time in which it was present.
+    /// The reads that did not find the element, and the acknowledged deletions. None of these may lie entirely within
+    /// the interval in which the element was present.
     pub missing: Vec<Span>,
     /// The deletions that may have removed the element.
     pub deletions: Vec<Span>,
@@ -61,7 +61,8 @@ impl Lifetime {
         }
         let from = self.added.end.min(first.end);
         let seen = self.added.start.max(last.start);
-        // Assume the earliest possible removal, because it explains the most reads that did not find the element.
+        // Assume the earliest possible removal, because that explains the largest number of reads that did not find the
+        // element.
         let removals = self.deletions.iter().filter(|one| one.end > seen);
         let until = removals
             .map(|one| one.start.max(seen))

@@ -125,8 +125,8 @@ impl Registers {
     }
 }
 
-/// Builds the certificate. A violation needs only the first violated register, and a valid verdict needs a witness
-/// for every register.
+/// Builds the certificate. Certifying a violation requires only the first violated register, whereas certifying a valid
+/// verdict requires a witness for every register.
 fn certify(
     mut parts: BTreeMap<Key, CertifiedPart>,
     stats: &Stats,

@@ -27,8 +27,8 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
     let findings = broken.flat_map(|one| &one.findings);
     let keys: BTreeSet<Key> = findings.filter_map(|finding| finding.key).collect();
     let never_stored: BTreeSet<_> = never_stored.iter().copied().collect();
-    // `invoked` has the current operation of each process. `writes` has, for each key, the number of acknowledged
-    // writes and the lost ones.
+    // `invoked` holds the current operation of each process. For each key, `writes` holds the number of acknowledged
+    // writes and the writes that were lost.
     let mut invoked = BTreeMap::new();
     let mut writes: BTreeMap<Key, (u64, Vec<LostWrite>)> = BTreeMap::new();
     for event in events {

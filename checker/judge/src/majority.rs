@@ -1,7 +1,9 @@
-//! The periods in which service is due, because a majority of the voters is up, connected and not slowed.
+//! The periods in which the store must be available because a majority of the voters is up, connected and not slowed
+//! down.
 //!
-//! The effect of a fault follows from its kind, and the links that it cuts from its facts. Only the probe records when
-//! operator steps take processes down, so the checks of the workloads have no majority while a step is in progress.
+//! A fault's kind determines its effect, and its facts list the links that it cuts. Only the probe records when
+//! operator steps take processes down, so the workload checks do not assume an intact majority while a step is in
+//! progress.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,13 +15,13 @@ use crate::expectations::{Expectations, FaultEffect, MemberChange};
 use crate::outages::NodeOutages;
 use crate::run::Run;
 
-/// A period in which the same members must serve.
+/// A period in which the set of members that must serve does not change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MajorityTime {
     pub since_ns: u64,
     pub until_ns: u64,
-    /// The members that form a connected majority. Each maps to the earliest time at which it had to be ready to
-    /// serve, which is the last time that a fault hit the leader, the majority or the member itself.
+    /// The members that form a connected majority, each mapped to the earliest time at which it had to be ready to
+    /// serve. That is the last time a fault hit the leader, the majority or the member itself.
     pub members: BTreeMap<u16, u64>,
     /// The number of voters in the cluster.
     voters: usize,
@@ -33,14 +35,14 @@ impl MajorityTime {
         self.members.values().copied().min().unwrap_or_default()
     }
 
-    /// Returns when enough members for a quorum had to be ready.
+    /// Returns the time by which a quorum of the members had to be ready.
     pub fn quorum_ready_ns(&self) -> u64 {
         let mut ready = Vec::from_iter(self.members.values().copied());
         ready.sort_unstable();
         ready.get(self.voters / 2).copied().unwrap_or(u64::MAX)
     }
 
-    /// Returns the part of the period after `time_ns`, with no member ready before that time.
+    /// Returns the part of the period after `time_ns`. Ready times earlier than `time_ns` are moved forward to it.
     fn after(&self, time_ns: u64) -> MajorityTime {
         let members = self.members.iter();
         MajorityTime {
@@ -56,7 +58,7 @@ impl MajorityTime {
 
 /// The effect of an active fault or step.
 enum Disturbance {
-    /// The nodes are unreachable for the others.
+    /// These nodes are unreachable from the other nodes.
     Unreachable(Vec<u16>),
     /// The nodes are degraded, and one of them may still be the leader.
     Degraded(Vec<u16>),
@@ -64,9 +66,9 @@ enum Disturbance {
     Cut(Vec<(u16, u16)>),
     /// Any node may be affected.
     Anywhere,
-    /// Clocks are wrong, which does not excuse any node.
+    /// Clocks are skewed, but every node must still serve.
     WrongClocks,
-    /// An operator step. If it adds or removes a node, that node counts as a voter that is unavailable.
+    /// An operator step. If it adds or removes a node, that node is treated as an unavailable voter.
     Step(Option<u16>),
 }
 
@@ -75,7 +77,7 @@ enum Disturbance {
 enum Transition {
     Down(u16),
     Up(u16),
-    /// The nodes of this fault have recovered from their stall.
+    /// The nodes affected by this fault have recovered from their stall.
     Recovered(u32),
 }
 
@@ -83,12 +85,13 @@ enum Transition {
 #[derive(Default)]
 pub(crate) struct Majorities {
     pub found: Vec<MajorityTime>,
-    /// Whether this is the model for the probe, which also covers steps and fault-free periods.
+    /// Whether the periods are computed for the probe, in which case they also cover steps and fault-free periods.
     is_for_probe: bool,
-    /// The steps that halted nodes or caused an outage by design. The history records that only afterwards.
+    /// The steps that halted nodes or caused an outage by design. The history records these effects only after the
+    /// fact.
     disruptive_steps: BTreeSet<u32>,
     transitions: BTreeSet<(u64, Transition)>,
-    /// The nodes that have no process.
+    /// The nodes that have no running process.
     down: BTreeSet<u16>,
     stall_recovery_ns: u64,
     /// The faults that always restart their nodes.
@@ -208,7 +211,7 @@ impl Majorities {
         self.update(now_ns);
     }
 
-    /// Applies the changes of leader up to this time.
+    /// Applies the leader changes up to this time.
     fn change_leaders(&mut self, now_ns: u64) {
         while let Some(next) = self.leaders.pop_front_if(|next| next.since_ns <= now_ns) {
             self.leader = Some(next.node);
@@ -328,7 +331,7 @@ impl Majorities {
             has_fault: !self.active.values().all(is_step),
             has_step: self.active.values().any(is_step),
         };
-        // The checks of the workloads have their own fault-free periods.
+        // The workload checks track fault-free periods separately.
         let is_due = !next.members.is_empty() && (next.has_fault || self.is_for_probe);
         if let Some(last) = self
             .found
@@ -413,7 +416,7 @@ impl Majorities {
     }
 }
 
-/// Removes the starved times from these periods. The recovery bound restarts after each of them.
+/// Removes the periods of CPU starvation from `periods`. The recovery bound restarts after each period of starvation.
 pub fn without(periods: &[MajorityTime], starved: &[StarvedTime]) -> Vec<MajorityTime> {
     let mut left = Vec::new();
     for one in periods {

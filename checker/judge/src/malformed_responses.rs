@@ -1,7 +1,7 @@
-//! ERR: every response is one that its request can have.
+//! ERR: every response is valid for its request.
 //!
-//! A response of the wrong type or length usually belongs to another request, or to another client. A response that was
-//! mixed up in the same way but happens to have the right type can't be recognized.
+//! A response of the wrong type or length usually belongs to another request, or to another client. A misdirected
+//! response that happens to have the right type can't be detected.
 
 use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
@@ -19,7 +19,8 @@ pub(crate) struct MalformedResponses {
 }
 
 impl MalformedResponses {
-    /// Processes the error of an operation that completed at this time. `invocation` is the index of its invocation.
+    /// Processes the error of an operation that completed at the given time. `invocation` is the index of the
+    /// operation's invocation.
     pub fn add(&mut self, error: &str, invocation: u64, node: Option<u16>, time_ns: u64) {
         let Some((MALFORMED_RESPONSE_CLASS, detail)) = error.split_once(": ") else {
             return;
@@ -40,7 +41,7 @@ impl MalformedResponses {
         });
     }
 
-    /// Returns a violation if there was such a response. `history` is `None` for `history.kqh`.
+    /// Returns a violation if any response was malformed. `history` is `None` for `history.kqh`.
     pub fn verdict(&self, history: Option<&str>) -> Option<InvariantVerdict> {
         let finding = Finding {
             history: history.map(str::to_owned),

@@ -1,5 +1,5 @@
-//! SELF-NONEMPTY: the run did enough for its verdict to be meaningful. Operations of every kind succeeded, some of
-//! them contended for a key, and every planned fault took effect and was healed.
+//! SELF-NONEMPTY: the run exercised the store enough for its verdict to be meaningful. Operations of every kind
+//! succeeded, some of them contended for a key, and every planned fault took effect and was healed.
 
 use std::collections::BTreeMap;
 

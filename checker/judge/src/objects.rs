@@ -53,7 +53,8 @@ impl Finding {
     pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
         let is_named = |one: &ObjectHistory| match &self.history {
             Some(name) => *name == one.name,
-            // Verdicts that were stored without this field identify the history by the file, or in the explanation.
+            // Verdicts stored without this field identify the history by file name, or name its workload in the
+            // explanation.
             None => {
                 self.location.file.as_ref() == Some(&one.name)
                     || legacy::names_workload(&self.explanation, one.workload)
@@ -66,7 +67,7 @@ impl Finding {
 /// The verdicts and statistics of the object histories.
 #[derive(Clone, Debug, Default)]
 pub struct ObjectVerdicts {
-    /// The verdicts. Some of them are on invariants that the main history is checked for too.
+    /// The verdicts. Some are for invariants that are also checked on the main history.
     pub invariants: Vec<InvariantVerdict>,
     pub stats: BTreeMap<String, WorkloadStats>,
 }
@@ -164,7 +165,7 @@ impl ObjectHistory {
         expectations: &Expectations,
         verdicts: &mut ObjectVerdicts,
     ) -> Result<InvariantVerdict, ObjectError> {
-        // Open the reader first, because its error names the file if it is missing.
+        // Open the reader first, because its error for a missing file includes the file name.
         let reader = Reader::open(&self.path, None)?;
         let bound_ns = expectations.recovery_bound_ns;
         let survey = Survey::of(self, due, bound_ns)?;

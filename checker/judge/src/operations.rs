@@ -28,8 +28,8 @@ fn checkers<'a>(due: [DueTimes<'a>; 2], expectations: &Expectations) -> Vec<Box<
     ]
 }
 
-/// Checks a history. It keeps about `held` bytes of events in memory at a time, but at least all operations on one
-/// key.
+/// Checks a history. Keeps about `held` bytes of events in memory at a time, or more if the operations on a single key
+/// exceed that.
 pub(crate) fn check<H: Recorded + ?Sized>(
     history: &H,
     context: &CheckContext,

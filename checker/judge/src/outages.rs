@@ -27,8 +27,8 @@ impl NodeOutages {
         }
     }
 
-    /// Records the start of a fault on these nodes. If their peers may not have reconnected since the previous fault,
-    /// both faults count as one outage.
+    /// Records the start of a fault on these nodes. If their peers might not have reconnected since the previous fault,
+    /// the two faults are treated as one outage.
     pub fn start_fault(&mut self, nodes: &[u16], now_ns: u64) {
         for &node in nodes {
             let known = self
@@ -80,7 +80,7 @@ mod tests {
         outages.start_fault(&[1, 2], 10);
         outages.extend(&[1, 2], 30);
         assert_eq!(outages.reconnected_ns(), 50);
-        // Node 1 fails again before its peers must have reconnected. Node 2 fails again after that time.
+        // Node 1 fails again before the deadline for its peers to reconnect. Node 2 fails again after that deadline.
         outages.start_fault(&[1], 45);
         outages.extend(&[1], 60);
         assert_eq!(outages.reconnected_ns(), 110);

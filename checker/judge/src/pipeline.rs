@@ -21,7 +21,7 @@ use crate::{leaders_apart, lost_writes, operations, revisions};
 #[derive(Clone, Debug, Default)]
 pub struct DiskResults {
     pub invariants: Vec<InvariantVerdict>,
-    /// The values that no disk has, although a write would have left them there.
+    /// The values that are missing from every disk, but would be on disk if they had been written.
     pub never_stored: Vec<(Key, Value)>,
     pub written_twice: Vec<WrittenTwice>,
 }
@@ -51,7 +51,7 @@ pub fn check(
     Ok(checked)
 }
 
-/// Checks only the events of `history.kqh`. `torn` is the partial record at its end.
+/// Checks only the events of `history.kqh`. `torn` is the partial record at the end of that file.
 pub fn check_events(
     events: &[Event],
     torn: Option<&TornTail>,
@@ -62,7 +62,7 @@ pub fn check_events(
     checked
 }
 
-/// Like [`check_events`] for a file, with about `held` bytes of its events in memory at a time.
+/// Like [`check_events`], but reads from a file and keeps about `held` bytes of events in memory at a time.
 pub fn check_file(
     path: &Path,
     expectations: &Expectations,
@@ -105,7 +105,8 @@ fn histories<H: Recorded + ?Sized>(
     Ok(checked)
 }
 
-/// Merges further verdicts. Once one source has reported an outage, the others would only repeat it.
+/// Merges additional verdicts into `result`. Once one source has reported an outage, reports from other sources would
+/// be duplicates.
 fn add_verdicts(result: &mut Judgement, verdicts: impl IntoIterator<Item = InvariantVerdict>) {
     let is_reported = result.invariants.iter().any(is_outage);
     for verdict in verdicts {

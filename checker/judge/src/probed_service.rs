@@ -1,7 +1,8 @@
 //! AVAIL, according to the probe: an intact majority serves writes and reads within the recovery bound.
 //!
-//! The [`Majorities`] model derives from the recorded faults, steps and downtimes when service is due. The bound starts
-//! at the last success, or at the last disruption of the leader or the majority if that is later.
+//! The [`Majorities`] model uses the recorded faults, steps and downtimes to determine when the store must be
+//! available. The bound is measured from the last success, or from the last disruption of the leader or the majority,
+//! whichever is later.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,7 +23,8 @@ use crate::run::{Run, seconds, valid, violated};
 const ID: Invariant = Invariant::Avail;
 const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::Read];
 
-/// Returns the verdict on the probe's results, or `None` if the run had no probe or does not record its members.
+/// Returns the verdict on the probe's results, or `None` if the run had no probe or did not record the cluster's
+/// members.
 pub(crate) fn check(
     context: &CheckContext,
     expectations: &Expectations,
@@ -32,7 +34,7 @@ pub(crate) fn check(
     let run = context.run(&context.survey.frame);
     let mut majorities = Majorities::for_probe(expectations, log, &run);
     run.events.iter().for_each(|event| majorities.event(event));
-    // A store may reject requests while its Raft groups have different leaders. The workloads report that.
+    // A store may reject requests while its Raft groups have different leaders. The workload checks report that case.
     let apart = expectations.leaders_apart.iter().map(|time| StarvedTime {
         from_ns: time.from_ns,
         until_ns: time.until_ns,
@@ -48,13 +50,13 @@ pub(crate) fn is_outage(verdict: &InvariantVerdict) -> bool {
     verdict.id == ID && verdict.verdict == Verdict::Violated
 }
 
-/// A period in which an operation was due and did not succeed.
+/// A period in which an operation was required to succeed but did not.
 struct Outage<'a> {
     /// `None` if the operation failed on all nodes of the majority.
     node: Option<u16>,
     operation: ProbeOperation,
     time: Range<u64>,
-    /// The last of the periods that it spans.
+    /// The last period that the outage spans.
     period: &'a MajorityTime,
 }
 
@@ -86,7 +88,8 @@ fn verdict(
     }
     let longest_ns = all.iter().map(Outage::length_ns).max().unwrap_or(0);
     all.retain(|outage| outage.length_ns() > bound_ns);
-    // Each outage is reported once: for the cluster rather than its nodes, and for writes and reads together.
+    // Report each outage once. A cluster-wide outage is not repeated for each node, and writes and reads are reported
+    // together.
     let mut reported: Vec<&Outage<'_>> = Vec::new();
     for outage in &all {
         let covers = |other: &&Outage<'_>| {
@@ -159,7 +162,7 @@ fn outages<'a>(
     outages
 }
 
-/// Returns the parts of a period in which an operation succeeded on none of these nodes.
+/// Returns the parts of a period in which an operation did not succeed on any of these nodes.
 fn common_gaps(
     log: &ProbeLog,
     nodes: &BTreeSet<u16>,
@@ -181,7 +184,8 @@ fn common_gaps(
     common
 }
 
-/// Returns for how long no node acknowledged a write while no service was due.
+/// Returns the total time without an acknowledged write on any node, outside the periods in which the store had to be
+/// available.
 fn unchecked_ns(log: &ProbeLog, due: &[MajorityTime]) -> u64 {
     let nodes = BTreeSet::from_iter(0..log.nodes);
     let without_service = |period: Range<u64>| -> u64 {

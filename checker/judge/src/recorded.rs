@@ -19,8 +19,8 @@ pub(crate) trait Recorded {
         None
     }
 
-    /// Returns the events of the selected operations, and all events that are not operations. Failures that may have
-    /// taken effect are reclassified as indeterminate.
+    /// Returns the events of the selected operations, plus all non-operation events. Failures that may have taken
+    /// effect are reclassified as indeterminate.
     fn select(&self, mut is_wanted: impl FnMut(&Op) -> bool) -> Result<Vec<Event>, Self::Error> {
         let mut events = Vec::new();
         self.each(|event| {

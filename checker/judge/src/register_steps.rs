@@ -14,7 +14,7 @@ fn group_of(step: &Value, groups: &KeyGroups) -> Option<u16> {
     step[1].as_u64().map(|key| groups.of(key))
 }
 
-/// Returns the history with only the steps on one group's keys. Line numbers don't change.
+/// Returns the history, keeping only the transaction steps that access one group's keys. Line numbers are preserved.
 pub(crate) fn of_group(history: &Path, groups: &KeyGroups, group: u16) -> io::Result<Vec<u8>> {
     let mut lines = Vec::new();
     for line in BufReader::new(File::open(history)?).lines() {

@@ -31,7 +31,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     let mut failures = Vec::from_iter(exits.into_iter().map(exited));
     for (number, fault) in &timeline.faults {
         let kind = fault.facts.kind.as_str();
-        // A node that is expected to halt or to be rejected after the fault counts as healed, but does not serve.
+        // If a node is expected to halt or to be rejected after the fault, the fault counts as healed even though the
+        // node does not serve.
         let stays_down = |outcome: &StepOutcome| {
             outcome.event.fault == *number
                 && outcome.event.node.is_some()
@@ -105,7 +106,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     })
 }
 
-/// Counts the failed starts for which the rollout model had no expectation, because it had lost track of the node.
+/// Counts the failed starts for which the rollout model predicted no outcome, because the model had lost track of the
+/// node's state.
 fn unchecked_failures(timeline: &Timeline) -> usize {
     let since_unknown = timeline
         .outcomes
@@ -120,7 +122,8 @@ fn unchecked_failures(timeline: &Timeline) -> usize {
         .count()
 }
 
-/// Whether a member failed while a step removed or replaced it, so that its exit was taken for the requested one.
+/// Returns whether a member failed while a step was removing or replacing it, so that the failure was mistaken for the
+/// exit that the step requested.
 fn is_hidden_by_step(
     process: &FailedProcess,
     timeline: &Timeline,

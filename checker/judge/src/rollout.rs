@@ -1,6 +1,7 @@
 //! ROL-*: each operator step has one of its allowed outcomes (`docs/encryption.md`).
 //!
-//! The history records the allowed outcomes and the observed outcome of each step. This module compares them again.
+//! The history records the allowed outcomes and the observed outcome of each step. This module repeats the comparison
+//! between them.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, StepOutcome, counted, fault_number};
@@ -115,8 +116,8 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
     }
 }
 
-/// Formats the allowed outcomes of a step. The intended outcome comes first. In a long list, most of the outcomes
-/// that only circumstances allow are counted instead of listed.
+/// Formats the allowed outcomes of a step, starting with the intended one. The others are allowed only in special
+/// circumstances, and in a long list most of them are summarized as a count.
 fn alternatives(expected: &[String]) -> String {
     match expected {
         [first, second, others @ ..] if others.len() > 1 => {

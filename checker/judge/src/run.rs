@@ -48,7 +48,7 @@ pub(crate) struct Run<'a> {
     pub pairs: Result<Vec<Pair>, Malformed>,
     /// The position of the event that started the final phase.
     pub final_phase: Option<u32>,
-    /// The keys whose operations are all in `events`. `None` means every key.
+    /// The keys for which `events` contains every operation. `None` means all keys.
     pub keys: Option<&'a FxHashSet<Key>>,
 }
 
@@ -60,8 +60,8 @@ pub(crate) trait Checker {
     /// Checks all operations on a subset of the keys.
     fn check_keys(&mut self, _: &Run<'_>) {}
 
-    /// Returns the verdict, or `None` if the invariant does not apply to the run. `run` has no operations. The
-    /// verdict's certificate is added to `certified`.
+    /// Returns the verdict, or `None` if the invariant does not apply to the run. The `run` argument contains no
+    /// operations. The verdict's certificate is added to `certified`.
     fn verdict(
         self: Box<Self>,
         run: &Run<'_>,
@@ -75,7 +75,7 @@ pub(crate) trait Checker {
 pub(crate) struct Operation<'a> {
     pub pair: Pair,
     pub invocation: &'a Op,
-    /// Its completion, if it was acknowledged.
+    /// The operation's completion, if it was acknowledged.
     pub response: Option<&'a Op>,
 }
 
@@ -201,7 +201,7 @@ pub(crate) fn seconds(ns: u64) -> String {
     }
 }
 
-/// Lists the first few items, followed by the number of the remaining ones.
+/// Lists the first few items, followed by a count of the rest.
 pub(crate) fn first_few<T: ToString>(items: &[T]) -> String {
     const SHOWN: usize = 6;
     let mut parts: Vec<String> = items.iter().take(SHOWN).map(T::to_string).collect();

@@ -1,7 +1,8 @@
 //! AVAIL, after recovery: the store keeps serving while no fault is active.
 //!
-//! This module detects two kinds of outage in the middle of a fault-free period. Either no operation of a workload
-//! succeeds any longer, or a node that exited or halted unexpectedly does not serve while the others do.
+//! This module detects two kinds of outage in the middle of a fault-free period. In the first, all operations of a
+//! workload stop succeeding. In the second, a node that exited or halted unexpectedly does not serve while the other
+//! nodes do.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -25,8 +26,8 @@ use crate::unserved_majority::UnservedMajority;
 struct FailedAttempts {
     /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
-    /// The time of the first failure since then, at which the bound starts. If the whole host was paused, many
-    /// requests fail together and the next ones succeed, which must not count as an outage.
+    /// The time of the first failure since `since_ns`. The bound is measured from this time. After a pause of the whole
+    /// host, many requests fail at once and the next ones succeed, and that must not count as an outage.
     failed_ns: Option<u64>,
     tried: Tried,
     is_reported: bool,
@@ -72,7 +73,7 @@ impl FailedAttempts {
 
 /// The availability problems of a run.
 pub(crate) struct Interruptions {
-    /// The outages, in the order in which their bounds expired. Those that are summed over several fault-free periods
+    /// The outages, in the order in which their bounds expired. Outages that are summed over several fault-free periods
     /// come last.
     pub stops: Vec<ServiceStop>,
     /// The outages of an intact majority during faults.
@@ -98,7 +99,7 @@ pub(crate) struct Service<'a> {
 }
 
 impl<'a> Service<'a> {
-    /// Creates the check. Responses in the `busy` times are excluded from the latency comparison.
+    /// Creates the check. Responses during the `busy` periods are excluded from the latency comparison.
     pub fn new(due: DueTimes<'a>, busy: &[StarvedTime], bound_ns: u64) -> Self {
         Service {
             stops: Vec::new(),
@@ -115,11 +116,11 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Processes the next event. `all_started_ns` is the time from which all workloads run.
+    /// Processes the next event. `all_started_ns` is the time by which all workloads have started.
     pub fn event(&mut self, event: &Event, all_started_ns: u64) {
         if let Some(next) = self.fault_free.next_if(|next| next.from <= event.index()) {
             self.period = Some(next);
-            // `availability` checks separately for each period whether a workload recovers at all.
+            // Whether a workload recovers at all is checked separately for each period, in `availability`.
             self.workloads = Default::default();
             self.exited.values_mut().for_each(FailedAttempts::restart);
         }
@@ -129,7 +130,7 @@ impl<'a> Service<'a> {
                 self.exited
                     .insert(exit.node, FailedAttempts::due(exit.time_ns));
             }
-            // From now on, the fault or step is responsible for the node.
+            // From here on, any downtime of the node is attributed to the fault or step.
             Event::Fault(fault) => self.exited.retain(|node, _| !fault.nodes.contains(node)),
             Event::Outcome(outcome) => self.exited.retain(|node, _| outcome.node != Some(*node)),
             Event::Phase(phase) => {

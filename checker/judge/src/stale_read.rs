@@ -9,14 +9,14 @@ use keyquake_record::{FindingFacts, Leadership, ReaderRole, changes, counted};
 use crate::finding::{Finding, Location};
 use crate::run::{Operation, Run, seconds};
 
-/// For how long a leader counts as newly elected, and a fault as recently healed.
+/// How long a leader counts as newly elected, and how long a fault counts as recently healed.
 const NEW_NS: u64 = 2_000_000_000;
 /// The maximum lag of a healthy follower.
 const LAG_NS: u64 = 50_000_000;
 const LAG_WRITES: usize = 2;
 /// The name that `elle-rs` gives to two updates that replace the same value.
 const LOST_UPDATE: &str = "lost-update";
-/// The mechanism of a stale read that is within this lag.
+/// The mechanism reported for a stale read that is within the lag of a healthy follower.
 pub const REPLICA_LAG: &str = "replica lag";
 
 /// A read of a value that had been overwritten before the read started.
@@ -31,7 +31,7 @@ pub(crate) struct StaleRead {
     faults: Vec<String>,
 }
 
-/// Returns the stale reads among findings on registers, by key. Renames those that are lost updates.
+/// Returns the stale reads among the register findings, by key. Findings that turn out to be lost updates are renamed.
 pub(crate) fn find(
     run: &Run<'_>,
     violations: &mut [(Key, elle_rs::Finding)],
@@ -71,7 +71,8 @@ pub(crate) fn find(
     found.collect()
 }
 
-/// Returns whether an update also found the old value. Updates go through the log, so replica lag can't explain that.
+/// Returns whether an update also observed the old value. Updates go through the log, so replica lag can't explain such
+/// a result.
 fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     let named = operations
         .iter()
@@ -128,7 +129,7 @@ fn replaced(action: &Action) -> Option<Option<Value>> {
 }
 
 impl StaleRead {
-    /// Measures the staleness of the last read of a finding against the acknowledged operations on its key.
+    /// Measures how stale a finding's last read was, relative to the acknowledged operations on its key.
     fn among(operations: &[Operation<'_>], named: &[u64]) -> Option<StaleRead> {
         let is_read = |one: &&Operation<'_>| {
             named.contains(&one.invocation.index) && matches!(one.action(), Action::Read { .. })
@@ -174,7 +175,7 @@ impl StaleRead {
         self.writes <= LAG_WRITES && self.behind_ns <= LAG_NS
     }
 
-    /// Adds these details to the finding for the key. `leaders` must not be empty.
+    /// Adds the details of this stale read to the finding for its key. `leaders` must not be empty.
     pub fn add_to(&self, finding: Finding, leaders: &[Leadership]) -> Finding {
         let node = words::node(self.node);
         let writes = counted(self.writes, "write");
@@ -208,7 +209,8 @@ impl StaleRead {
         }
     }
 
-    /// Returns the role of the node when it responded, according to the recorded leaders, and a description of it.
+    /// Returns the role that the node had when it responded, according to the recorded leaders, and a description of
+    /// that role.
     fn role(&self, leaders: &[Leadership]) -> (ReaderRole, String) {
         let known = leaders.partition_point(|one| one.since_ns <= self.responded_ns);
         let Some((leader, before)) = leaders[..known].split_last() else {

@@ -15,15 +15,15 @@ use crate::run::seconds;
 
 /// The minimum duration of a stall.
 const STALL_NS: u64 = 500_000_000;
-/// A stall must also last this many times the median latency. If all operations are slow, long gaps between successes
-/// are normal.
+/// A stall must also last at least this multiple of the median latency. If all operations are slow, long gaps between
+/// successes are normal.
 const TIMES: u64 = 2;
 /// Stalls are reported if at least `STALLS_MIN` of them start within `WITHIN_NS`.
 const STALLS_MIN: usize = 4;
 const WITHIN_NS: u64 = 40_000_000_000;
-/// The time that is skipped after a fault, because the requests that it delayed complete first.
+/// How much time to skip after a fault, while the requests that it delayed are still completing.
 const SETTLED_NS: u64 = 1_000_000_000;
-/// If all requests have failed and clients send none for longer than this, the clients have paused.
+/// The clients are considered paused if all requests have failed and no new one is sent for longer than this.
 const PAUSE_NS: u64 = 250_000_000;
 /// The maximum number of stalls that are kept.
 const KEPT_MAX: usize = 1_000;
@@ -40,20 +40,22 @@ struct StallTracker {
     found: Vec<Stall>,
     /// The invocation time of each process that is waiting for a response.
     open: FxHashMap<u32, u64>,
-    /// A histogram of the latencies of successful operations, keyed by their bit length in nanoseconds.
+    /// A histogram of the latencies of successful operations, keyed by the bit length of the latency in nanoseconds.
     took: BTreeMap<u32, u64>,
     /// The time since which operations have been in flight without a success.
     waiting_ns: Option<u64>,
     /// The time of the failure that left no operation in flight.
     failed_ns: Option<u64>,
-    /// The start of the current period in which service is due.
+    /// The start of the current period in which the store must be available.
     due_since_ns: Option<u64>,
-    /// The start of the last such period that had a success, and the time of its first success.
+    /// The start of the last such period in which an operation succeeded, and the time of the first success in that
+    /// period.
     served: Option<(u64, u64)>,
 }
 
 impl StallTracker {
-    /// Returns the start of the period in which service is due, or `None` until the store has settled in it.
+    /// Returns the start of the period in which the store must be available, or `None` if the store has not yet settled
+    /// in that period.
     fn settled(&mut self, op: &Op, due: DueTime<'_>) -> Option<u64> {
         let DueTime {
             since_ns,
@@ -202,7 +204,8 @@ impl<'a> Stalls<'a> {
         }
     }
 
-    /// Returns a finding if the store stalls repeatedly, or else for the first node that does.
+    /// Returns a finding if the whole store stalls repeatedly. Otherwise, returns a finding for the first node that
+    /// does, if any.
     pub fn finding(&self) -> Option<Finding> {
         let mut nodes = self.nodes.iter();
         let of_node = || nodes.find_map(|(node, stops)| stops.finding(Some(*node)));

@@ -81,7 +81,7 @@ pub(crate) struct Counting<K> {
     stats: WorkloadStats,
     /// Whether the history has any event of this workload.
     has_events: bool,
-    /// `open` has the keys of each process's current operation. `open_on` counts the operations in flight on each
+    /// `open` holds the keys of each process's current operation. `open_on` counts the operations in flight on each
     /// key.
     open: FxHashMap<u32, Vec<K>>,
     open_on: FxHashMap<K, u64>,

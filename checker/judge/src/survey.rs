@@ -20,7 +20,7 @@ use crate::wellformed::Checks;
 pub(crate) struct Survey {
     pub counter: Counter,
     pub fault_free: FaultFreePeriods,
-    /// The fault-free periods, excluding the times in which the store was starved of CPU.
+    /// The fault-free periods, with any time in which the store was starved of CPU cut out.
     pub without_starved_times: FaultFreePeriods,
     /// The periods in which a majority is intact despite a fault.
     pub majorities: Majorities,
@@ -30,10 +30,11 @@ pub(crate) struct Survey {
     pub is_reopened: bool,
     pairing: Pairing,
     pub malformed: Option<Malformed>,
-    /// All events that are not operations, and the first operation.
+    /// All non-operation events, plus the first operation.
     pub frame: Vec<Event>,
     pub keys: Keys,
-    /// The invocation index of each process's current write. `last_change` is that of the last successful write.
+    /// The invocation index of each process's current write. `last_change` is the invocation index of the last
+    /// successful write.
     changing: FxHashMap<u32, u64>,
     pub last_change: Option<u64>,
     pub malformed_responses: MalformedResponses,
@@ -100,8 +101,8 @@ impl Survey {
 }
 
 impl Keys {
-    /// Adds an operation's size to its key. A transaction counts toward its first key, because keys that are used at
-    /// the same time are checked together.
+    /// Adds an operation's size to the total for its key. A transaction is counted under its first key, because keys
+    /// that are in use at the same time are checked together.
     fn add(&mut self, op: &Op, size: u64) {
         let mut first = None;
         for key in keys(&op.action) {

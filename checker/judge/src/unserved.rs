@@ -15,7 +15,8 @@ use crate::halted::HaltedTimes;
 use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 
-/// The most that the gap between two failures adds to an outage. A longer gap means that no client was active.
+/// The maximum time that the gap between two failures can add to an outage. A longer gap means that no client was
+/// active.
 pub(crate) const GAP_MAX_NS: u64 = 1_500_000_000;
 
 /// An invocation or completion from any history.
@@ -47,7 +48,7 @@ struct Attempts {
     last_ok_ns: Option<u64>,
     /// The fault-free time since the first failure.
     unserved_ns: u64,
-    /// The time of the last failure, counted in fault-free time.
+    /// The time of the last failure, measured on a clock that only advances during fault-free periods.
     failed_at: Option<u64>,
     tried: Tried,
     is_reported: bool,
@@ -58,7 +59,7 @@ pub(crate) struct UnservedTime<'a> {
     pub stops: Vec<ServiceStop>,
     fault_free: &'a [FaultFreePeriod],
     halted: &'a HaltedTimes,
-    /// The number of periods that have started. `before_ns` is the total length of all but the last of them.
+    /// The number of periods that have started. `before_ns` is their total length, excluding the last one.
     started: usize,
     before_ns: u64,
     attempts: BTreeMap<ServiceKind, Attempts>,
@@ -145,7 +146,7 @@ impl Attempts {
         self.failed_at = self.failed_at.map(|_| fault_free_ns);
     }
 
-    /// Processes an entry, and returns the fault-free time without a success.
+    /// Processes an entry, and returns how much fault-free time has passed without a success.
     fn take(&mut self, entry: &ServiceEntry, fault_free_ns: u64) -> u64 {
         match entry.kind {
             Kind::Ok => {

@@ -19,12 +19,12 @@ use crate::unserved::{GAP_MAX_NS, ServiceEntry};
 /// The failed operations since the last success during a fault.
 #[derive(Default)]
 struct Attempts {
-    /// The time of the last success, with or without a fault.
+    /// The time of the last success, whether or not a fault was active.
     last_ok_ns: Option<u64>,
     unserved_ns: u64,
     /// The time of the first failure.
     since_ns: Option<u64>,
-    /// The number of the period in which the last failure occurred, and its time.
+    /// The period number and the time of the last failure.
     failed: Option<(usize, u64)>,
     tried: Tried,
     is_reported: bool,

@@ -70,7 +70,7 @@ pub(crate) struct Checks {
 enum Process {
     Open(u64),
     Idle,
-    /// The process's operation completed as `info` at this index.
+    /// The process's operation completed as `info` at this event index.
     Crashed(u64),
 }
 

@@ -1,4 +1,4 @@
-//! Finds the runs in progress. Commands with many trials keep theirs in hidden work directories.
+//! Finds the runs in progress. Commands that run many trials keep those runs in hidden work directories.
 
 use std::fs;
 use std::path::Path;
@@ -9,8 +9,8 @@ use keyquake_results::{RunDir, Runs};
 
 use super::files::ResultsDir;
 
-/// The time without writes after which a run is considered dead. A live run writes its history more often than this,
-/// and is checked in less time.
+/// How long a run may go without writes before it is considered dead. A live run writes to its history more often than
+/// this, and checking a run takes less time than this.
 const MAX_IDLE: Duration = Duration::from_secs(60);
 
 pub struct ActiveRun {

@@ -67,7 +67,7 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
         .iter_mut()
         .filter(|campaign| campaign.job.is_none())
     {
-        // A copied file can have a modification time later than the start of the next campaign.
+        // Copying a summary can move its modification time past the start of the next campaign, so clamp the time.
         campaign.finished = campaign.finished.min(next);
         next = campaign.started;
     }

@@ -34,7 +34,7 @@ pub fn facts(open: &OpenRun) -> Vec<Fact> {
     facts
 }
 
-/// Like [`facts`], for a run that was not opened through a site. Invariants are identified by their ID alone.
+/// Like [`facts`], but for a run that was not opened through a `Site`. Invariants are identified by their ID alone.
 pub fn facts_of(
     info: Option<&RunInfo>,
     judgement: Option<&Judgement>,
@@ -92,7 +92,7 @@ fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
     ))
 }
 
-/// Returns the rows of the comparison by group. A value that one run does not have is shown as a dash.
+/// Returns the rows of the comparison by group. A value that is missing from one of the runs is shown as a dash.
 pub fn side_by_side<'a>(
     one: &'a [Fact],
     other: &'a [Fact],

@@ -51,5 +51,5 @@ impl Facet {
     }
 }
 
-/// The values of each facet, with the number of runs that have them.
+/// The values of each facet, each with the number of runs that have that value.
 pub type FacetCounts = BTreeMap<Facet, BTreeMap<String, usize>>;

@@ -76,7 +76,7 @@ impl ResultsDir {
             .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_MAGICLINKS);
         let relative = Path::new(run).join(path);
         let file = match openat2(self.open.as_fd(), &relative, how) {
-            // Linux has `openat2` since 5.6, and older seccomp profiles reject it with EPERM.
+            // `openat2` requires Linux 5.6, and older seccomp profiles reject it with EPERM.
             Err(Errno::ENOSYS | Errno::EPERM) => self.open_without_links(&relative),
             file => file.map(File::from).map_err(io::Error::from),
         };
@@ -91,8 +91,8 @@ impl ResultsDir {
             })
     }
 
-    /// Fails if the run directory, or a file that pages read, is a symbolic link to a location outside the results
-    /// directory.
+    /// Fails if the run directory, or any file that the pages are rendered from, is a symbolic link to a location
+    /// outside the results directory.
     pub fn check(&self, run: &RunDir) -> anyhow::Result<()> {
         self.check_link(run.path())?;
         for dir in READ {

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use super::facet::Facet;
 use super::files::ResultsDir;
 
-/// The data of a run that lists, filters and findings need.
+/// The data about a run that is needed for lists, filters and findings.
 pub struct IndexedRun {
     pub dir: RunDir,
     pub verdict: Option<Verdict>,
@@ -33,7 +33,8 @@ pub struct IndexedRun {
     pub trial: Option<TrialRecord>,
     /// The error that prevented part of the run from being read.
     pub problem: Option<String>,
-    /// Whether the run has a link to a location outside the results directory. If so, none of its files are read.
+    /// Whether the run contains a symbolic link to a location outside the results directory. If so, none of its files
+    /// are read.
     has_unsafe_link: bool,
 }
 
@@ -49,14 +50,14 @@ impl IndexedRun {
 }
 
 /// The modification times of a run's directory and files. Files are replaced by renaming, which also updates the
-/// directory.
+/// directory's modification time.
 type Version = [Option<SystemTime>; 3];
 
 /// A cached run.
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether no further attempt to load its trial record is needed.
+    /// Whether loading of the run's trial record is finished, so that no further attempt is needed.
     is_complete: bool,
 }
 
@@ -122,7 +123,7 @@ impl RunIndex {
     }
 
     /// Reloads the runs that have changed, and returns whether there were any changes. Trial records that are not in
-    /// the ledger are left to [`Self::complete`].
+    /// the ledger are loaded later by [`Self::complete`].
     pub fn refresh(&mut self) -> anyhow::Result<bool> {
         let dirs = Runs::at(self.results.path()).dirs()?;
         let versions = dirs.into_par_iter().map(|run| (version(&run), run));

@@ -119,7 +119,7 @@ pub fn verdict(verdict: Option<Verdict>) -> Markup {
     verdict.map_or_else(missing, verdict_badge)
 }
 
-/// Renders a command that a single click selects.
+/// Renders a command that the user can select with a single click.
 pub fn command(text: &str) -> Markup {
     html! { pre.command { (text) } }
 }

@@ -1,7 +1,7 @@
 //! `keyquake serve`: shows the runs in a results directory as web pages, from a local server or as static files.
 //!
-//! [`index`] keeps all runs in memory, and [`overview`] aggregates them. Each page is rendered from these two and
-//! from the files of individual runs. [`server`] handles requests, and [`export`] writes the same pages to a
+//! [`index`] keeps all runs in memory, and [`overview`] aggregates them. Each page is rendered from the index, the
+//! overview and the files of individual runs. [`server`] handles requests, and [`export`] writes the same pages to a
 //! directory.
 
 #[macro_use]

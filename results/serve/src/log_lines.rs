@@ -11,7 +11,7 @@ use keyquake_results::RunDir;
 const LINES: usize = 12;
 /// The maximum number of characters per line.
 const LINE: usize = 300;
-/// The maximum distance of a line from the given time, in seconds.
+/// The maximum difference between a line's timestamp and the given time, in seconds.
 const AROUND_S: f64 = 2.0;
 
 /// The lines from one log file, either a node's or keyquake's own.

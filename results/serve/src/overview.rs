@@ -14,7 +14,7 @@ use super::campaigns::{self, StoredCampaign};
 use super::facet::{Facet, FacetCounts};
 use super::index::{IndexedRun, RunIndex};
 
-/// The data that pages need about more than one run.
+/// Data aggregated across runs, for use by the pages.
 #[derive(Default)]
 pub struct Overview {
     /// The runs, newest first.
@@ -32,7 +32,7 @@ pub struct Overview {
 
 pub struct CampaignTrials {
     pub campaign: StoredCampaign,
-    /// The number of trials with a verdict that counts.
+    /// The number of valid or violated trials that count toward the campaign's results.
     pub decided: usize,
 }
 
@@ -41,7 +41,7 @@ pub struct FindingHistory {
     pub listed: ListedFinding,
     /// The trial counts, in the order of [`Overview::campaigns`].
     pub shown: Vec<usize>,
-    /// For each release, the number of trials that hit the finding and the number of all counted trials.
+    /// For each release, the number of trials that hit the finding and the total number of counted trials.
     pub releases: BTreeMap<String, (usize, usize)>,
 }
 

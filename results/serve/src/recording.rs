@@ -10,7 +10,7 @@ use keyquake_results::{Collected, Completion, RunDir};
 
 /// The maximum number of distinct error messages kept. A store may put a unique number in each message.
 const ERRORS: usize = 100;
-/// The maximum number of characters kept of an error message.
+/// The length, in characters, to which error messages are truncated.
 const ERROR: usize = 160;
 
 #[derive(Default)]

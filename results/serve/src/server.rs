@@ -58,11 +58,11 @@ pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::R
             .context("failed to get the listening port")?
             .port();
         ready(&format!("http://127.0.0.1:{port}/"));
-        // There are no routes, because `pages` resolves addresses for both the server and the export.
+        // The router has no routes, because `pages` resolves URLs for both the server and the export.
         let app = Router::new()
             .fallback(handle)
             .with_state((site.clone(), port));
-        // `axum::serve` sets no timer, so it would never close a connection that sends no complete request.
+        // `axum::serve` sets no timer, so it would never close a connection on which no complete request arrives.
         loop {
             let Ok((connection, _)) = listener.accept().await else {
                 tokio::time::sleep(PAUSE).await;

@@ -16,7 +16,7 @@ use super::recording::Recording;
 
 /// The minimum time between two refreshes of the index.
 const FRESH: Duration = Duration::from_secs(1);
-/// The age of the index after which pages show a notice that they are stale.
+/// The index age at which pages start to show a stale-data notice.
 const OLD: Duration = Duration::from_secs(10);
 /// How long a request waits for a refresh before it uses the previous index.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(80);
@@ -72,7 +72,7 @@ impl Site {
         })
     }
 
-    /// Returns the current overview, or the previous one if the refresh is slow, and whether it is stale. Returns
+    /// Returns the overview and whether it is stale. If the refresh is slow, the previous overview is returned. Returns
     /// `None` until the first overview is available.
     pub fn overview(self: &Arc<Self>) -> Option<(Arc<Overview>, bool)> {
         let mut state = lock(&self.state);
@@ -91,7 +91,7 @@ impl Site {
         Some((state.overview.clone(), read_at.elapsed() > OLD))
     }
 
-    /// Refreshes the index. Runs are published first, and their findings once those have been loaded.
+    /// Refreshes the index. The runs are published first, and their findings follow once they have been loaded.
     pub fn read(&self) {
         // Clears the flag even after an error or a panic, so that the next request can retry.
         struct Reading<'a>(&'a Site);

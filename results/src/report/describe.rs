@@ -134,7 +134,8 @@ pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
         .to_owned()
 }
 
-/// Returns the nodes of a fault. A partition involves all nodes, so it is described by the links that it cuts.
+/// Describes the nodes that a fault targets. A partition involves all nodes, so it is described by the links that it
+/// cuts.
 pub fn fault_targets(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
     describe_targets(&fault.nodes, &fault.facts.cuts, |node| node_name(run, node))
 }

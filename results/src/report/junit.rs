@@ -46,8 +46,8 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
     written(suite)
 }
 
-/// Renders the JUnit XML of several checks. Each check has a name, a verdict and message if it did not pass, and a
-/// duration.
+/// Renders the JUnit XML of several checks. Each check has a name and a duration, plus a verdict and a message if it
+/// did not pass.
 pub fn checks<'a>(
     suite: &str,
     checks: impl Iterator<Item = (&'a str, Option<(Verdict, &'a str)>, Duration)>,
@@ -73,7 +73,8 @@ fn written(suite: TestSuite) -> String {
     let mut report = Report::new("keyquake");
     report.add_test_suite(suite);
     match report.to_string() {
-        // Jenkins' xUnit schema does not allow `skipped` on the root element, which has the first occurrence.
+        // Jenkins' xUnit schema does not allow `skipped` on the root element. The first occurrence in the text belongs
+        // to that element.
         Ok(text) => text.replacen(" skipped=\"0\"", "", 1),
         // Writing to memory should never fail. If it does, return invalid XML, so that CI cannot mistake it for a
         // pass.

@@ -202,8 +202,8 @@ impl RunDir {
         self.path.join("audit.json")
     }
 
-    /// Returns the path of `disk-steps.json`, which records the file operations of the nodes if the plan waited for
-    /// one.
+    /// Returns the path of `disk-steps.json`, which records the nodes' file operations if the plan waited for such an
+    /// operation.
     fn disk_steps_json(&self) -> PathBuf {
         self.path.join("disk-steps.json")
     }

@@ -25,7 +25,7 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
         fs::rename(&temp_path, path)
     })();
     written.map_err(|error| {
-        // The first error is the one to report, whether or not the incomplete file can be removed.
+        // Report the original error, whether or not the incomplete file can be removed.
         let _ = fs::remove_file(&temp_path);
         StoreError::io("write", path)(error)
     })

@@ -63,7 +63,7 @@ fn by_path(name: &str) -> Option<Result<RunDir, StoreError>> {
     if name.is_empty() || !path.exists() {
         return None;
     }
-    // Canonicalize the path, because the ID is the directory's real name and `.` and `..` have none.
+    // Canonicalize the path, because the run ID is the directory's real name, which `.` and `..` don't reveal.
     let real: PathBuf = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let dir = if real.is_dir() {
         Some(real.as_path())

@@ -46,8 +46,8 @@ impl RunDir {
         dir.is_ok_and(|dir| matches!(dir.try_lock(), Err(TryLockError::WouldBlock)))
     }
 
-    /// Deletes the run. `run.json` is removed last, so that after an interruption the remainder is still recognized
-    /// as a run and can be deleted.
+    /// Deletes the run. `run.json` is removed last, so that a partially deleted directory is still recognized as a run
+    /// and the deletion can be retried.
     pub fn delete(&self) -> Result<(), StoreError> {
         self.require_own_files()?;
         let removed = || -> io::Result<()> {

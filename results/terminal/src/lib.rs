@@ -1,5 +1,6 @@
-//! All output of keyquake goes through this crate. It survives a closed pipe, a closed terminal and a full disk. It
-//! also escapes control characters, so that text from a store, a file or a file name cannot control the terminal.
+//! All of keyquake's output goes through this crate, which tolerates a closed pipe, a closed terminal and a full disk.
+//! The crate also escapes control characters, so that text from a store, a file or a file name cannot control the
+//! terminal.
 //!
 //! A crate that imports this one with `#[macro_use]` gets the `print!`, `println!`, `eprint!` and `eprintln!` below.
 //! The standard library's macros panic if a write fails, which would abort a run.
@@ -154,7 +155,7 @@ fn may_have_controls(mut text: &[u8]) -> bool {
 }
 
 /// Ignores SIGHUP and SIGXFSZ, so that a closed terminal or a file size limit causes a write error that can be
-/// reported. Child processes do not inherit this.
+/// reported. Child processes do not inherit this behavior.
 pub fn ignore_write_signals() -> nix::Result<()> {
     extern "C" fn ignore(_: nix::libc::c_int) {}
     // Use an empty handler, because SIG_IGN would be inherited across `exec`.
@@ -170,8 +171,8 @@ pub fn ignore_write_signals() -> nix::Result<()> {
     Ok(())
 }
 
-/// Returns a token that is stopped by the first Ctrl-C or SIGTERM. The given message is then printed to tell the user
-/// what happens next. Starts a thread.
+/// Returns a token that is triggered by the first Ctrl-C or SIGTERM. `consequence` is printed at that point to tell the
+/// user what happens next. Spawns a thread to wait for the signals.
 pub fn stop_token(consequence: &'static str) -> anyhow::Result<StopToken> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -370,7 +370,8 @@ fn fault(fault: u32, effective: u64, healed: u64) -> impl Iterator<Item = Event>
 
 #[test]
 fn every_fault_is_shaded() {
-    // One fault is near the end. It is preceded either by no faults, or by more than the chart can label.
+    // One fault occurs near the end of the run. It is either the only fault, or is preceded by more faults than the
+    // chart can label.
     let page_after = |others: u32| {
         let mut events = support::history(45);
         events.retain(|event| !matches!(event, Event::Fault(_)));

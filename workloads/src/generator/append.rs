@@ -83,7 +83,8 @@ impl Append {
         }
     }
 
-    /// Generates one step. If transactions cannot mix reads and appends, `reads` holds the choice of the first step.
+    /// Generates one step. If transactions cannot mix reads and appends, `reads` remembers whether the first step was a
+    /// read.
     fn next_step(&mut self, reads: &mut Option<bool>) -> Option<Step> {
         let slot = below(&mut self.rng, self.active.len() as u64) as usize;
         let pick_read = below(&mut self.rng, 2) == 0;

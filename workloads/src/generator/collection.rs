@@ -47,7 +47,7 @@ pub static STREAM: Workload = Workload {
     model: Some("set"),
 };
 
-/// The `expiry` workload, which writes strings that expire or are deleted earlier, and changes their TTLs.
+/// The `expiry` workload, which writes strings with a TTL, changes their TTLs, and deletes some before they expire.
 pub static EXPIRY: Workload = Workload {
     name: "expiry",
     protocol: Protocol::Resp,
@@ -86,7 +86,7 @@ pub static LISTING: Workload = Workload {
 const ELEMENTS: u64 = 32;
 /// The range of string TTLs in milliseconds. It is short enough for a run of a few seconds to observe expiry.
 const LIFETIMES_MS: Range<u64> = 1_000..3_000;
-/// The range of TTLs after a change, which may be shorter or longer than the first.
+/// The range of TTLs that a change may set. The new TTL may be shorter or longer than the original one.
 const CHANGED_LIFETIMES_MS: Range<u64> = 700..4_000;
 
 /// Returns the collection for a key. Consecutive keys cycle through the kinds, and every other cycle is grow-only.
@@ -166,9 +166,9 @@ struct Elements {
     active: Vec<Active>,
     range: Range<Key>,
     next_key: Key,
-    /// Whether this is the `listing` workload. It adds some elements twice, which the store must reject while they
-    /// exist. A client removes only elements that it added itself, because S3 does not report whether a deleted
-    /// object existed.
+    /// Whether this is the `listing` workload. That workload adds some elements twice, and the store must reject the
+    /// second addition while the element exists. A client removes only elements that it added itself, because S3 does
+    /// not report whether a deleted object existed.
     is_listing: bool,
 }
 

@@ -44,8 +44,8 @@ pub static DELETION: Workload = Workload {
 /// The number of elements after which a key is replaced by a new one.
 const ELEMENTS: u64 = 64;
 
-/// The offset in the workload's key range from which some keys are streams. Stores without streams use only the keys
-/// below it.
+/// Keys at or above this offset in the workload's key range may be streams. Stores without streams use only the keys
+/// below the offset.
 const WITH_STREAMS: Key = KEYS_PER_WORKLOAD / 2;
 
 const KINDS: [CollectionKind; 6] = [
@@ -69,7 +69,7 @@ fn collection(key: Key) -> Collection {
 
 fn read(of: Collection, turn: u64) -> ObjectAction {
     let way = match of.kind {
-        // XREAD may block on a deleted stream.
+        // Avoid XREAD, which may block on a deleted stream.
         CollectionKind::Stream => turn / 4 * 2,
         _ => turn / 4,
     };

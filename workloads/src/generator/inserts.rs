@@ -1,9 +1,9 @@
 //! The `inserts` workload: each new key is inserted once in a wide transaction, and all nodes read the keys in
 //! groups.
 //!
-//! If a node loses a write to a register, the next write hides the loss. A key that is written only once stays lost
-//! on that node. Stores persist their applied index along with the data, and a transaction that compares many keys
-//! takes long enough for a crash to occur between the two.
+//! If a node loses a write to a register, the next write hides the loss. If a key is written only once, the loss on
+//! that node is permanent. Stores persist both their applied index and the data, and a transaction that compares many
+//! keys takes long enough for a crash to occur between those two writes.
 
 use std::ops::Range;
 

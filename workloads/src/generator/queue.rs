@@ -35,7 +35,8 @@ pub static QUEUE: Workload = Workload {
     model: Some("visibility-queue"),
 };
 
-/// The visibility timeout in seconds of clients that acknowledge their messages. No client uses a longer one.
+/// The visibility timeout, in seconds, used by clients that acknowledge their messages. No client uses a longer
+/// timeout.
 pub(crate) const VISIBILITY_S: u64 = 2;
 /// The number of message groups in a FIFO queue.
 const GROUPS: u64 = 6;
@@ -69,7 +70,7 @@ pub(crate) fn receive(queue: Key, most: u64, visibility_s: u64, acknowledges: bo
 struct Messages {
     rng: ChaCha8Rng,
     queues: Range<Key>,
-    /// The highest message sent to each queue. Messages are numbered from 1.
+    /// The highest message number sent to each queue. Messages are numbered from 1.
     last_sent: Vec<Value>,
 }
 
@@ -95,8 +96,8 @@ impl Generator for Messages {
             38..58 => return Some(ObjectAction::peek(queue).into()),
             percent => return Some(receive(queue, 1 + percent % 3, VISIBILITY_S, true)),
         };
-        // Consecutive messages share a group in pairs, so that some messages of a group are sent within a
-        // millisecond.
+        // Each pair of consecutive messages shares a group, so that some messages in a group are sent within a
+        // millisecond of each other.
         let group = is_fifo.then_some(message / 2 % GROUPS);
         let send = ObjectAction::Send {
             queue,

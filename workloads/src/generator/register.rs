@@ -87,12 +87,12 @@ impl Register {
         with_length(number, self.rate, self.longest_value)
     }
 
-    /// Generates 45% reads, 25% writes and 30% swaps. With compare-and-set, the mix is 40% reads, 15% writes, 20%
-    /// swaps and 25% compare-and-sets. An unsupported action becomes a write, as does a compare-and-set without a
-    /// known value to expect.
+    /// Generates 45% reads, 25% writes and 30% swaps. With compare-and-set, the mix is 40% reads, 15% writes, 20% swaps
+    /// and 25% compare-and-sets. An unsupported action becomes a write, as does a compare-and-set for which no expected
+    /// value is known.
     ///
-    /// RNG consumption does not depend on the responses that clients received, so neither does the rest of the
-    /// sequence.
+    /// The responses that clients received do not affect how many random numbers are consumed, so they do not affect
+    /// the rest of the sequence either.
     fn next_action(&mut self, seen: &KnownValues) -> Action {
         let key = self.first_key + below(&mut self.rng, u64::from(self.keys));
         let percent = below(&mut self.rng, 100);

@@ -32,7 +32,7 @@ pub use live::{KindLive, Latency, Live, OpName, WorkloadLive};
 use objects::ObjectEntry;
 pub(crate) use objects::ObjectRecord;
 
-/// The directory next to `history.kqh` that holds the histories of workloads that have their own.
+/// The directory next to `history.kqh` that holds the separate histories of individual workloads.
 pub const HISTORIES: &str = "histories";
 
 /// Returns the name of the file in [`HISTORIES`] for the workload at index `position` of the plan.
@@ -51,7 +51,7 @@ pub struct Recorder {
 
 /// An operation that has been invoked but has not completed.
 ///
-/// Recording the completion consumes it, so an operation cannot complete twice or without an invocation.
+/// Recording the completion consumes this value, so an operation cannot complete twice or without an invocation.
 #[must_use = "an operation that is never completed stays open in the history"]
 #[derive(Debug)]
 pub struct Invocation {
@@ -420,7 +420,7 @@ impl RevisionSink for Shared {
     }
 
     fn append(&self, node: u16, entry: RevisionEntry) {
-        // Recording only fails after the run, or after a write error that the workloads report.
+        // Recording fails only after the run has ended, or after a write error, which the workloads report.
         let _ = self.add(|_, time_ns| {
             let line = RevisionLine {
                 time_ns,

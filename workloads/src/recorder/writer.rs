@@ -55,7 +55,8 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                     Entry::WithFacts(entry) => {
                         let (event, facts) = *entry;
                         let missing = || io::Error::other("this history has no file for facts");
-                        // Write the facts first and unbuffered, so that a killed run has the facts of all its events.
+                        // Write the facts first, without buffering, so that every recorded event has its facts even if
+                        // the run is killed.
                         let file = facts_file.as_mut().ok_or_else(missing)?;
                         file.write_all(facts_line(event.index(), facts)?.as_bytes())?;
                         writer.append(&event)?;

@@ -18,7 +18,7 @@ use super::memory::Fixed;
 /// A delay longer than half of any TTL, which is when the history allows a string to disappear.
 const LATE: Duration = Duration::from_secs(2);
 
-/// A store that acknowledges expiring strings late, and rejects everything else.
+/// A store that is slow to acknowledge writes of expiring strings, and rejects everything else.
 struct LateStore;
 
 impl Connect for LateStore {

@@ -21,7 +21,8 @@ pub(super) struct QueueOperation {
 pub(super) struct ReceiveOperation {
     pub operation: QueueOperation,
     pub visibility_ns: u64,
-    /// The delivered messages in order, each with the ID that the store assigned. A duplicated message has two IDs.
+    /// The delivered messages in order, each with the ID that the store assigned to it. A duplicated message has two
+    /// IDs.
     pub delivered: Vec<(u64, String)>,
 }
 

@@ -86,7 +86,7 @@ pub(crate) fn check(
     })
 }
 
-/// Returns the first acknowledged send of a message.
+/// Returns the first send of a message that the store acknowledged.
 fn sent(message: &MessageHistory) -> Option<&QueueOperation> {
     let succeeded = message.sends.iter().filter(|send| send.kind == Kind::Ok);
     succeeded.min_by_key(|send| send.end_ns)
@@ -168,7 +168,8 @@ impl<'a> QueueCheck<'a> {
         for (at, (position, id)) in message.deliveries.iter().enumerate() {
             let earlier = message.deliveries[..at].iter().rev();
             let second = self.receive(*position);
-            // The receives conflict if the timeout can't have expired between them in either order.
+            // Two receives conflict if the timeout can't have expired between them, whichever of them took effect
+            // first.
             let first = earlier
                 .filter(|(_, other)| other == id)
                 .map(|(other, _)| self.receive(*other))
@@ -224,7 +225,7 @@ impl<'a> QueueCheck<'a> {
     }
 
     fn in_order(&mut self) {
-        /// A message of a group. It is certainly in the queue from the end of `send` until `leaves_ns`.
+        /// A message in a message group. It is certainly in the queue from the end of `send` until `leaves_ns`.
         struct Occupant {
             number: u64,
             send: QueueOperation,
@@ -292,7 +293,7 @@ impl<'a> QueueCheck<'a> {
         }
     }
 
-    /// Returns whether the history ends with enough empty receives, at a time when no message can have been hidden.
+    /// Returns whether the history ends with enough empty receives, all made when no message could still be hidden.
     fn is_drained(&self) -> bool {
         let is_empty =
             |one: &&ReceiveOperation| one.operation.kind == Kind::Ok && one.delivered.is_empty();

@@ -12,19 +12,19 @@ use super::violations::{Origin, Violations, describe, revision_name};
 #[derive(Default)]
 struct Revision {
     changes: Vec<(KeyChange, Origin)>,
-    /// The response to the write, after which all of its changes are known.
+    /// The response to the write. Once it has arrived, all of the revision's changes are known.
     acknowledged: Option<Origin>,
 }
 
-/// The requests for one change. Some workloads, such as counters, write the same value repeatedly.
+/// The requests that attempted the same change. Some workloads, such as counters, write the same value repeatedly.
 #[derive(Default)]
 struct Attempts {
-    /// The number of requests that no revision has been attributed to.
+    /// The number of requests that have not been matched to a revision.
     unused: u64,
     last: Option<(u64, Origin)>,
 }
 
-/// The changes of each revision, as far as responses have shown them.
+/// The changes in each revision, to the extent that responses have revealed them.
 #[derive(Default)]
 pub(super) struct Changes {
     streams: FxHashMap<String, BTreeMap<u64, Revision>>,
@@ -115,7 +115,7 @@ impl Changes {
             return;
         }
         known.changes.push((change.clone(), origin));
-        // A value that no client wrote is left to the checkers of the workloads.
+        // The workload checkers are responsible for reporting values that no client wrote.
         let Some(attempts) = self.attempts.get_mut(change) else {
             return;
         };

@@ -1,7 +1,7 @@
 //! REV: revisions never decrease, each belongs to one write, and all nodes agree on them.
 //!
-//! The input is the revision log, which the clients of all workloads write if their store reports revisions. It
-//! also has the events of watches, which [`watches`] checks.
+//! The input is the revision log. The clients of all workloads write to it if the store reports revisions. It also
+//! contains watch events, which [`watches`] checks.
 
 mod changes;
 mod order;

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::violations::{Origin, Violations, revision_name};
 
-/// Each revision that was higher than all before it, in chronological order.
+/// The successive highest revisions, in chronological order.
 #[derive(Default)]
 struct Maxima(Vec<(u64, Origin)>);
 
@@ -37,8 +37,8 @@ impl Order {
         let before =
             |all: &FxHashMap<String, Maxima>, of: &str| all.get(of)?.before(response.sent_ns);
         let is_write = response.kind == RequestKind::Write;
-        // A write that repeats the highest revision is reported here too, because the revision may have come from a
-        // write that was never acknowledged.
+        // A write that returns the current highest revision again is also reported here, because that revision may have
+        // come from a write that was never acknowledged.
         if let Some(revision) = response.revision
             && let Some((highest, earlier)) = before(&self.streams, &response.stream)
             && (revision < highest || is_write && revision == highest)

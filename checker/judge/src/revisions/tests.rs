@@ -1,4 +1,4 @@
-//! Tests of the checks of the revision log. Each entry is recorded at the time of its position in the log.
+//! Tests for the revision log checks. Each entry's timestamp is its position in the log.
 
 use keyquake_record::{
     KeyChange, NumberedChange, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,

@@ -10,11 +10,11 @@ use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, valid, violated};
 
-/// The number of findings that are kept per anomaly and node. A node that has diverged violates a rule in every
-/// response.
+/// The number of findings kept per anomaly and node. The limit is needed because a node that has diverged violates a
+/// rule in every response.
 const KEPT: usize = 3;
 
-/// The line of the log that reported something.
+/// The line of the revision log that an observation came from.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
     /// The line number, starting at 1.
@@ -63,7 +63,8 @@ impl Violations {
         }
     }
 
-    /// Returns the verdict. Without findings, `checked` is the reason for a valid or an inconclusive one.
+    /// Returns the verdict. If there are no findings, `checked` supplies the reason: `Ok` for a valid verdict, or `Err`
+    /// for an inconclusive one.
     pub fn verdict(self, id: Invariant, checked: Result<String, String>) -> InvariantVerdict {
         if self.kept.is_empty() {
             return match checked {

@@ -1,7 +1,8 @@
 //! WATCH: each watch delivers every change from its start revision on, once and in order.
 //!
-//! The expected changes are those that any response or any other watch has shown, so a watch is checked after the
-//! entire log has been read. A watch may lag without limit. A change is only missing once the watch has passed it.
+//! A watch is expected to deliver every change that any response or other watch has revealed, so watches are checked
+//! only after the entire log has been read. A watch may lag indefinitely. A change counts as missing only once the
+//! watch has advanced past it.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ impl Watches {
                 if let Err((anomaly, what)) = watch.receive(message) {
                     let text = format!("a watch from revision {start} on {origin} {what}");
                     found.add(anomaly, *origin, text);
-                    // Later violations of this watch would only be consequences.
+                    // Any later violation by this watch would only be a consequence of this one.
                     break;
                 }
             }
@@ -67,7 +68,7 @@ type Violation = (Anomaly, String);
 struct Watch<'a> {
     changes: &'a Changes,
     prefix: &'a str,
-    /// The revision after the last event, or else the start revision.
+    /// The revision after that of the last event, or the start revision if there has been no event.
     next: u64,
     /// The revision and key of each event so far.
     delivered: FxHashSet<(u64, &'a str)>,
@@ -84,7 +85,7 @@ impl<'a> Watch<'a> {
                 )),
                 None => Ok(()),
             },
-            // A compaction keeps its own revision.
+            // Compacting at a revision retains that revision.
             WatchMessage::Compacted(revision) if *revision <= self.next => Err((
                 Anomaly::FalseCompaction,
                 format!(

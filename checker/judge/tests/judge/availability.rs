@@ -255,7 +255,8 @@ fn names_the_cause_of_an_outage_instead_of_the_latest_fault() {
     );
 }
 
-/// Adds consecutive faults, each followed by `fault_free_ms` without a fault. The `unserved` nodes fail all requests.
+/// Adds consecutive faults, each followed by a fault-free period of `fault_free_ms`. The `unserved` nodes fail all
+/// requests.
 fn faults_in_a_row(history: &mut History, fault_free_ms: u64, unserved: &[u16]) {
     for fault in 0..8 {
         history.fault(fault, Armed).fault(fault, Effective);
@@ -324,7 +325,7 @@ fn the_cluster_has_time_to_recover_after_each_full_outage() {
     assert_violated(&run_check(false), "AVAIL", &["unavailable"]);
 }
 
-/// Runs ten concurrent clients per node for `for_ms`. Requests to `nodes` take `longer_ms` longer.
+/// Runs ten concurrent clients per node for `for_ms`. Requests to `nodes` are delayed by `longer_ms`.
 fn run_clients(history: &mut History, for_ms: u64, first: u64, (nodes, longer_ms): (&[u16], u64)) {
     for round in 0..for_ms / (60 + longer_ms) {
         let values = (0..30).map(|number| first + round * 30 + number);
@@ -361,7 +362,7 @@ fn detects_a_slowdown() {
         let explanation = &on(&result, "AVAIL").findings[0].explanation;
         assert!(explanation.starts_with(what), "{explanation}");
     }
-    // Neither a small slowdown, as on a busy host, nor a store that was slow from the start is a finding.
+    // No finding is reported for a small slowdown, as on a busy host, or for a store that was slow from the start.
     for (before_ms, after_ms) in [(0, 30), (200, 200), (150, 0)] {
         assert_valid(&run_check(before_ms, (&ALL, after_ms)), "AVAIL");
     }
@@ -386,7 +387,7 @@ fn a_tenfold_slowdown_of_a_fast_store_is_inconclusive() {
     assert_inconclusive(&check(14), "AVAIL", "idle host");
 }
 
-/// Runs clients on all nodes. Once per second, `nodes` don't respond for `stops_ms`.
+/// Runs clients on all nodes. Once per second, `nodes` stop responding for `stops_ms`.
 fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64)) {
     for second in 0..seconds {
         run_clients(history, 1_000 - stops_ms, 10_000 * (second + 1), (&[], 0));
@@ -507,7 +508,7 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
 
 #[test]
 fn reconnect_backoff_extends_the_recovery_bound() {
-    // The cases have either one outage of 50 ms, or two with a break that is too short for the nodes to reconnect.
+    // Each case has either one 50 ms outage, or two outages separated by a gap too short for the nodes to reconnect.
     for (outages, recovers_after_ms, is_fine) in [(1, 120, true), (1, 190, false), (2, 190, true)] {
         let mut history = History::new();
         history.ok(write(1, 10));

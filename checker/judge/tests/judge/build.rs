@@ -180,8 +180,8 @@ impl History {
     }
 }
 
-/// Checks events both in memory and from a file with a small memory limit, and asserts that the results are equal.
-/// Also asserts that the verifier accepts the certificates.
+/// Checks the events twice, once in memory and once from a file with a small memory limit, and asserts that the results
+/// are equal. Also asserts that the verifier accepts the certificates.
 pub fn check_both_ways(events: &[Event], expectations: &Expectations) -> Judgement {
     let checked = check_events(events, None, expectations);
     let mut file = tempfile::NamedTempFile::new().unwrap();

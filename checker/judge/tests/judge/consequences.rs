@@ -127,7 +127,7 @@ fn halted(node: u16, started_anew: bool) -> keyquake_judge::Judgement {
     history.ok(write(1, 10));
     history.outcome(HALT, &["halts"], "halts ErrKEKNotConfigured");
     about(&mut history, "n3, because of it", Some(2));
-    // An outcome about the member's files does not end its halt.
+    // An outcome that describes the member's files does not end its halt.
     history.outcome(HALT, &["unchanged"], "unchanged");
     about(&mut history, "files of n3", Some(2));
     history.ok(write(1, 11));

@@ -153,7 +153,7 @@ fn accepts_correct_histories_and_detects_a_falsified_response() {
     for turn in 0..300 {
         let history = random_history(&mut random, turn % 2 == 0);
         assert_eq!(verdict(&history), (Verdict::Valid, vec![]), "{history}");
-        // The element that is added first has been deleted or overwritten by the end.
+        // By the end of the history, the first element added has been deleted or overwritten.
         let last = [
             ("delete", "null", r#""value":null"#),
             ("read", "null", r#""value":[1000]"#),

@@ -9,13 +9,13 @@ use crate::objects::history;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Returns the verdict on an element that is added at 20 s, may expire at 30 s and must have expired at 32 s. Each
-/// read is a time in seconds, and whether it found the element.
+/// Returns the verdict on an element that is added at 20 s, may expire at 30 s and must have expired by 32 s. Each
+/// entry of `reads` gives the time of a read in seconds, and whether it found the element.
 fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
     verdict_with_removal(reads, None, clocks)
 }
 
-/// Like [`verdict`], with a client's removal that has a start, an end and a completion type.
+/// Like [`verdict`], but adds a removal by a client with the given start time, end time and completion type.
 fn verdict_with_removal(
     reads: &[(u64, bool)],
     removal: Option<(u64, u64, &str)>,
@@ -95,7 +95,8 @@ fn unrelated_clock_skew_excuses_nothing() {
         verdict(&early, &[wrong((40, 45), 60, 0)]),
         Verdict::Violated
     );
-    // A store may keep its time monotonic. It then stays ahead after the fault for as long as the clock's offset.
+    // A store may enforce monotonic time. Its time then stays ahead after the fault, for a duration equal to the clock
+    // offset.
     let late = [(36, true)];
     assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
     assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);

@@ -18,8 +18,8 @@ fn check_both_modes(history: &History) -> [Judgement; 2] {
     })
 }
 
-/// Returns a history with stale reads during a fault. `wait_ms` after the fault, reads return `register` and
-/// `elements`.
+/// Returns a history with stale reads during a fault. After the fault is healed and `wait_ms` has passed, further reads
+/// return `register` and `elements`.
 fn read_late(wait_ms: u64, register: u64, elements: &[u64]) -> History {
     let mut history = History::new();
     history.ok(write(1, 10)).ok(append(2, 1)).fault(0, Armed);

@@ -1,4 +1,4 @@
-//! Stored histories that record the failure of a last attempt as a definite failure.
+//! Stored histories in which the failure of a request's last attempt was recorded as a definite failure.
 
 use elle_rs::history::{Event, Kind};
 use keyquake_judge::Judgement;

@@ -110,7 +110,7 @@ fn a_duplicate_element_explains_only_the_wrong_sizes() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("2.jsonl");
     let add = |element| ("add", element, "ok", r#""value":null"#);
-    // The first note has the format of released versions.
+    // The first note uses the format written by released versions.
     let twice = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 2 times""#;
     let more = r#""value":[1,2],"error":"duplicate-elements 2: any message""#;
     let length = ("size", "null", "ok", r#""value":3"#);
@@ -178,7 +178,7 @@ fn names_the_node_that_lost_an_element() {
     let expected =
         "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added (line 3 of";
     assert!(found[0].1.starts_with(expected), "{found:?}");
-    // With other operations in the history, elements may have been removed.
+    // If the history contains other operations, the elements may have been removed legitimately.
     let removes = entry(7, "n1", "contains", "9", "false");
     assert_eq!(lost(all.concat() + &removes), []);
 }

@@ -184,7 +184,7 @@ fn each_node_must_serve_writes_unless_only_the_leader_accepts_them() {
         ..at_followers
     };
     assert_valid(&check(&[], &at_leader_only), "AVAIL");
-    // The former leader's successes don't count, so a missing failover is found.
+    // Successes on the former leader are ignored, so the check detects that no failover happened.
     let result = check(&[("kill", &[0], 500..1_500)], &at_leader_only);
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
 }

@@ -1,5 +1,5 @@
-//! Tests the queue model against simulated queues. A correct queue is valid under any interleaving, lost responses
-//! and clock skew, and each defect causes its own anomaly.
+//! Tests the queue model against simulated queues. A correct queue must be valid despite arbitrary interleavings, lost
+//! responses and clock skew. Each defect must cause its own anomaly.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -54,7 +54,7 @@ struct Simulation {
     defect: Defect,
     is_fifo: bool,
     now_ms: u64,
-    /// Whether clients still send messages, and responses may be lost.
+    /// Whether the simulation is still in the phase in which clients send messages and responses may be lost.
     is_busy: bool,
     queue: Vec<StoredMessage>,
     taken: BTreeSet<u64>,

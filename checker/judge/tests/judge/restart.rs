@@ -9,7 +9,7 @@ use crate::build::{
     History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
 };
 
-/// How released versions recorded an exit without a status.
+/// The text that released versions recorded for an exit without a status.
 const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 #[test]
@@ -171,7 +171,7 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
         history.check_with(&expectations)
     };
     assert_violated(&run_check(0), "ROL-RESTART", &["exit"]);
-    // The step itself started this process, and reports its outcome.
+    // The step itself started this process, so the step reports the outcome.
     assert_valid(&run_check(during_ns - 1), "ROL-RESTART");
 }
 

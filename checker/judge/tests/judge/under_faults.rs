@@ -32,7 +32,7 @@ fn planned() -> Expectations {
     }
 }
 
-/// A fault on one node, during which clients keep running and the requests to some nodes fail.
+/// A fault on one node. Clients keep running during the fault, and requests to some nodes fail.
 struct FaultScenario {
     fault: &'static str,
     node: u16,
@@ -174,7 +174,8 @@ fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
     assert_valid(&cut(CUT_N1, &[0]).judged(&planned()), "AVAIL");
     let result = cut(CUT_N1, &ALL).judged(&planned());
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
-    // If two nodes can only reach the third, each of them is in a majority. The leader's majority counts.
+    // If two nodes can each reach only the third, there are two overlapping majorities. Use the one that contains the
+    // leader.
     let chain = "cut n1→n2, n2→n1; measured: n1→n2 cut";
     assert_valid(&cut(chain, &[1]).judged(&planned()), "AVAIL");
     let result = cut(chain, &[2]).judged(&planned());

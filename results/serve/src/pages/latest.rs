@@ -116,7 +116,7 @@ fn findings(
     }
 }
 
-/// Renders the reason for which a finding was accepted, if it was.
+/// If a finding was accepted, renders the reason.
 pub fn acceptance(one: &FindingHistory) -> Markup {
     let listed = &one.listed;
     html! {

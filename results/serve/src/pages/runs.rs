@@ -1,4 +1,4 @@
-//! The list of all runs. It is filtered by the server, or by a script in the static export.
+//! The list of all runs. Filtering is done by the server or, in the static export, by a script.
 
 use std::sync::Arc;
 
@@ -56,8 +56,8 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
     Page::new("Runs", 0, body)
 }
 
-/// Renders all runs on a single page, with a script for filtering and comparing. `facts` has the compared values of
-/// each run.
+/// Renders all runs on a single page, with a script for filtering and comparing. `facts` holds the values to compare
+/// for each run.
 pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::Result<Page> {
     let facts: std::collections::BTreeMap<_, _> = facts.iter().map(|(id, all)| (id, all)).collect();
     // Escape `<`, so that text from a store cannot close the script element.

@@ -1,5 +1,5 @@
-//! Throughput and latency over time, in a bounded number of bins. The bin width doubles whenever the run outgrows the
-//! bins.
+//! Throughput and latency over time, in a bounded number of bins. The bin width doubles whenever the run no longer fits
+//! into the bins.
 
 use hdrhistogram::Histogram;
 

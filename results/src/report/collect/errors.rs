@@ -12,7 +12,7 @@ use super::operations::Entry;
 /// message.
 const MAX_TEXTS: usize = 100;
 
-/// The maximum number of characters kept of a message.
+/// The length, in characters, to which messages are truncated.
 const MAX_TEXT: usize = 300;
 
 #[derive(Debug, Default)]

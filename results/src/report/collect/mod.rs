@@ -71,8 +71,9 @@ pub struct Collected {
 impl Collected {
     /// Reads each history once: first the history of registers and lists, then the object histories.
     ///
-    /// Keeps the `wanted` operations of findings for [`Self::operation`]. If `on_completion` is given, it replaces the
-    /// statistics of operations, whose histograms are expensive: totals, timelines, kinds and errors stay empty.
+    /// Retains the `wanted` operations of findings for [`Self::operation`]. If `on_completion` is given, it is called
+    /// instead of collecting operation statistics, whose histograms are expensive. Totals, timelines, kinds and errors
+    /// then stay empty.
     pub fn read<'a>(
         events: impl Iterator<Item = Event>,
         objects: &[ObjectHistory],
@@ -111,7 +112,7 @@ impl Collected {
         self.involved.get(&self.operation_id(finding, index)?)
     }
 
-    /// Returns the operations of a finding that pages show, in invocation order.
+    /// Returns those operations of a finding that are shown on pages, in invocation order.
     pub fn counterexample(&self, finding: &Finding) -> Vec<&Involved> {
         let mut operations: Vec<&Involved> = (finding.ops.iter().take(OPERATIONS_PER_FINDING))
             .filter_map(|index| self.operation(finding, *index))
@@ -122,7 +123,7 @@ impl Collected {
 
     fn operation_id(&self, finding: &Finding, index: u64) -> Option<OperationId> {
         let history = finding.object_history(&self.objects);
-        // If the finding's history was not read, the index would select an unrelated operation of `history.kqh`.
+        // If the finding's history was not read, the index would refer to an unrelated operation in `history.kqh`.
         (history.is_some() || finding.history.is_none()).then_some(OperationId { history, index })
     }
 

@@ -91,7 +91,7 @@ pub(super) struct Entry<'a> {
     pub node: Option<u16>,
     pub error: Option<&'a str>,
     pub operation: OpKind,
-    /// Whether a client performed the operation. A history may also record other changes for the model, such as an
+    /// Whether a client performed the operation. A history may also contain synthetic entries for the model, such as an
     /// expiry.
     pub is_client: bool,
 }
@@ -141,8 +141,8 @@ impl<'a> OneHistory<'a> {
         }
     }
 
-    /// Processes the next entry. `action` returns a description of the entry. For a successful completion, it
-    /// receives the description of the invocation, if that is known.
+    /// Processes the next entry. The `action` callback returns a description of the entry. For a successful completion,
+    /// the callback is passed the description of the invocation, if known.
     pub fn take(
         &mut self,
         all: &mut Collected,

@@ -1,4 +1,4 @@
-//! The list of root causes, in order, that introduces the findings.
+//! The ordered list of root causes that precedes the findings.
 
 use keyquake_judge::RootCause;
 use maud::{Markup, html};

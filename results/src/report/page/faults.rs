@@ -12,7 +12,7 @@ use crate::report::describe::{fault_status, fault_title, shortened, timestamp};
 /// The maximum number of characters of one piece of evidence.
 const EVIDENCE_LENGTH: usize = 1200;
 
-/// Renders each fault with the observations that prove it.
+/// Renders each fault with the observations that prove it took effect.
 pub fn section(view: &View) -> Markup {
     let faults = &view.collected.events.faults;
     html! {
@@ -62,7 +62,7 @@ fn row(view: &View, fault: &FaultInterval) -> Markup {
     }
 }
 
-/// Renders the observed and expected outcomes of an operator step. The checker decides the verdict on it.
+/// Renders the observed and expected outcomes of an operator step. The verdict on the step is left to the checker.
 fn outcome(event: &OutcomeEvent) -> Markup {
     html! {
         span.soft { (timestamp(event.time_ns)) } " " strong { (event.subject) } ": " (event.observed)

@@ -11,7 +11,7 @@ use crate::report::describe::shortened;
 use crate::report::{FINDINGS_IN_FULL, counted};
 use crate::{invariant_label, meaning};
 
-/// The maximum number of findings listed in one line each, after those shown in full.
+/// The maximum number of findings that get a one-line summary, after those that are shown in full.
 const FINDINGS_IN_SHORT: usize = 40;
 
 /// The maximum number of characters of an operation in the table. Transactions can be long.

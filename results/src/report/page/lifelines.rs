@@ -1,5 +1,5 @@
 //! A diagram of the operations of a finding, with one lane per process and one bar per operation. The order is
-//! accurate, but long gaps are compressed, because operations can be milliseconds long and a minute apart.
+//! accurate, but long gaps are compressed, because operations may last only milliseconds yet be a minute apart.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Copies chart colors from the style sheet into SVG presentation attributes. The style sheet takes precedence, but
-//! without the attributes, shapes would be black boxes in viewers that block styles, as Jenkins does for archived
+//! Copies chart colors from the style sheet into SVG presentation attributes. The style sheet still takes precedence.
+//! The attributes keep shapes from rendering as black boxes in viewers that block styles, as Jenkins does for archived
 //! files.
 
 use std::collections::BTreeMap;

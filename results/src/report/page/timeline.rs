@@ -1,4 +1,5 @@
-//! The time chart that the report and the served run page share: faults on top, tracks below them, and one time axis.
+//! The time chart used by both the report and the run page of `keyquake serve`. It has faults on top, tracks below
+//! them, and a single time axis.
 
 use std::ops::Range;
 
@@ -20,7 +21,8 @@ const TEXT_SIZE: f64 = 11.0;
 /// The smallest distance between grid lines.
 const GRID_SPACING: f64 = 32.0;
 
-/// The number of faults that get a bar in the report; more would be indistinguishable. Every fault is shaded.
+/// The maximum number of faults that get a bar in the report, since more would be indistinguishable. All faults are
+/// shaded regardless.
 pub(super) const FAULTS_SHOWN: usize = 200;
 /// The number of rows of fault names in the report.
 const REPORT_ROWS: usize = 3;
@@ -55,7 +57,8 @@ impl TimeChart {
         Self::new(Some(run), collected, range, FAULTS_SHOWN, REPORT_ROWS)
     }
 
-    /// Returns a chart of a range in nanoseconds, with as many rows as the full names of its faults need.
+    /// Returns a chart of a time range, given in nanoseconds. It has as many rows as are needed to show the full fault
+    /// names.
     pub fn detailed(run: Option<&RunInfo>, collected: &Collected, range: Range<u64>) -> Self {
         Self::new(run, collected, range, usize::MAX, usize::MAX)
     }
@@ -77,7 +80,7 @@ impl TimeChart {
         let faults: Vec<&FaultInterval> = (collected.faults())
             .filter(|fault| chart.overlaps(fault.start_ns(), end_ns(fault)))
             .collect();
-        // The x coordinate from which each row is free.
+        // For each row, the x coordinate at which its free space starts.
         let mut free = vec![f64::MIN; max_rows.min(faults.len())];
         for (position, fault) in faults.into_iter().enumerate() {
             let (armed, end_x) = (chart.x(fault.start_ns()), chart.x(end_ns(fault)));
@@ -182,7 +185,8 @@ impl TimeChart {
         }
     }
 
-    /// Renders an interval as a bar, with its name inside if that fits, or else the part before the first comma.
+    /// Renders an interval as a bar with its name inside. If the full name does not fit, the part before the first
+    /// comma is used.
     pub fn bar(
         &self,
         class: &str,
@@ -216,7 +220,8 @@ impl TimeChart {
         caption: impl FnOnce(f64) -> String,
     ) -> Markup {
         let width = seconds(width_ns);
-        // The last bin ends with the run. Half a bin is the minimum, or a single operation would show as a high rate.
+        // The last bin is cut short by the end of the run. Treat it as at least half a bin wide, so that a single
+        // operation does not appear as a high rate.
         let covered =
             |bin: usize| (self.duration_s() - bin as f64 * width).clamp(width / 2.0, width);
         let rate = |bin: usize, count: u64| count as f64 / covered(bin);

@@ -1,10 +1,11 @@
-//! Tables that fit the terminal. The widest columns are wrapped, or moved below their rows.
+//! Tables that fit the terminal. The cells of the widest columns are either wrapped or printed below their rows.
 
 use textwrap::core::display_width;
 
 use super::{GAP, Screen, Tone, TonedText, lines_of};
 
-/// The maximum number of lines in a cell. A column with longer cells is moved below its rows.
+/// The maximum number of lines in a cell. If a column has longer cells, each of its cells is printed below its row
+/// instead.
 const MOST_LINES: usize = 4;
 /// The indent of cells that are moved below their row.
 const BELOW: usize = 2;
@@ -24,7 +25,8 @@ struct Column {
 }
 
 impl Layout {
-    /// Shrinks the widest columns to a common width. Columns that would become unreadable are moved below their rows.
+    /// Shrinks the widest columns to a common width. If a column would become unreadable, its cells are moved below
+    /// their rows.
     fn of(columns: &[Column], width: usize) -> Layout {
         let mut shown: Vec<usize> = (0..columns.len()).collect();
         loop {
