@@ -137,7 +137,7 @@ impl Cluster {
         Ok(disks.fail(node, failure, move || runtime.status(&id).pid())?)
     }
 
-    /// Returns how many operations the injected disk failure has hit, or `None` if no failure is active.
+    /// Returns how many operations the injected disk failure has affected, or `None` if no failure is active.
     pub fn disk_failures_shown(&self, node: u16) -> Result<Option<u32>, ClusterError> {
         Ok(self.own_disks(node)?.failures_shown(node)?)
     }
@@ -310,7 +310,7 @@ impl Cluster {
         Ok(self.runtime.wait_exit(self.id(node)).await?)
     }
 
-    /// Opens or cuts one direction between two nodes.
+    /// Opens or cuts the link between two nodes in one direction.
     pub async fn set_link(&self, from: u16, to: u16, rule: LinkRule) -> Result<(), ClusterError> {
         self.network.set_link(from, to, rule).await?;
         self.wanted().set(from, to, rule == LinkRule::Open);
@@ -380,7 +380,7 @@ impl Cluster {
         }
     }
 
-    /// Records that a node has exited and no longer needs an undo.
+    /// Records that a node has exited, and marks its undo entry as done.
     async fn settle(&self, node: &mut Node) -> Result<(), ClusterError> {
         node.exited = Some(Instant::now());
         let Some(id) = node.undo.take() else {

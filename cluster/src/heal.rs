@@ -73,7 +73,7 @@ impl fmt::Display for HealReport {
     }
 }
 
-/// Cleans up after the dead runs that have a journal in `dir`. A missing directory counts as empty.
+/// Cleans up after the dead runs that have a journal in `dir`. A missing directory is treated as empty.
 ///
 /// Call this before [`crate::enter_own_network`], because the processes of other runs cannot be inspected from inside
 /// a user namespace. `undoers` handle the undo entries of other crates. Errors that affect a single run are returned
@@ -103,7 +103,8 @@ pub fn heal(dir: &Path, undoers: &[&dyn Undoer]) -> io::Result<HealReport> {
     Ok(report)
 }
 
-/// Removes a temporary journal that was never renamed. Its run cannot have created anything.
+/// Removes a temporary journal file that was never renamed to its final name. The run that wrote it cannot have created
+/// any resources.
 fn remove_unfinished(path: &Path, here: &Owner, report: &mut HealReport) {
     let owner = fs::read_to_string(path).ok().and_then(|text| {
         match serde_json::from_str(text.lines().next()?) {
@@ -111,7 +112,7 @@ fn remove_unfinished(path: &Path, here: &Owner, report: &mut HealReport) {
             _ => None,
         }
     });
-    // A journal without a readable owner may have just been created, so fall back to the PID in its name.
+    // A journal without a readable owner line may have just been created, so fall back to the PID in its file name.
     let name_owner = || {
         path.file_stem()?
             .to_str()?

@@ -13,8 +13,8 @@
 //!    cluster.
 //! 4. [`Cluster::shutdown`] and then [`journal::Journal::finish`] tear it down.
 //!
-//! None of this outlives the suite, however it is killed. Nodes die with the thread that forked them, and only file
-//! descriptors keep the namespaces alive.
+//! None of these resources outlives the suite, no matter how the suite is killed. Nodes die with the thread that forked
+//! them, and only file descriptors keep the namespaces alive.
 
 mod cgroup;
 mod cluster;

@@ -63,7 +63,7 @@ impl Matrix {
         self.open.iter().all(|&open| open)
     }
 
-    /// Returns the pairs in which two matrices differ, in order.
+    /// Returns the node pairs for which the two matrices differ, in order.
     pub fn difference(&self, other: &Matrix) -> Vec<(u16, u16)> {
         self.pairs()
             .filter(|&(from, to)| self.is_open(from, to) != other.is_open(from, to))

@@ -21,7 +21,7 @@ pub struct ThreadCensus {
     pub threads: u32,
     /// The number of threads that are stopped by a signal.
     pub stopped: u32,
-    /// The total number of context switches of all threads. As long as it does not grow, none of them has run.
+    /// The total number of context switches across all threads. If this number has not grown, no thread has run.
     pub switches: u64,
 }
 

@@ -138,7 +138,8 @@ async fn make(
         .map_err(io(|| format!("create the directory {}", sockets.display())))?;
     let name = labels.name("net");
     let at = |host: u32| Ipv4Addr::from(u32::from(run.subnet) + host);
-    // Use the same layout as with namespaces: nodes start at .1, and the host's end of the bridge is last.
+    // Use the same address layout as with namespaces. Nodes start at .1, and the host's end of the bridge has the last
+    // address.
     let (gateway, guest) = (at(254), at(253));
     engine
         .create_network(&name, run.subnet, gateway, labels.of_run())

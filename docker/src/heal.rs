@@ -11,7 +11,7 @@ use crate::engine::{Engine, ListedContainer};
 use crate::error::{DockerError, io};
 use crate::labels::MARKER;
 
-/// How long no new container or network must appear before healing is complete. The engine may still be executing a
+/// Healing is complete once no new container or network has appeared for this long. The engine may still be executing a
 /// request that the suite sent just before it died. An idle engine creates a network in about 0.1 s.
 const QUIET: Duration = Duration::from_secs(3);
 /// The interval at which the engine is polled.
@@ -27,8 +27,8 @@ pub(crate) async fn remove(
     sockets: &Path,
 ) -> Result<Vec<String>, DockerError> {
     let mut undone = remove_containers(engine, marker).await?;
-    // Networks come second because they cannot be removed while in use. At this point, only the suite's own container
-    // can still be connected.
+    // Remove the networks after the containers, because a network cannot be removed while in use. At this point, only
+    // the suite's own container can still be connected.
     for (id, name) in engine.networks(MARKER, marker).await? {
         undone.extend(remove_network(engine, marker, &id).await?);
         undone.push(format!("network {name}"));
@@ -41,8 +41,8 @@ pub(crate) async fn remove(
     Ok(undone)
 }
 
-/// Removes a network. A container that was still being created can connect to it at the last second, in which case
-/// the containers are removed again before retrying. Returns those containers.
+/// Removes a network. If a container that was still being created has just connected to it, this removes the containers
+/// again and retries. Returns the containers removed in this way.
 async fn remove_network(
     engine: &Engine,
     marker: &str,
@@ -65,7 +65,7 @@ async fn remove_network(
     }
 }
 
-/// Removes containers until none is left. This loops because a container may still be being created, or another
+/// Removes containers until none is left. This loops because the engine may still be creating a container, or another
 /// client may be removing one.
 async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>, DockerError> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;

@@ -16,7 +16,7 @@ use crate::agent::Agent;
 /// How long a measurement may take. This is longer than for namespaces because agents are separate processes that
 /// have to wait for a CPU on a busy host.
 const PROBE_WITHIN: Duration = Duration::from_secs(1);
-/// How long new links may take to start carrying packets.
+/// The timeout for new links to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 pub(crate) struct ContainerLinks {
@@ -29,8 +29,8 @@ pub(crate) struct ContainerLinks {
 }
 
 impl ContainerLinks {
-    /// Adds a permanent entry for every node to the neighbour tables of all others, so that ARP cannot heal a cut.
-    /// Then waits until all links carry packets and the suite, at address `suite`, can reach the nodes.
+    /// Adds a permanent entry for every node to the neighbour tables of all other nodes, so that ARP cannot heal a cut.
+    /// Then waits until all links carry packets and the suite can reach the nodes from its address, `suite`.
     pub(crate) async fn open(
         agents: Vec<Agent>,
         addresses: Vec<Ipv4Addr>,

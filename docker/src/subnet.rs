@@ -1,4 +1,4 @@
-//! Finds a /24 subnet for a run that is not in use on this host.
+//! Finds an unused /24 subnet on this host for a run.
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use crate::engine::Engine;
 use crate::error::DockerError;
 
-/// The pool to search, 10.64.0.0/10, which Docker itself allocates from last.
+/// The address pool to search, 10.64.0.0/10. Docker itself allocates from this range last.
 const POOL: u32 = u32::from_be_bytes([10, 64, 0, 0]);
 const POOL_BITS: u32 = 10;
 

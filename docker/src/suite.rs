@@ -5,13 +5,13 @@ use std::fs;
 use crate::engine::Engine;
 use crate::error::DockerError;
 
-/// Returns the ID of this process's container if it has its own network and must therefore join the nodes' network.
-/// From the host's network, all nodes are already reachable.
+/// Returns the ID of the container that this process runs in, if that container has its own network and must therefore
+/// join the nodes' network. A process on the host's network can already reach all nodes.
 pub(crate) async fn own_container(engine: &Engine) -> Result<Option<String>, DockerError> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     for id in candidates(&mounts, &groups) {
-        // This engine reports no network mode for a container of another engine.
+        // If the container belongs to another engine, this engine reports no network mode for it.
         if let Some(mode) = engine.network_mode(&id).await? {
             return owner_of_network(engine, id, mode).await;
         }
@@ -40,8 +40,8 @@ async fn owner_of_network(
 }
 
 impl Engine {
-    /// Checks that nodes on this engine are reachable from this process and, if `limits` is set, that they can be
-    /// limited.
+    /// Checks that nodes on this engine are reachable from this process and, if `limits` is set, that the engine
+    /// supports resource limits.
     pub async fn check_fit(&self, limits: bool) -> Result<(), DockerError> {
         if self.facts.rootless && own_container(self).await?.is_none() {
             return Err(DockerError::Rootless {
@@ -58,8 +58,8 @@ impl Engine {
         }
     }
 
-    /// Returns whether this process runs in a container of this engine, in which case the engine cannot see its
-    /// mounts.
+    /// Returns whether this process runs in one of this engine's containers. If so, the engine cannot see mounts that
+    /// the process creates.
     pub async fn holds_suite(&self) -> Result<bool, DockerError> {
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         for id in candidates(&mounts, "") {
@@ -153,7 +153,8 @@ mod tests {
             candidates("", &format!("3:cpu:/docker/{id}\n")).concat(),
             id
         );
-        // The host sees the mounts of all its containers, which must not count.
+        // The host sees the mounts of all its containers. These must not be mistaken for a sign that the suite runs in
+        // one.
         let host_mounts =
             format!("99 26 0:44 / /var/lib/docker/containers/{id}/mounts/shm rw - tmpfs shm rw\n");
         assert!(candidates(&host_mounts, "0::/init.scope\n").is_empty());

@@ -332,7 +332,8 @@ pub fn switch_on(bugs: &[Bug], release: Release) {
     if bugs.contains(&Bug::DropsWritesFrom6d) && release >= Release::Stage6D {
         bugs.push(Bug::FollowerDropsWrites);
     }
-    // A second node in the same process would inherit the first node's bugs, but there never is one.
+    // A second node in the same process would inherit the first node's bugs, but a process never runs more than one
+    // node.
     let _ = ON.set(bugs);
 }
 

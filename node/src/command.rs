@@ -130,7 +130,7 @@ pub fn keys(op: &step::Op) -> &[Bytes] {
     })
 }
 
-/// Returns the length of a step's longest key plus that of its longest member, because a row key contains both.
+/// Returns the combined length of a step's longest key and its longest member, because a row key contains both.
 fn longest_key(op: &step::Op) -> usize {
     use step::Op;
     fn longest<'a>(items: impl IntoIterator<Item = &'a Bytes>) -> usize {

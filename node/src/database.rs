@@ -1,6 +1,6 @@
-//! Opens the node's two databases (log and state) with one worker thread and small memtables, and measures how much a
-//! reopen would replay. fjall replays its journal on open and only truncates it at 64 MB, so both databases keep
-//! their journals shorter by other means.
+//! Opens the node's two databases (log and state) with one worker thread and small memtables, and measures how much
+//! data would be replayed on the next open. fjall replays its journal on open and does not truncate it until it reaches
+//! 64 MB, so both databases use their own mechanisms to keep their journals shorter.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -14,7 +14,7 @@ const CACHE_BYTES: u64 = 32 << 20;
 const JOURNAL_BYTES: u64 = 64 << 20;
 const BLOCK_BYTES: u64 = 512;
 
-/// The extension of a database that is still being created. It is renamed when complete.
+/// The file extension of a database that is still being created. The database is renamed once it is complete.
 const UNFINISHED: &str = "new";
 
 /// Opens a database and its only keyspace. A new database is created under a temporary name and then renamed, because
@@ -86,8 +86,8 @@ pub fn journal_bytes(path: &Path) -> io::Result<u64> {
 
 /// Rewrites the journals of a freshly opened database byte for byte and syncs them.
 ///
-/// After a failed sync, the kernel marks pages as clean although they exist only in the page cache. A process that
-/// starts afterwards reads those pages, but no later sync would write them to disk.
+/// After a failed sync, the kernel marks pages as clean even though they exist only in the page cache. A process that
+/// starts afterwards can read those pages, but unless they are rewritten, no later sync writes them to disk.
 ///
 /// # Errors
 /// Fails on a disk error.

@@ -32,7 +32,7 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let flags = match flags::Flags::parse_go(args) {
         Ok(flags) => flags,
         Err(error) => {
-            // There is no way to report a closed stderr.
+            // If stderr is closed, there is nowhere to report that error.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }

@@ -6,9 +6,9 @@ use std::str::FromStr;
 /// A release of the store. Releases are ordered, and each supports everything that earlier ones do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Release {
-    /// Has read-only encryption calls and no applier.
+    /// Supports only read-only encryption calls and has no applier.
     Stage5D,
-    /// Adds the applier, but nothing can propose yet.
+    /// Adds the applier, but cannot propose encryption entries yet.
     Stage6A,
     /// Adds the KEK, bootstrap and rotation.
     Stage6B,

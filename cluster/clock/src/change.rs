@@ -1,4 +1,4 @@
-//! Types that describe a clock change and the readings that a process has taken since.
+//! Types that describe a clock change and a process's clock reads since that change.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -11,16 +11,17 @@ use serde::{Deserialize, Serialize};
 pub struct ClockChange {
     /// The offset of the wall clock in nanoseconds. A negative offset sets the clock back.
     pub offset: i64,
-    /// The nanoseconds by which the wall clock jumps, first immediately and then once per `every`.
+    /// How the clocks of a process differ from the host's clocks. The default value leaves them unchanged.
     pub jump: i64,
-    /// The nanoseconds by which the wall clock is alternately ahead and behind, switching once per `every`.
+    /// An offset in nanoseconds that is alternately added to and subtracted from the wall clock, switching once per
+    /// `every`.
     pub swing: i64,
     /// The period of `jump` and `swing`. Zero means that the first period never ends.
     pub every: Duration,
     /// The fraction of elapsed time that the wall clock gains, or loses if negative.
     pub drift: f64,
-    /// Like `drift`, but for the monotonic clock, which no other field affects. Must be greater than -1 because that
-    /// clock never goes backwards.
+    /// Like `drift`, but for the monotonic clock. No other field affects that clock. Must be greater than -1 because a
+    /// monotonic clock never goes backwards.
     pub monotonic_drift: f64,
 }
 
@@ -47,7 +48,7 @@ impl ClockChange {
     }
 }
 
-/// The clock reads of a process since its clocks were last changed.
+/// Statistics on a process's clock reads since its clocks were last changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReadings {
     pub wall: ClockReading,
@@ -90,7 +91,8 @@ mod tests {
             drift: 0.25,
             monotonic_drift: -0.5,
         };
-        // Behind: offset, swing, monotonic drift. Ahead: three jumps, swing, drift.
+        // The lower bound comes from the offset, the swing and the monotonic drift. The upper bound comes from three
+        // jumps, the swing and the drift.
         assert_eq!(change.errors_within(time), -33 * SECOND..=8 * SECOND);
     }
 }

@@ -38,7 +38,7 @@ pub struct Difference {
     pub jump: i64,
     pub swing: i64,
     pub least: i64,
-    /// The difference that was applied to the last reading. `times` counts the readings.
+    /// The difference that was applied to the most recent reading. The `times` field holds the number of readings.
     pub last: i64,
     pub times: i64,
 }
@@ -85,7 +85,7 @@ pub struct Values {
     pub heads: [[u8; HEAD_SIZE]; FUNCTIONS],
 }
 
-/// The space for the saved first bytes of a function. It fits a jump and preserves alignment.
+/// The number of bytes reserved for saving the start of a function. This is enough for a jump and preserves alignment.
 pub const HEAD_SIZE: usize = 16;
 
 impl Values {
@@ -113,9 +113,9 @@ global_asm!(
     ".pushsection .rodata.process_clock, \"a\"",
     ".balign 16",
     ".Lprocess_clock:",
-    // Reads clock edi into the 16 bytes at rsi, and leaves the seconds in rax and the nanoseconds in rdx. This is a
-    // macro because the code must make no calls: that way, an address in this page is on a stack only while a signal
-    // handler runs.
+    // Reads the clock whose ID is in edi into the 16 bytes at rsi, and leaves the seconds in rax and the nanoseconds in
+    // rdx. This is a macro because the code must not call functions. Without calls, an address in this page can appear
+    // on a stack only while a signal handler runs.
     ".macro process_clock_read",
     "mov eax, 228", // clock_gettime
     "syscall",

@@ -17,7 +17,7 @@ const CODE: [u8; 21] = [
     0x76, // jbe
 ];
 
-/// The number of code bytes to search. Go links its runtime first.
+/// How many bytes of code to search. The Go linker places the runtime at the start of the code.
 const SEARCHED: u64 = 1 << 20;
 
 /// Returns the address of the wrapper in a process, or `None` if the process does not run a Go binary.

@@ -22,7 +22,7 @@ use crate::stopped::StoppedProcess;
 use crate::vdso::{self, Vdso};
 use crate::{ClockChange, ClockError, ClockReading, ClockReadings, go};
 
-/// How long to retry stopping a process that is inside a clock function at every attempt.
+/// How long to keep trying to stop a process at a point where it is not inside a clock function.
 const HELD_WITHIN: Duration = Duration::from_secs(3);
 /// No signal handler runs this long, so an address that stays on a stack for this time is stale or unrelated data.
 const STALE_AFTER: Duration = Duration::from_millis(500);
@@ -30,7 +30,8 @@ const STOP_AGAIN: Duration = Duration::from_millis(1);
 /// The number of stack bytes per thread to search for functions that a signal has interrupted.
 const STACK: usize = 64 << 10;
 const SYSCALL: [u8; 2] = [0x0F, 0x05];
-/// The fraction of elapsed time that a fast monotonic clock loses until it matches the host's clock again.
+/// How much a monotonic clock that is ahead is slowed down, as a fraction of elapsed time, until it matches the host's
+/// clock again.
 const RETURN_RATE: f64 = 0.5;
 
 /// Checks that clocks can be changed on this host by trying it on a forked child.
@@ -93,12 +94,12 @@ pub fn change(process: u32, change: &ClockChange, age: Duration) -> Result<(), C
     })
 }
 
-/// Returns the clock reads of a process since its clocks were last changed, or `None` if they are unchanged.
+/// Returns statistics on a process's clock reads since its clocks were changed, or `None` if its clocks are unchanged.
 pub fn readings(process: u32) -> Result<Option<ClockReadings>, ClockError> {
     let process = process as i32;
     let memory = vdso::memory(process).map_err(|error| ClockError::Io(process, error))?;
     let vdso = match Vdso::of(process, &memory) {
-        // This also happens while the kernel is still loading the binary.
+        // This error also occurs while the kernel is still loading the binary.
         Err(ClockError::NoFunctions(_)) => return Ok(None),
         vdso => vdso?,
     };

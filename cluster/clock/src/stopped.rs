@@ -1,7 +1,7 @@
 //! Stops all threads of a process with ptrace.
 //!
-//! The kernel requires that a single thread makes all ptrace calls. If that thread exits for any reason, the process
-//! resumes.
+//! The kernel requires all ptrace calls to come from the same thread. If that thread exits for any reason, the traced
+//! process resumes.
 
 use std::mem::zeroed;
 use std::ptr::null_mut;
@@ -163,7 +163,7 @@ impl Drop for StoppedProcess {
     fn drop(&mut self) {
         for thread in &self.threads {
             let signal = thread.signal as usize as *mut libc::c_void;
-            // SAFETY: the request dereferences no pointers. A thread that has exited needs no detach.
+            // SAFETY: the request dereferences no pointers. A thread that has exited does not need to be detached.
             unsafe {
                 libc::ptrace(
                     libc::PTRACE_DETACH,

@@ -40,7 +40,8 @@ impl Slot {
 #[derive(Debug)]
 pub struct Removed {
     holder: PathBuf,
-    /// The inode number, if the entry was a directory. Earlier changes inside it become durable with the removal.
+    /// The inode number, if the entry was a directory. Earlier changes inside that directory become durable when the
+    /// removal does.
     folder: Option<u64>,
     /// `None` if the kernel holds no reference to the file.
     node: Option<Arc<Node>>,
@@ -215,7 +216,8 @@ impl Changes {
         });
     }
 
-    /// Frees the space of files that were removed up to change `written`, which every file system has committed.
+    /// Frees the space of files that were removed up to change `written`. That change must be committed on every kind
+    /// of file system.
     pub fn free_until(&mut self, written: u64) -> io::Result<()> {
         if written <= self.freed {
             return Ok(());
@@ -234,7 +236,7 @@ impl Changes {
         Ok(is_any)
     }
 
-    /// Makes the changes in a synced directory durable, along with the earlier changes that they depend on.
+    /// Makes the changes in a synced directory durable, along with any earlier changes that they depend on.
     pub fn sync_directory(&mut self, dir: u64) -> io::Result<()> {
         self.settle(false, |entry| {
             let slots = entry.change.slots();
@@ -242,15 +244,16 @@ impl Changes {
         })
     }
 
-    /// Records that a file or directory was synced. On some file systems this also makes its names durable.
+    /// Records that a file or directory was synced. On some file systems, this also makes the directory entries that
+    /// refer to it durable.
     pub fn synced(&mut self, file: u64) {
         for entry in self.list.iter_mut().filter(|entry| entry.file == file) {
             entry.is_synced = true;
         }
     }
 
-    /// Makes the changes that match `is_durable` durable, along with the earlier changes that they depend on. With
-    /// `with_dirs`, the entries of their parent directories become durable too.
+    /// Makes every change that matches `is_durable` durable, along with the earlier changes that it depends on. If
+    /// `with_dirs` is set, the entries of the parent directories become durable too.
     fn settle(&mut self, with_dirs: bool, is_durable: impl Fn(&Entry) -> bool) -> io::Result<()> {
         let (mut rest, mut result) = (Vec::new(), Ok(()));
         let (mut durable, mut removed_dirs) = (BTreeSet::new(), BTreeSet::new());
@@ -288,7 +291,7 @@ impl Changes {
         self.list.iter().map(|entry| entry.number)
     }
 
-    /// Makes the names of synced files durable, for file systems that guarantee this.
+    /// Makes the directory entries of synced files durable, for file systems that guarantee this.
     pub fn keep_synced(&mut self) -> io::Result<()> {
         self.settle(true, |entry| entry.is_synced)
     }

@@ -20,8 +20,8 @@ fn entries(dir: &Path) -> io::Result<BTreeMap<OsString, Metadata>> {
     fs::read_dir(dir)?.map(entry).collect()
 }
 
-/// Checks whether the tree at `found` is possible if the journal was committed up to change `journal`. The disk's
-/// directories must already be rolled back to that change.
+/// Checks whether a power loss could leave the tree at `found`, assuming that the journal was committed up to change
+/// `journal`. The disk's directories must already be rolled back to that change.
 pub fn trees(
     nodes: &Nodes,
     file_system: FileSystem,

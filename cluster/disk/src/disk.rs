@@ -64,7 +64,8 @@ impl Disk {
         })
     }
 
-    /// Reverts what is not durable. The disk must be unmounted, because the kernel may otherwise cache its pages.
+    /// Reverts all changes that are not durable. The disk must be unmounted, because the kernel may otherwise still
+    /// have its pages cached.
     pub fn lose_power(&self, loss: Loss) -> io::Result<Lost> {
         self.files.lose(loss)
     }
@@ -111,7 +112,7 @@ impl Mounted {
         Ok(())
     }
 
-    /// Invalidates the kernel's page cache for this disk, so that the next reads reach the files.
+    /// Invalidates the kernel's page cache for this disk, so that the next reads go to the backing files.
     pub fn forget_pages(&self) {
         let Some(session) = &self.session else { return };
         let notifier = session.notifier();

@@ -7,23 +7,23 @@ pub const SECTOR: usize = 512;
 
 /// The crash behavior of a real file system with default options.
 ///
-/// Each has a journal that is committed up to some change. No later change to a directory, a file size or a block
-/// allocation survives.
+/// Each file system has a journal that is committed up to some change. Later changes to directories, file sizes and
+/// block allocations are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
-    /// A sync commits the journal up to the latest change of the synced file or directory. New data can get its
-    /// blocks and size before it is written, in which case it reads as zeros. An overwritten page is old, new or
-    /// torn.
+    /// A sync commits the journal up to the latest change of the synced file or directory. Block allocations and the
+    /// new file size can be committed before the data is written, in which case the data reads as zeros. An overwritten
+    /// page has its old content, its new content or a torn mix of both.
     Ext4,
     /// Like ext4, but a file grows only once the data at its end has been written.
     Xfs,
-    /// A sync persists only the synced file or directory and its names, without committing the journal. Data is never
-    /// overwritten in place, so a page is either old or new.
+    /// A sync persists only the synced file or directory and the entries that refer to it, without committing the
+    /// journal. Data is never overwritten in place, so a page has either its old or its new content.
     Btrfs,
 }
 
 impl FileSystem {
-    /// Every file system that `like` can name.
+    /// Every file system that can be selected with `like`.
     pub const ALL: [Self; 3] = [Self::Ext4, Self::Xfs, Self::Btrfs];
 
     /// Returns whether the blocks of a file are allocated before it is renamed over another file.
@@ -35,8 +35,8 @@ impl FileSystem {
         self != Self::Btrfs
     }
 
-    /// Returns whether a page can start with `found` after a power loss. `contents` holds the versions of the page,
-    /// oldest first, and `has_old` is whether the page was already on disk.
+    /// Returns whether a page can start with the bytes `found` after a power loss. `contents` holds the versions of the
+    /// page, oldest first, and `has_old` indicates whether the page was already on disk.
     pub(crate) fn may_have(self, contents: &[Vec<u8>], has_old: bool, found: &[u8]) -> bool {
         let old = &contents[0][..found.len()];
         let is_torn = |new: &[u8]| {

@@ -47,8 +47,8 @@ impl Files {
         })
     }
 
-    /// Consults the watcher and runs `work`, unless the watcher fails the operation. A failed sync still reaches
-    /// `work`, which has to record the failure.
+    /// Consults the watcher and runs `work`, unless the watcher injects an error. For a sync, `work` runs even then,
+    /// because it has to record the failure.
     fn watched<T>(
         &self,
         action: Action,
@@ -444,8 +444,8 @@ impl Files {
         Ok(())
     }
 
-    /// Records a sync. The backing file system is not synced, since only this simulated disk loses power. Each open
-    /// handle reports a failed sync once.
+    /// Records a sync. The backing file system is not synced, since only this simulated disk loses power. A failed sync
+    /// is reported once on each open handle.
     pub fn sync(&self, id: u64, open: u64, data_only: bool) -> io::Result<()> {
         self.sync_node(&self.nodes.get(id)?, open, data_only)
     }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use crate::file_system::FileSystem;
 use crate::lock::lock;
 
-/// The longest time until a change is committed. ext4 commits 5 s after the first uncommitted change (`commit=5`) and
-/// rounds that up.
+/// The maximum time that a change stays uncommitted. ext4 commits 5 s after the first uncommitted change (`commit=5`),
+/// and rounds that deadline up.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(6);
 /// The granularity of modification times at 100 Hz, the lowest tick rate that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
@@ -25,7 +25,7 @@ pub struct Journal {
 struct Written {
     by_syncs: u64,
     by_time: u64,
-    /// An earlier change, and a time at which it was the latest one.
+    /// An earlier change, paired with a time at which it was still the most recent change.
     earlier: Option<(u64, Instant)>,
     /// The time of the latest change.
     changed: Option<Instant>,
@@ -104,7 +104,7 @@ impl LatestChanges {
         self.any = journal.latest();
     }
 
-    /// Records a change of names.
+    /// Records a change to directory entries, such as a rename.
     pub fn names(&mut self, journal: &Journal) {
         self.attributes(journal);
         self.has_new_names = true;
@@ -125,7 +125,7 @@ impl LatestChanges {
         }
     }
 
-    /// Returns the change up to which a sync commits the journal. `fdatasync` needs fewer changes than `fsync`.
+    /// Returns the change up to which a sync commits the journal. `fdatasync` commits fewer changes than `fsync`.
     pub fn needed(&self, data_only: bool) -> u64 {
         if data_only { self.data } else { self.any }
     }

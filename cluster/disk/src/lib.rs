@@ -2,7 +2,8 @@
 //! what is durable. A power loss reverts everything else.
 //!
 //! File data is durable once the file is synced, and a directory entry is durable once the directory is synced. Real
-//! file systems preserve more, but an application that relies on that loses data on a different file system.
+//! file systems preserve more than this, but an application that relies on those extra guarantees can lose data on
+//! another file system.
 
 mod changes;
 mod chooser;

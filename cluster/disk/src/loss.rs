@@ -1,13 +1,14 @@
-//! The kinds of power loss. Either only the data that the standard guarantees survives, or some unsynced data
-//! survives too, as on real file systems.
+//! The kinds of power loss. In the strict kind, only data that the standard guarantees to be durable survives. In the
+//! other kind, some unsynced data survives too, as on real file systems.
 
 use crate::file_system::FileSystem;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Loss {
-    /// Everything unsynced is lost. File data needs a sync of the file, and entries need a sync of their directory.
+    /// All unsynced changes are lost. File data survives only if the file was synced, and an entry only if its
+    /// directory was synced.
     Unsynced,
-    /// Some unsynced data is lost, as it could be on this file system. The seed determines which.
+    /// Some unsynced data is lost, in a way that is possible on the given file system. The seed determines which data.
     Like(FileSystem, u64),
 }
 

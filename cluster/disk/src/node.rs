@@ -35,12 +35,12 @@ pub struct Node {
     names: Mutex<Vec<(Arc<Node>, OsString)>>,
     /// The changes to the file that a power loss would revert.
     pub unsynced: Mutex<Unsynced>,
-    /// The changes up to which a sync of this file commits the journal.
+    /// The file's latest changes. Syncing the file commits the journal up to them.
     pub latest: Mutex<LatestChanges>,
     pub failed_syncs: AtomicU64,
     /// The number of hidden links that preserve the file in case of a power loss.
     pub holders: AtomicU32,
-    /// The FUSE lookup count: lookups minus forgets.
+    /// The FUSE lookup count, which `lookup` requests increment and `forget` requests decrement.
     known: AtomicU64,
 }
 
@@ -89,7 +89,7 @@ impl Node {
         names.push((dir.clone(), name.to_owned()));
     }
 
-    /// Records that a name was removed. The last name is kept for messages.
+    /// Records that a name was removed. If it was the file's only name, it is kept for use in messages.
     pub fn lost_name(&self, dir: &Node, name: &OsStr) {
         let mut names = lock(&self.names);
         if names.len() > 1 {
@@ -220,8 +220,8 @@ impl Nodes {
         }
     }
 
-    /// Closes a node unless the kernel references it or a power loss would need it. Closing frees the space of an
-    /// unlinked file.
+    /// Closes a node unless the kernel references it or it is needed to simulate a power loss. Closing frees the space
+    /// of an unlinked file.
     pub fn release_node(&self, node: &Node) {
         let mut known = lock(&self.known);
         let is_needed = node.known.load(Ordering::Relaxed) > 0

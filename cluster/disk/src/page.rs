@@ -56,7 +56,8 @@ pub fn is_all_data(file: &File, start: u64, end: u64) -> io::Result<bool> {
     }
 }
 
-/// Returns whether a file has unwritten blocks, as `fallocate` creates them. Writing to them allocates nothing.
+/// Returns whether a file has unwritten blocks, such as those that `fallocate` creates. Writing to them requires no
+/// allocation.
 pub fn has_unwritten_blocks(file: &File) -> io::Result<bool> {
     let (mut data, mut end) = (0, 0);
     while let Some(start) = first_data(file, end)? {
@@ -121,7 +122,8 @@ impl Page {
         Ok(())
     }
 
-    /// Returns whether the page was a hole or past the end of the file, and has only seen writes since.
+    /// Returns whether the page started out as a hole or past the end of the file, and has been changed only by writes
+    /// since.
     pub fn is_new(&self) -> bool {
         let is_write = |version: &Version| version.by == PageChange::Written;
         self.durable.is_none() && self.versions.iter().all(is_write)

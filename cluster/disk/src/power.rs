@@ -66,8 +66,8 @@ impl Files {
         Ok(lost)
     }
 
-    /// Returns the changes up to which the journal may be committed, in ascending order. As a side effect, changes
-    /// that this file system always preserves become durable.
+    /// Returns the possible commit points of the journal as change numbers, in ascending order. As a side effect,
+    /// changes that this file system always preserves become durable.
     fn journal_states(
         &self,
         changes: &mut Changes,
@@ -85,8 +85,8 @@ impl Files {
         Ok(later.chain([u64::MAX]).collect())
     }
 
-    /// Reverts one change at a time until the tree at `found` is a possible result of a power loss. If it never is,
-    /// the inner error lists the reasons.
+    /// Reverts one change at a time until the tree at `found` is a possible result of a power loss. If no state
+    /// matches, the inner error lists the reasons.
     pub fn may_leave(
         &self,
         file_system: FileSystem,

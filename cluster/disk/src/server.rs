@@ -23,8 +23,8 @@ use crate::files::Files;
 /// How long the kernel may cache replies. This can be long because only this process changes the files.
 const TTL: Duration = Duration::from_secs(3600);
 
-/// The flags for opened files. `FOPEN_NOFLUSH` suppresses the flush request on close. The kernel would wait forever
-/// for the reply if this process were killed with a file open on its own disk.
+/// The flags for opened files. `FOPEN_NOFLUSH` suppresses the flush request on close. Without it, the kernel would wait
+/// forever for the reply if this process were killed while it had a file open on its own disk.
 const OPENED: FopenFlags = FopenFlags::FOPEN_KEEP_CACHE.union(FopenFlags::FOPEN_NOFLUSH);
 
 pub struct Server(pub Arc<Files>);

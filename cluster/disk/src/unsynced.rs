@@ -13,7 +13,7 @@ use crate::page::{
 };
 use crate::sizes::Sizes;
 
-/// An undo log that can restore the durable content of a file, or any state since.
+/// An undo log that can restore a file to its durable content or to any later state.
 #[derive(Debug, Default)]
 pub struct Unsynced {
     /// The durable size, followed by all later sizes. Empty while the whole file is durable.
@@ -28,7 +28,7 @@ pub struct Unsynced {
 #[derive(Clone, Copy, Debug)]
 struct Size {
     bytes: u64,
-    /// The latest journal change at the time the file got this size.
+    /// The most recent journal change at the time when the file reached this size.
     change: u64,
     by: SizeChange,
 }
@@ -43,8 +43,8 @@ enum SizeChange {
 }
 
 const SIZES_MAX: usize = 1000;
-/// Unsynced data can reach the disk before it is truncated, and reappears if the truncation is lost. Beyond this number
-/// of changed pages, such data is dropped instead of being copied into memory.
+/// Unsynced data can reach the disk before the file is truncated, and it reappears if the truncation is lost. Once more
+/// than this many pages have changed, such data is dropped instead of being copied into memory.
 const TRUNCATED_PAGES_MAX: usize = 1024;
 
 fn pages(start: u64, end: u64) -> Range<u64> {
@@ -52,7 +52,7 @@ fn pages(start: u64, end: u64) -> Range<u64> {
 }
 
 impl Unsynced {
-    /// Returns the state of a new file, of which nothing is durable.
+    /// Returns the state of a new file that has no durable content yet.
     pub fn new_file() -> Self {
         let mut file = Self::default();
         file.init(0);
@@ -69,7 +69,7 @@ impl Unsynced {
         !self.delayed.is_empty()
     }
 
-    /// Saves the durable size. Call this before a change that is only recorded afterwards.
+    /// Saves the durable size. Call this before making a change that will not be recorded until it is complete.
     pub fn prepare_change(&mut self, file: &File) -> io::Result<()> {
         self.size(file).map(drop)
     }
@@ -124,8 +124,8 @@ impl Unsynced {
 
     /// Records a resize. Call this before the resize, with its journal sequence number as `change`.
     ///
-    /// Returns whether the journaled size changes. It does not if the file has only grown through writes and is
-    /// truncated back to its earlier size.
+    /// Returns whether the journaled size changes. It stays the same if the file has grown only through writes and is
+    /// then truncated back to its earlier size.
     pub fn before_resize(&mut self, file: &File, change: u64, size: u64) -> io::Result<bool> {
         let (_, now) = self.size(file)?;
         let journaled = self
@@ -151,7 +151,7 @@ impl Unsynced {
     /// Records that `fallocate` has allocated or freed this range as journal change `change`. The file may have
     /// grown.
     pub fn reserved(&mut self, change: u64, Range { start, end }: Range<u64>, may_grow: bool) {
-        // These pages no longer wait for a block, so closing or renaming the file does not flush them.
+        // These pages are no longer waiting for block allocation, so closing or renaming the file does not flush them.
         self.delayed
             .retain(|page| !pages(start, end).contains(page));
         let size = self.sizes.last().map_or(0, |size| size.bytes);
@@ -178,8 +178,8 @@ impl Unsynced {
         self.zeroes(file, change, part, false)
     }
 
-    /// Records that a range becomes zeros. A truncation (`is_cut`) journals the entire range. A hole journals only
-    /// full pages, and the kernel overwrites partial pages with zeros.
+    /// Records that a range is zeroed. For a truncation (`is_cut`), the entire range is journaled. For a hole punch,
+    /// only full pages are journaled, and the kernel overwrites partial pages with zeros.
     fn zeroes(
         &mut self,
         file: &File,
@@ -193,7 +193,7 @@ impl Unsynced {
             end: last,
         } = pages(start, end.min(size));
         while page < last {
-            // Skip holes, because databases preallocate large logs and truncate them when they open them.
+            // Skip holes, because databases preallocate large log files and then truncate them on open.
             match first_data(file, page * PAGE)? {
                 None => break,
                 Some(at) if at / PAGE > page => page = at / PAGE,
@@ -201,8 +201,8 @@ impl Unsynced {
                     let first = page * PAGE;
                     let from = start.saturating_sub(first) as usize;
                     let to = PAGE.min(end - first) as usize;
-                    // Truncation frees the last page. XFS keeps it if a hole ends inside it, even beyond the end of
-                    // the file, and overwrites it with zeros.
+                    // Truncation frees the last page. If a punched hole ends inside that page, even past the end of the
+                    // file, XFS keeps the page and overwrites it with zeros.
                     let by = match from..(if is_cut { PAGE as usize } else { to }) {
                         range if range == ALL || is_cut => PageChange::Zeroed(range),
                         _ => PageChange::Written,
@@ -331,8 +331,8 @@ impl Unsynced {
         sizes
     }
 
-    /// Restores one of the contents that are possible on `file_system` if the journal is committed up to change
-    /// `journal`.
+    /// Restores the file to one of the states that are possible on `file_system` if the journal is committed up to
+    /// change `journal`.
     pub fn lose_some(
         &mut self,
         file: &File,

@@ -26,7 +26,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Returns whether the operation can change the state after a power loss.
+    /// Returns whether the operation can affect what is on disk after a power loss.
     pub fn is_durable_step(self) -> bool {
         !matches!(self, Action::Read(_))
     }

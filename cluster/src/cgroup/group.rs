@@ -13,7 +13,7 @@ const PERIOD: u64 = 100_000;
 const QUOTA_MIN: u64 = 1_000;
 /// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
 const SWAP: u64 = 1 << 20;
-/// cgroup v1 reports "no limit" as a very large number. Values from this one up are treated as no limit.
+/// cgroup v1 reports "no limit" as a very large number. Any value at or above this threshold is treated as no limit.
 const ALL_MEMORY: u64 = 1 << 60;
 
 /// The cgroup of one node. With cgroup v2, both directories are the same.
@@ -58,8 +58,8 @@ impl Group {
         self.cores()
     }
 
-    /// Sets or removes the memory limit, in bytes. A limit also allows almost no swap. Returns the limit as read back
-    /// from the kernel.
+    /// Sets or removes the memory limit, in bytes. Setting a limit also restricts swap to almost zero. Returns the
+    /// limit as read back from the kernel.
     pub(crate) fn limit_memory(&self, bytes: Option<u64>) -> Result<Option<u64>, CgroupError> {
         let file = |name: &str| self.memory.join(name);
         match self.version {
@@ -70,8 +70,8 @@ impl Group {
                     })
                 };
                 let plain = (file("memory.limit_in_bytes"), text(0));
-                // If both limits were equal, the kernel would count hits in the memory+swap counter, which is not
-                // read here.
+                // If the two limits were equal, the kernel would count limit hits in the memory+swap counter, which
+                // this code does not read.
                 let with_swap = (file("memory.memsw.limit_in_bytes"), text(SWAP));
                 // The order matters because the kernel rejects a memory+swap limit below the memory limit.
                 let order = match bytes {

@@ -1,7 +1,8 @@
 //! Cgroups that limit the CPU time and memory of nodes that run as processes.
 //!
-//! Each node is in its own cgroup from the start, because memory stays charged to the cgroup that allocated it. The
-//! cgroups are created under `keyquake-<marker>`, which is recorded in the heal journal first.
+//! Each node runs in its own cgroup from the moment it starts, because memory stays charged to the cgroup that
+//! allocated it. The cgroups are created under the directory `keyquake-<marker>`, after that directory has been
+//! recorded in the heal journal.
 
 mod group;
 mod parent;
@@ -141,8 +142,8 @@ impl Groups {
         self.nodes.get(node)
     }
 
-    /// Removes the cgroups. The nodes must have exited. This is idempotent, and the undo entry of a cgroup that
-    /// cannot be removed stays in the journal.
+    /// Removes the cgroups. The nodes must have exited. This is idempotent. If a cgroup cannot be removed, its undo
+    /// entry stays in the journal.
     pub fn clear(&self, journal: &Journal) -> Result<(), CgroupError> {
         let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
         while let Some((dir, undo)) = created.last() {

@@ -1,8 +1,8 @@
 //! Detects the cgroup version and the directory in which this process can create cgroups.
 //!
 //! Cgroups are created under the suite's own cgroup, so that limits on the suite (from a container or a CI job) also
-//! apply to its nodes. In cgroup v2, a cgroup cannot have both processes and children with controllers, so the
-//! nearest ancestor that can have such children is used.
+//! apply to its nodes. In cgroup v2, a cgroup that contains processes cannot enable controllers for its children, so
+//! the nearest ancestor that can enable them is used instead.
 
 use std::fs;
 use std::io;
@@ -123,7 +123,7 @@ fn version_one(mounts: &[Mount], own: &str, controller: &str) -> Option<PathBuf>
     Some(own_cgroup_dir(mount, path))
 }
 
-/// Returns the nearest cgroup, starting at this process's own and going up, that can enable both controllers for its
+/// Walks up from this process's own cgroup and returns the first cgroup that can enable both controllers for its
 /// children.
 fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
     let none = |why: &str| CgroupError::None {
@@ -145,7 +145,8 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
     for dir in dir.ancestors() {
         match usable(dir) {
             Ok(()) => return Ok(dir.to_owned()),
-            // A missing controller is a more useful error than missing permissions further up.
+            // Prefer reporting a missing controller over a permission error from an ancestor cgroup, which is less
+            // useful.
             Err(_) if matches!(refusal, Some(CgroupError::None { .. })) => {}
             Err(error) => refusal = Some(error),
         }
@@ -176,8 +177,8 @@ fn usable(dir: &Path) -> Result<(), CgroupError> {
         });
     }
     let procs = fs::read_to_string(dir.join("cgroup.procs")).unwrap_or_default();
-    // Only the host's root cgroup may have both processes and limited children, and only it has no `cgroup.type`. The
-    // apparent root in a container is an ordinary cgroup.
+    // Only the host's root cgroup may both contain processes and enable controllers for its children. It is the only
+    // cgroup without a `cgroup.type` file. What looks like the root inside a container is an ordinary cgroup.
     let is_root = !dir.join("cgroup.type").exists();
     if is_root || procs.trim().is_empty() {
         return Ok(());

@@ -37,8 +37,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns a node's clock reads since its clocks were changed, or `None` if they are unchanged. Also applies the
-    /// change to any binaries that the node has started since.
+    /// Returns statistics on a node's clock reads since its clocks were changed, or `None` if its clocks are unchanged.
+    /// Also applies the change to any binaries that the node has started in the meantime.
     pub async fn clock_readings(&self, node: u16) -> Result<Option<ClockReadings>, ClusterError> {
         let node = self.node(node)?.lock().await;
         let Some(active) = node.clocks else {
@@ -48,8 +48,8 @@ impl Cluster {
         Ok(Some(state.await?.readings))
     }
 
-    /// Restores a node's clocks. A monotonic clock that is ahead is slowed down until it is correct, and this waits
-    /// for that. A node that is down gets correct clocks at its next start.
+    /// Restores a node's clocks. If the monotonic clock is ahead, it is slowed down, and this method waits until it is
+    /// correct again. A node that is down gets correct clocks at its next start.
     pub async fn restore_clocks(&self, node: u16) -> Result<(), ClusterError> {
         loop {
             let mut locked = self.node(node)?.lock().await;
@@ -75,7 +75,7 @@ impl Cluster {
     /// later get the change at the next call to [`Cluster::clock_readings`].
     pub(super) async fn keep_clocks(&self, node: &Node) {
         if let Some(active) = &node.clocks {
-            // A failure here shows up in the readings.
+            // The error can be ignored because a failure shows up in the clock readings.
             let _ = self
                 .runtime
                 .control_clocks(&node.spec.id, active.kept())

@@ -1,6 +1,6 @@
 //! Freezes a node so that its files can be copied in the state that a kill would leave them in.
 //!
-//! Faults that target the node have to wait, so a node should be frozen for milliseconds only.
+//! Faults that target a frozen node are blocked until it is thawed, so a freeze should last only milliseconds.
 
 use tokio::sync::MutexGuard;
 
@@ -10,7 +10,7 @@ use crate::status::NodeStatus;
 #[must_use = "the node stays stopped until it is thawed"]
 pub struct FrozenNode<'a> {
     node: MutexGuard<'a, Node>,
-    /// Whether the freeze stopped the node, as opposed to an earlier crash or fault.
+    /// Whether the node was stopped by this freeze rather than by an earlier crash or fault.
     stopped: bool,
     status: NodeStatus,
 }

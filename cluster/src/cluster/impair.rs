@@ -1,6 +1,6 @@
 //! Link impairments that drop, delay or hold packets. They require a network with a packet switch.
 //!
-//! The clients count as one more link endpoint, positioned after the nodes.
+//! The clients together count as one additional link endpoint, whose index follows those of the nodes.
 
 use lossy_switch::{Impairment, LinkCounts};
 
@@ -9,7 +9,7 @@ use crate::network::LinkProbes;
 use crate::responses::{ResponseCounts, WithheldResponses};
 
 impl Cluster {
-    /// Returns the position of the clients as a link endpoint.
+    /// Returns the endpoint index that represents the clients.
     pub fn clients(&self) -> u16 {
         self.node_count()
     }

@@ -86,7 +86,7 @@ pub(super) struct Failures {
 #[derive(Default)]
 struct State {
     failure: Option<DiskFailure>,
-    /// The number of actions that the failure has hit.
+    /// The number of actions that the failure has affected.
     shown: u32,
     is_terminating: Option<Box<dyn Fn() -> bool + Send>>,
 }
@@ -115,7 +115,7 @@ impl Failures {
         self.changed.notify_all();
     }
 
-    /// Returns the number of actions that the failure has hit, or `None` if no failure is active.
+    /// Returns the number of actions that the failure has affected, or `None` if no failure is active.
     pub(super) fn shown(&self) -> Option<u32> {
         let state = self.lock();
         state.failure.as_ref().map(|_| state.shown)

@@ -1,8 +1,8 @@
-//! Dedicated disks for nodes. A disk can be a fixed-size tmpfs, which can be filled up, or a file system that loses
-//! unsynced data when its power is cut, or the latter on top of the former.
+//! Dedicated disks for nodes. A disk is either a fixed-size tmpfs that can be filled up, a file system that loses
+//! unsynced data when its power is cut, or such a file system on top of a tmpfs.
 //!
-//! A node's data and its sidecar share one disk, which is mounted over their directories. At the end of a run, all
-//! files are copied back into those directories.
+//! A node's data directory and key sidecar directory are both mounted from the same disk. At the end of a run, all
+//! files are copied from the disk back into the underlying directories.
 
 mod ballast;
 mod failure;
@@ -157,8 +157,8 @@ impl Disks {
         lost.map_err(failed)
     }
 
-    /// Blocks a node's process when it reaches a step that matches `pattern`. `pid` returns that process. Only disks
-    /// that support power loss can observe steps.
+    /// Blocks a node's process when it reaches a step that matches `pattern`. `pid` returns the ID of that process.
+    /// Only disks that support power loss can observe steps.
     pub fn hold_at(
         &self,
         node: u16,
@@ -169,8 +169,8 @@ impl Disks {
         Ok(HeldStep::new(power.steps.clone(), pattern, pid))
     }
 
-    /// Injects a failure into a node's disk, or clears it with `None`. `pid` returns the node's process. Only disks
-    /// that support power loss can fail.
+    /// Injects a failure into a node's disk, or clears it with `None`. `pid` returns the ID of the node's process.
+    /// Failures can only be injected into disks that support power loss.
     pub fn fail(
         &self,
         node: u16,
@@ -189,7 +189,7 @@ impl Disks {
         Ok(())
     }
 
-    /// Returns how many operations the injected failure has hit, or `None` if no failure is active.
+    /// Returns how many operations the injected failure has affected, or `None` if no failure is active.
     pub fn failures_shown(&self, node: u16) -> Result<Option<u32>, DiskError> {
         Ok(self.power(node)?.steps.failures.shown())
     }
@@ -221,8 +221,8 @@ impl Disks {
         self.undo.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies the files of all disks into the directories under the mount points, and removes the disks. The nodes
-    /// must have exited.
+    /// Copies the files from each disk into the directories that its mounts were covering, and removes the disks. The
+    /// nodes must have exited.
     ///
     /// This is idempotent and blocks on disk I/O. On error, the undo entry stays in the journal.
     pub fn clear(&self, journal: &Journal) -> Result<(), DiskError> {
@@ -257,7 +257,7 @@ impl Disks {
             let _ = fs::remove_dir(&node.keys);
         }
         remove(&self.folder, &self.marker).map_err(refused("remove", &self.folder))?;
-        // A disk that is not in memory leaves empty directories.
+        // Disks that are not in memory leave empty directories behind.
         let _ = fs::remove_dir_all(&self.folder);
         journal.done(id)?;
         *undo = None;
@@ -339,8 +339,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Unmounts all disks of the run with this marker that are visible to this process, and removes their directory
-/// unless it contains other files. Returns the mount points that were unmounted.
+/// Unmounts the disks of the run with this marker, as far as they are visible to this process. Then removes their
+/// parent directory unless it contains other files. Returns the mount points that were unmounted.
 pub(crate) fn remove(dir: &Path, marker: &str) -> io::Result<Vec<PathBuf>> {
     let mounted = mounts::of_run(marker)?;
     for point in &mounted {

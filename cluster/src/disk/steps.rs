@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::failure::Failures;
 use super::pattern::ends_with;
 
-/// The longest time for which a process is blocked.
+/// The maximum time that a process stays blocked.
 const HELD_MAX: Duration = Duration::from_secs(10);
 /// How often to check whether a blocked process has a fatal signal pending.
 const CHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -79,8 +79,7 @@ pub struct StepPattern {
     pub file: String,
     /// The event to match, or `None` for any event.
     pub event: Option<FileEvent>,
-    /// Whether to block the process just before the directory sync that follows the step, instead of right after the
-    /// step.
+    /// Whether to block the process just before the next directory sync instead of immediately after the step.
     pub before_folder_sync: bool,
     /// Which matching step to block at, counting from 1.
     pub number: u32,
@@ -146,7 +145,7 @@ struct AwaitedStep {
     reached: Option<oneshot::Sender<DiskStep>>,
     /// Set while all actions on the disk are blocked.
     held_since: Option<Instant>,
-    /// Returns the process that is blocked.
+    /// Returns the ID of the process to block.
     pid: Box<dyn Fn() -> Option<u32> + Send>,
 }
 
@@ -155,8 +154,8 @@ impl DiskSteps {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Blocks while the disk is held, or until the process is about to be stopped or killed. Returns `true` if it is
-    /// being killed, in which case it must not change the disk any more.
+    /// Blocks while the disk is held, but returns early if the process is about to be stopped or killed. Returns `true`
+    /// if the process is being killed, in which case it must not change the disk any more.
     fn wait(&self, mut state: MutexGuard<'_, State>) -> bool {
         loop {
             let Some(wanted) = &state.wanted else {

@@ -17,7 +17,7 @@ use nix::sys::socket::{
 
 use super::power::Power;
 
-/// The audit architecture that the system call numbers in the filter are valid for.
+/// The audit architecture to which the filter's system call numbers apply.
 #[cfg(target_arch = "x86_64")]
 const ARCHITECTURE: u32 = 0xC000_003E;
 #[cfg(target_arch = "aarch64")]
@@ -30,7 +30,7 @@ const ARCHITECTURE: u32 = 0;
 const CALL_AT: u32 = 0;
 const ARCHITECTURE_AT: u32 = 4;
 
-/// Builds a filter that notifies the suite of the two calls and allows all others.
+/// Builds a filter that notifies the suite of `sync` and `syncfs` calls and allows all other system calls.
 fn filter() -> [libc::sock_filter; 7] {
     let step = |code: u32, k: u32, jt, jf| libc::sock_filter {
         code: code as u16,

@@ -32,8 +32,8 @@ pub(crate) const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Undo {
-    /// Kills the processes that have the run's marker and this node's name in their environment. A PID cannot be used
-    /// because it is unknown until the process exists.
+    /// Kills the processes that have the run's marker and this node's name in their environment. The entry cannot
+    /// contain a PID because it is written before the process exists.
     Process { node: String },
     /// Removes the containers and networks that are labeled with the run's marker, and the sockets of their agents.
     /// The Docker crate implements this as an [`Undoer`].
@@ -75,8 +75,8 @@ pub(crate) enum Line {
         id: UndoId,
         what: Undo,
     },
-    /// Records the process that a node was started as. Nodes are normally identified by their environment, but that
-    /// is unreadable if the binary has file capabilities.
+    /// Records a node's initial process. Nodes are normally identified by their environment, but the environment is
+    /// unreadable if the binary has file capabilities.
     Started {
         id: UndoId,
         process: GroupLeader,
@@ -140,8 +140,8 @@ impl Journal {
         };
         fs::create_dir_all(dir).map_err(refuse("created"))?;
         let owner = Owner::this_process().map_err(refuse("assigned an owner"))?;
-        // The marker must be unique on the host. The run name alone is not, since it can be in use under two results
-        // directories at the same time.
+        // The marker must be unique on the host. The run name alone is not unique, since concurrent runs with different
+        // results directories can have the same name.
         let marker = format!("{run}@{}-{}", owner.pid, owner.started);
         let first = Line::Owner {
             format: FORMAT,
@@ -201,8 +201,8 @@ impl Journal {
         Ok(id)
     }
 
-    /// Records the process that a node was started as, under the node's undo entry. The line is not synced because no
-    /// process survives a host crash.
+    /// Records a node's initial process under the node's undo entry. The line is not synced because no process survives
+    /// a host crash.
     pub fn started(&self, id: UndoId, pid: u32) -> Result<(), JournalError> {
         let Ok(stat) = proc::stat(&format!("/proc/{pid}/stat")) else {
             // The process has already exited.
@@ -217,13 +217,13 @@ impl Journal {
             .map_err(|source| self.unwritable(source))
     }
 
-    /// Kills all processes of a node, even those that have left its process group. Returns the survivors, each with
-    /// the reason.
+    /// Kills all processes of a node, even those that have left its process group. Returns the processes that could not
+    /// be killed, each with the reason.
     pub fn kill(&self, node: &str) -> io::Result<Vec<String>> {
         Ok(kill_marked(&self.marker, &Leaders::new(), |known| known == node)?.failed)
     }
 
-    /// Marks an entry as undone. If this fails, the entry is undone again later, which is harmless.
+    /// Marks an entry as undone. If this fails, the cleanup is repeated later, which is harmless.
     pub fn done(&self, id: UndoId) -> Result<(), JournalError> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         inner.open.remove(&id);

@@ -1,8 +1,8 @@
 //! Finds and kills the processes of a run.
 //!
-//! Each process is pinned with a pidfd before it is inspected, so a reused PID is never killed by mistake. A node is
-//! identified by the marker in its environment. If that is unreadable because the binary has file capabilities, the
-//! node is identified by the process that it was started as.
+//! Each process is pinned with a pidfd before it is inspected, so a process that reuses a PID is never killed by
+//! mistake. A node is identified by the marker in its environment. If the environment is unreadable because the binary
+//! has file capabilities, the node is identified by its initial process instead.
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
@@ -88,7 +88,7 @@ fn marked(
     let environment = match environment(pid, deadline) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             let stat = proc::stat(&format!("/proc/{pid}/stat")).ok()?;
-            // The environment of a zombie can't be read either.
+            // Skip zombies, whose environment is also unreadable.
             let lives = !matches!(stat.state, 'Z' | 'X');
             let node = leaders.get(&stat.group).filter(|_| lives)?;
             return Some((process, node.clone()));
@@ -108,7 +108,7 @@ fn marked(
     })
 }
 
-/// Reads the environment of a process. Retries while it is empty, which it briefly is during an `exec`.
+/// Reads the environment of a process. Retries while the environment is empty, which happens briefly during an `exec`.
 fn environment(pid: u32, deadline: Instant) -> io::Result<Vec<u8>> {
     loop {
         let environment = fs::read(format!("/proc/{pid}/environ"))?;

@@ -1,5 +1,5 @@
-//! A node's network endpoint. The suite opens it in the namespaces that it creates, and an agent opens it in its
-//! container.
+//! A node's network endpoint. For a process, the suite opens the endpoint in the node's namespace. For a container, the
+//! agent opens it.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -53,8 +53,8 @@ impl Endpoint {
         port.connect(&self.netlink, self.ip, others).await
     }
 
-    /// Opens or cuts the link to a neighbour by pointing its neighbour table entry at its real MAC address or at an
-    /// unused one.
+    /// Opens or cuts the link to a neighbour by setting the neighbour table entry to the real MAC address or to an
+    /// unused one, respectively.
     pub async fn set_link(
         &self,
         to: Ipv4Addr,

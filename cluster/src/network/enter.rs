@@ -24,7 +24,7 @@ pub enum EnterError {
     NotPossible {
         /// The step that failed, and the kernel's error.
         detail: String,
-        /// The setting that would allow it.
+        /// The host setting that would allow the step to succeed.
         hint: String,
     },
     #[error(
@@ -63,7 +63,7 @@ pub fn enter_own_network(mode: NetworkMode) -> Result<NetworkKind, EnterError> {
 /// this from `main`, before any thread or runtime is started.
 ///
 /// Root needs no preparation. Any other process moves into a user namespace in which it keeps its UID. If that is not
-/// allowed, `Auto` falls back to `Loopback` with the reason, and `Namespace` fails.
+/// allowed, `Auto` falls back to `Loopback` and records the reason, whereas `Namespace` fails.
 pub fn allow_own_networks(mode: NetworkMode) -> Result<NetworkKind, EnterError> {
     if mode == NetworkMode::Loopback {
         return Ok(NetworkKind::Loopback {
@@ -234,7 +234,7 @@ fn enter_user_namespace(inner: CloneFlags) -> Result<(), String> {
     write("/proc/self/gid_map", format!("{group} {group} 1"))
 }
 
-/// The child's exit code if more privileges would help. Other failures use `NO_USE`.
+/// The child's exit code for failures caused by missing privileges. Other failures use `NO_USE`.
 const NO_PERMISSION: i32 = 1;
 const NO_USE: i32 = 2;
 
@@ -280,7 +280,7 @@ fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> 
     }
 }
 
-/// Returns a hint for changing the host setting that most likely blocks user namespaces.
+/// Returns a hint that explains how to change the host setting that is most likely blocking user namespaces.
 fn blocking_setting() -> String {
     let settings = [
         (

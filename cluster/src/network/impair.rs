@@ -7,8 +7,8 @@ use crate::responses::{ResponseCounts, ResponseProxy, WithheldResponses};
 use crate::spec::node_name;
 
 impl Network {
-    /// Returns the packet switch and the given link in terms of its endpoints. The suite's endpoint comes after those
-    /// of the nodes.
+    /// Returns the packet switch, and the given link as a pair of switch endpoints. The suite's endpoint follows the
+    /// nodes' endpoints.
     pub fn switched(
         &self,
         (from, to): (u16, u16),

@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::NetworkError;
 use super::probe::{BYTES_MAX, Burst, ProbeArrival, Prober, new_round};
 
-/// Probe sockets at all endpoints. A firewall or switch treats the datagrams between two of them as one connection.
+/// A set of probe sockets, one per endpoint. A firewall or switch treats the datagrams between any two of these sockets
+/// as one connection.
 pub struct LinkProbes {
     probers: Vec<Box<dyn Prober>>,
     round: u64,
@@ -24,7 +25,7 @@ pub struct LinkProbes {
 pub struct LinkFigures {
     pub sent: u32,
     pub arrived: u32,
-    /// The number of datagrams that are missing although later ones have arrived.
+    /// The number of datagrams that have not arrived even though later datagrams have.
     pub lost: u32,
     pub doubled: u32,
     /// The number of datagrams that arrived after later ones.
@@ -104,8 +105,8 @@ impl LinkProbes {
         figures(self.sent - self.first, self.first, of_now)
     }
 
-    /// Returns the sequence numbers of datagrams from earlier measurements that have arrived on a link during the
-    /// current one, in order of arrival.
+    /// Returns the sequence numbers of the late datagrams on a link, in order of arrival. A datagram is late if it was
+    /// sent in an earlier measurement but arrived during the current one.
     pub fn late(&self, link: (u16, u16)) -> Vec<u32> {
         let arrivals = self.arrivals.get(&link).into_iter().flatten();
         let late = arrivals.filter(|one| one.number < self.first);

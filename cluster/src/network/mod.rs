@@ -175,10 +175,10 @@ pub enum NetworkError {
 pub trait Links: Send + Sync {
     fn node_count(&self) -> u16;
 
-    /// Opens or cuts one direction between two nodes, for both new and established connections.
+    /// Opens or cuts the link between two nodes in one direction, for both new and established connections.
     async fn set_link(&self, from: u16, to: u16, rule: LinkRule) -> Result<(), NetworkError>;
 
-    /// Measures which nodes can reach which. See [`probe()`].
+    /// Measures reachability between all pairs of nodes. See [`probe()`].
     async fn probe(&self, expected: &Matrix) -> Result<Matrix, NetworkError>;
 
     /// Returns the switch that carries all packets between the nodes, if there is one.
@@ -277,7 +277,8 @@ impl Network {
         }
     }
 
-    /// Opens or cuts one direction between two nodes, for both new and established connections. Fails on loopback.
+    /// Opens or cuts the link between two nodes in one direction, for both new and established connections. Fails on
+    /// loopback.
     pub async fn set_link(&self, from: u16, to: u16, rule: LinkRule) -> Result<(), NetworkError> {
         self.check(from)?;
         self.check(to)?;
@@ -299,8 +300,8 @@ impl Network {
         }
     }
 
-    /// Sends probes to measure which nodes can reach which. This takes at most 250 ms, or 1 s with containers, and
-    /// returns early once the result matches `expected`. Fails on loopback.
+    /// Sends probes to measure reachability between all pairs of nodes. This takes at most 250 ms, or 1 s with
+    /// containers, and returns early once the result matches `expected`. Fails on loopback.
     pub async fn probe(&self, expected: &Matrix) -> Result<Matrix, NetworkError> {
         match self {
             Network::Namespaces(namespaces) => namespaces.probe(expected).await,

@@ -5,7 +5,8 @@
 //! flood such a frame to every port, but each interface discards it because it is addressed to someone else. All
 //! entries are permanent from the start, so ARP cannot heal a cut.
 //!
-//! If links have to drop or delay packets, they go through a packet switch, which then implements cuts too.
+//! If links need to drop or delay packets, traffic goes through a packet switch instead. The switch then also
+//! implements link cuts.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -28,7 +29,7 @@ use crate::spec::node_name;
 
 /// Nodes use the addresses 10.77.0.1 to 10.77.0.253, and the hub uses 10.77.0.254.
 const MAX_NODES: u16 = 253;
-/// How long new links may take to start carrying packets.
+/// The timeout for new links to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 /// How long a measurement may take.
 const PROBE_WITHIN: Duration = Duration::from_millis(250);
@@ -144,8 +145,8 @@ impl Namespaces {
 
     /// Waits until all links carry packets, including those to the hub, where clients connect from.
     ///
-    /// The bridge can take a while under load to start forwarding on a new link, and a first packet that is lost
-    /// would only be retransmitted a second later.
+    /// Under load, the bridge can take a while to start forwarding on a new link. If the first packet of a connection
+    /// were lost, it would not be retransmitted until a second later.
     async fn wait_until_open(&self) -> Result<(), NetworkError> {
         let hub = ProbeSocket::at(hub::HUB_ADDRESS).map_err(measuring)?;
         let mut probers = self.probers();

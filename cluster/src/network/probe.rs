@@ -64,8 +64,8 @@ pub(super) fn new_round() -> u64 {
     ROUNDS.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Measures the reachability matrix. Returns once probes have arrived over all links that are open in `expected` and
-/// have had time to arrive over the others, or after `longest` at the latest.
+/// Measures the reachability matrix. Returns once a probe has arrived over every link that is open in `expected`, and
+/// probes over the remaining links have had time to arrive. Never waits longer than `longest`.
 pub async fn probe(
     probers: &[&dyn Prober],
     expected: &Matrix,
@@ -188,7 +188,7 @@ fn send(
     .concat();
     datagram.resize(burst.bytes.clamp(BYTES_MIN, BYTES_MAX), 0);
     match socket.send_to(&datagram, address) {
-        // The interface is down or its queue is full. That means a closed link, not a failed measurement.
+        // The interface is down or its queue is full. Treat this as a cut link rather than a failed measurement.
         Err(error) if is_link_error(&error) => Ok(()),
         sent => sent.map(drop),
     }

@@ -31,7 +31,7 @@ pub(super) struct Rules {
     pub(super) waiting: AtomicU64,
 }
 
-/// The streams whose request has no response yet.
+/// The streams that are still waiting for a response.
 #[derive(Default)]
 struct OpenStreams {
     methods: HashMap<u32, String>,
@@ -252,7 +252,8 @@ impl ResponseRelay {
         Ok(())
     }
 
-    /// Returns the flow control credit of dropped data to the node, since the client never will.
+    /// Returns the flow control credit for dropped data to the node. The client never receives that data, so it would
+    /// never return the credit itself.
     async fn return_credit(&self, bytes: u32) -> io::Result<()> {
         if bytes == 0 {
             return Ok(());

@@ -52,12 +52,13 @@ pub(super) fn check_binary(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
 /// Returns whether `user` can kill a process that runs a binary with this mode and owner.
 fn can_kill(mode: u32, owner: u32, user: Uid) -> bool {
     const SET_USER_ID: u32 = 0o4000;
-    // A user namespace maps outside owners to this UID. The set-user-ID bit has no effect for them.
+    // Inside a user namespace, files whose owner is not mapped appear to have this UID. The set-user-ID bit has no
+    // effect on such files.
     const OUTSIDER: u32 = 65_534;
     mode & SET_USER_ID == 0 || user.is_root() || [user.as_raw(), OUTSIDER].contains(&owner)
 }
 
-/// Converts the spawn error of a binary that had passed the checks into a descriptive error.
+/// Builds a descriptive error for a binary that passed the checks but failed to spawn.
 pub(super) fn not_started(spec: &NodeSpec, binary: PathBuf, source: io::Error) -> RuntimeError {
     let node = spec.id.clone();
     match source.kind() {
@@ -109,7 +110,7 @@ mod tests {
         assert!(!can_kill(0o104_755, 0, user));
         assert!(can_kill(0o104_755, 0, Uid::from_raw(0)));
         assert!(can_kill(0o104_755, 1000, user));
-        // Neither the set-group-ID bit nor a different owner alone is a problem.
+        // The set-group-ID bit is not a problem, and neither is a different owner without the set-user-ID bit.
         assert!(can_kill(0o102_755, 0, user));
         assert!(can_kill(0o100_755, 0, user));
     }

@@ -12,18 +12,18 @@ use crate::proc;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClockCommand {
-    /// Apply the change as if it had started the given time ago.
+    /// Apply the change, backdating its start by the given duration.
     Change(ClockChange, Duration),
     /// Apply the change only to processes whose clocks are still unchanged.
     Keep(ClockChange, Duration),
-    /// Restore the host's clocks.
+    /// Restore the clocks so that they match the host's.
     Restore,
 }
 
 /// The state of a node's clocks after a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockState {
-    /// The clock reads of the processes since their clocks were changed.
+    /// Statistics on the processes' clock reads since their clocks were changed.
     pub readings: ClockReadings,
     /// The delay before `Restore` must be sent again. A monotonic clock that was ahead is not correct until then.
     pub restored_in: Duration,

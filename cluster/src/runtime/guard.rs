@@ -1,6 +1,6 @@
 //! A watchdog process that kills the nodes when the suite dies.
 //!
-//! `PR_SET_PDEATHSIG` kills a node with its parent, but not if the node's binary has file capabilities or a
+//! `PR_SET_PDEATHSIG` kills a node when its parent dies, but not if the node's binary has file capabilities or a
 //! set-user-ID bit. The guard is a fork of the suite that reads from a pipe. Only the suite keeps the write end open,
 //! so the pipe closes when the suite exits for any reason. Each node writes its PID to the pipe before `exec`.
 
@@ -40,11 +40,11 @@ impl Guard {
         }
     }
 
-    /// Makes a command register with the guard before `exec`. The command must lead a process group.
+    /// Makes a command register with the guard before `exec`. The spawned process must be a process group leader.
     pub(super) fn watch(&self, command: &mut Command) -> io::Result<()> {
         let pipe = self.pipe.try_clone()?;
         let report = move || {
-            // Ignore errors. Even if the guard is dead, the kernel may still kill the node.
+            // Ignore errors. Even if the guard is dead, the kernel may still kill the node when the suite exits.
             let _ = write(&pipe, &getpid().as_raw().to_ne_bytes());
             Ok(())
         };
@@ -61,7 +61,7 @@ impl Drop for Guard {
     }
 }
 
-/// A node's process group, and a pidfd for its leader that is immune to PID reuse.
+/// A node's process group, and a pidfd for the group leader. The pidfd is immune to PID reuse.
 struct WatchedNode {
     group: Pid,
     leader: OwnedFd,

@@ -13,7 +13,7 @@ use std::time::Instant;
 /// The maximum line length. Longer lines are split.
 pub const LINE_BYTES_MAX: u64 = 64 * 1024;
 
-/// Replaces the stream name in lines that the suite writes itself.
+/// The label that takes the place of the stream name in lines written by the suite itself.
 const SUITE: &str = "---";
 
 /// One node's log file, shared by its streams.

@@ -123,8 +123,8 @@ pub trait Runtime: Send + Sync {
         order: ClockCommand,
     ) -> Result<ClockState, RuntimeError>;
 
-    /// Sets or removes a node's CPU limit, in cores (0.1 is a tenth of a core). Returns the limit as read back. The
-    /// limit persists across restarts.
+    /// Sets or removes a node's CPU limit, in cores (0.1 is a tenth of a core). Reads the limit back and returns it.
+    /// The limit persists across restarts.
     async fn limit_cpu(
         &self,
         node: &str,
@@ -133,7 +133,7 @@ pub trait Runtime: Send + Sync {
         Err(no_limits(node))
     }
 
-    /// Sets or removes a node's memory limit, in bytes. Returns the limit as read back. The limit persists across
+    /// Sets or removes a node's memory limit, in bytes. Reads the limit back and returns it. The limit persists across
     /// restarts. The kernel may reject a limit below the node's current usage.
     async fn limit_memory(
         &self,

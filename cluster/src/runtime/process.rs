@@ -38,8 +38,8 @@ const SIGKILL: i32 = Signal::SIGKILL as i32;
 
 /// Runs each node as a child process in its own namespace of `network`.
 ///
-/// A node leads a process group, dies with the suite, and has the run's marker in its environment. Dropping the
-/// runtime kills its nodes.
+/// Each node is a process group leader, is killed when the suite exits, and has the run's marker in its environment.
+/// Dropping the runtime kills its nodes.
 pub struct ProcessRuntime {
     network: Arc<Network>,
     marker: String,
@@ -52,7 +52,7 @@ pub struct ProcessRuntime {
     disks: Option<Arc<Disks>>,
 }
 
-/// A node's process, from one start until it exits.
+/// A single invocation of a node's process, from start to exit.
 struct NodeProcess {
     group: Pid,
     /// Whether the process has been reaped, after which its PID may be reused. Signals are sent while this lock is
@@ -391,7 +391,8 @@ impl NodeProcess {
             match waitid(Id::Pid(self.group), flags) {
                 Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(Errno::ECHILD) => break,
                 Err(Errno::EINTR) => {}
-                // `waitid` also reports the ptrace stops of a clock change. Taking the lock waits until that is done.
+                // `waitid` also reports the ptrace stops that occur during a clock change. Take the lock to wait until
+                // the change is complete.
                 _ => drop(self.reaped.lock()),
             }
         }

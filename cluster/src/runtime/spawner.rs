@@ -1,8 +1,8 @@
 //! A dedicated thread that forks all nodes.
 //!
 //! `PR_SET_PDEATHSIG` is tied to the forking *thread*, so a node started from a pool thread would die when the pool
-//! retires that thread. This thread lives as long as its runtime, and its nodes die when it exits for any reason.
-//! [`super::guard`] covers the binaries for which the kernel ignores the setting.
+//! retires that thread. The spawner thread lives as long as its runtime, and its nodes die when it exits for any
+//! reason. [`super::guard`] handles the binaries for which the kernel ignores `PR_SET_PDEATHSIG`.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -40,8 +40,8 @@ impl Spawner {
 
     /// Spawns `command` as the leader of a new process group that dies with the suite.
     ///
-    /// SIGCHLD and SIGTERM are reset to their defaults in case the suite inherited them as ignored. A node must be
-    /// able to wait for its children, and must exit on SIGTERM.
+    /// SIGCHLD and SIGTERM are reset to their default actions, because the suite may have been started with these
+    /// signals ignored. A node must be able to wait for its children, and must exit on SIGTERM.
     pub(super) async fn spawn(&self, mut command: Command) -> io::Result<Child> {
         let suite = nix::unistd::getpid();
         command.process_group(0);
@@ -52,7 +52,7 @@ impl Spawner {
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe));
             }
             for inherited in [Signal::SIGCHLD, Signal::SIGTERM] {
-                // SAFETY: the default action runs no code of this process.
+                // SAFETY: the default action does not run any code in this process.
                 unsafe { signal(inherited, SigHandler::SigDfl) }?;
             }
             Ok(())

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::packet::{Connection, Segment};
 
-/// The capacity of the table, which is more than a cluster has open at any time.
+/// The capacity of the table. It exceeds the number of connections that a cluster ever has open at the same time.
 const CONNECTIONS_MAX: usize = 100_000;
 
 #[derive(Default)]

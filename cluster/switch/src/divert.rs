@@ -6,7 +6,7 @@ const TO: usize = 2;
 const CHECKSUM: usize = 16;
 const TCP: u8 = 6;
 
-/// A port redirection: peers connect to `asked` and reach `real`.
+/// A port redirection. Connections to port `asked` are delivered to port `real`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Diversion {
     pub asked: u16,

@@ -25,7 +25,8 @@ pub(crate) struct Forwarding {
     /// The impairment of each link, indexed by sender and receiver. `None` for a healthy link.
     links: Vec<Option<ImpairedLink>>,
     connections: Connections,
-    /// The port redirection of each receiver, with the number of leading endpoints that it applies to.
+    /// The port redirection for each receiver, paired with a count `n`. The redirection applies to the first `n`
+    /// endpoints.
     diverted: Vec<Option<(usize, Diversion)>>,
     waiting: BinaryHeap<Reverse<WaitingPacket>>,
     waiting_bytes: usize,

@@ -17,7 +17,7 @@ pub struct Impairment {
     pub reorder: f64,
     /// The fraction of packets in which one bit is flipped. Their checksums are not updated.
     pub corrupt: f64,
-    /// The fraction of packets to drop and reply to with a TCP reset.
+    /// The fraction of packets to reject by dropping them and sending back a TCP reset.
     pub reset: f64,
     /// The bandwidth limit in bits per second.
     pub bandwidth: Option<u64>,
@@ -33,7 +33,7 @@ pub struct Impairment {
 /// Selects the affected connections by when they were opened.
 ///
 /// UDP datagrams between the same two ports count as one connection, which starts with the first datagram. Setting an
-/// impairment for new connections restarts all UDP connections.
+/// impairment for new connections makes all UDP flows count as new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Affected {
     #[default]

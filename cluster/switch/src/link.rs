@@ -27,7 +27,7 @@ pub struct LinkCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Arrives {
     At(Instant),
-    /// When the impairment is cleared.
+    /// The packet is delivered when the impairment is cleared.
     OnceReleased,
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Fate {
 pub(crate) struct ImpairedLink {
     impairment: Impairment,
     since: Instant,
-    /// When the link will have transmitted all packets so far, given its bandwidth.
+    /// The time at which the link will finish transmitting all packets accepted so far, given its bandwidth.
     free: Instant,
     /// The delivery time of the last packet that was not reordered.
     last: Instant,

@@ -13,7 +13,7 @@ const ACK: u8 = 0x10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet {
     pub(crate) to: Ipv4Addr,
-    /// `None` for a packet without ports, which is either a later fragment or neither TCP nor UDP.
+    /// `None` if the packet has no ports, because it is a non-initial IP fragment or is neither TCP nor UDP.
     pub(crate) segment: Option<Segment>,
 }
 

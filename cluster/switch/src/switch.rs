@@ -37,7 +37,8 @@ struct Shared {
 }
 
 impl PacketSwitch {
-    /// Starts forwarding packets between these devices. Each is paired with the address that it leads to.
+    /// Starts forwarding packets between these devices. Each device is paired with the IP address that is reachable
+    /// through it.
     pub fn start(ends: Vec<(Ipv4Addr, OwnedFd)>) -> io::Result<Self> {
         let (addresses, devices) = ends.into_iter().unzip();
         let shared = Arc::new(Shared {
@@ -132,8 +133,8 @@ impl Shared {
         }
     }
 
-    /// Waits for a packet, a wake-up or the deadline `until`. Returns whether each device is readable, followed by
-    /// whether the wake-up pipe is.
+    /// Waits for a packet, a wake-up or the deadline `until`. Returns a readability flag for each device, followed by
+    /// one for the wake-up pipe.
     fn wait(&self, rings: &PipeReader, until: Option<Instant>) -> nix::Result<Vec<bool>> {
         let mut all: Vec<_> = self
             .devices

@@ -1,5 +1,5 @@
-//! Tests of nodes whose binary has a file capability. The kernel does not kill them with their parent, and hides
-//! their environment from processes with fewer capabilities.
+//! Tests of nodes whose binary has a file capability. The kernel does not kill such a node when its parent dies, and
+//! hides the node's environment from processes with fewer capabilities.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -28,7 +28,7 @@ pub fn part_sleep() {
     std::thread::sleep(std::time::Duration::from_secs(1000));
 }
 
-/// Runs a suite with one such node and waits to be killed.
+/// Runs a suite with one node that has a file capability, and waits to be killed.
 pub fn part_suite() {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -51,7 +51,7 @@ pub fn part_suite() {
     });
 }
 
-/// Starts the suite. Returns it with the PIDs of the node and its child, and the journal directory.
+/// Starts the suite. Returns the suite's process, the PIDs of the node and its child, and the journal directory.
 fn suite(dir: &std::path::Path) -> (KillOnDrop, Vec<u32>, PathBuf) {
     let suite = part(&std::env::current_exe().unwrap(), "part_capable_suite")
         .env("TMPDIR", dir)
@@ -100,7 +100,7 @@ pub fn orphan() {
     let guard = guard_of(suite.0.id()).expect("the suite has no guard process");
     nix::sys::signal::kill(guard, nix::sys::signal::Signal::SIGKILL).unwrap();
     kill(&mut suite.0);
-    // Root has every capability, so the kernel still kills the node with its parent.
+    // Root has every capability, so the kernel still kills the node when its parent dies.
     let undone = if nix::unistd::geteuid().is_root() {
         block_on(until("the node is gone", || !lives(pids[0])));
         None

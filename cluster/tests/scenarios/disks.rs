@@ -1,4 +1,4 @@
-//! Tests that fill, free and remove the disks of nodes.
+//! Tests that fill the nodes' disks, free the space again and remove the disks.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -55,7 +55,7 @@ pub fn full() {
     }
     write("n2/data").unwrap();
     assert_eq!(disk.still_full(full.ballast).unwrap().added, 0);
-    // Space that the node frees is filled again.
+    // If the node frees any space, that space is filled again.
     fs::remove_file(dir.path().join("nodes/n1/data")).unwrap();
     let fuller = disk.still_full(full.ballast).unwrap();
     assert!(fuller.added >= 8192, "{fuller:?}");

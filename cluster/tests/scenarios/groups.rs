@@ -13,7 +13,7 @@ use crate::stage::{Fixture, block_on, enter_namespace, launch_part, part, until}
 
 const MEMORY: u64 = 64 << 20;
 
-/// Counts as fast as it can.
+/// Runs a node that increments a counter in a busy loop.
 pub fn part_busy() {
     let mut count: u64 = 0;
     loop {
@@ -83,7 +83,7 @@ pub fn cpu_limit_slows_node() {
     });
 }
 
-/// Returns how many millions the node counts in half a second.
+/// Returns how far the node's counter advances in half a second, in millions.
 async fn work(fixture: &Fixture) -> usize {
     tokio::time::sleep(Duration::from_millis(200)).await;
     let count = || fixture.log(0).matches(" out ").count();

@@ -1,4 +1,4 @@
-//! Checks that nodes die with a killed suite, and that `heal` cleans up the rest.
+//! Checks that nodes die when the suite is killed, and that `heal` cleans up whatever remains.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -47,7 +47,7 @@ pub fn part_suite() {
             let log = fixture.log(node);
             let daemon = log.split("out daemon ").nth(1).unwrap();
             let daemon = daemon.lines().next().unwrap();
-            // Until then, the daemon would be killed with its original process group.
+            // Until the daemon has left the node's process group, it would be killed along with that group.
             until("the daemon has left its group", || {
                 fs::read_to_string(format!("/proc/{daemon}/comm"))
                     .is_ok_and(|name| name.trim() == "sleep")
@@ -256,7 +256,7 @@ pub fn broken_journals() {
     let dir = tempfile::tempdir().unwrap();
     assert!(heal(&dir.path().join("nowhere"), &[]).unwrap().is_empty());
 
-    // After a torn line, everything with the marker is undone.
+    // If the journal has a torn line, every resource with the run's marker is cleaned up.
     let marker = dead_run(dir.path());
     let path = dir.path().join("dead.jsonl");
     append(&path, "{\"undo\":{\"id\":7,\"wh");

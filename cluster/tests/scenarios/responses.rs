@@ -55,7 +55,7 @@ pub fn one_method() {
         wait_for_counts(network, 2, 0, true).await;
         drop(lost);
 
-        // The connection survives the release of a response to a cancelled request.
+        // The connection stays usable after the proxy releases a response whose request was cancelled.
         withhold(Some(withheld(None, 0.0))).await;
         let mut cancelled = Box::pin(call(&client, slow));
         assert!(timeout(WITHHELD_AFTER, &mut cancelled).await.is_err());

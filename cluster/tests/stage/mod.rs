@@ -1,5 +1,6 @@
 //! A test harness for scenarios that enter their own network namespace. Each scenario runs in a separate
-//! single-threaded process. If the tests run as root, it runs both as root and as the unprivileged user 65534.
+//! single-threaded process. If the tests run as root, each scenario runs both as root and as the unprivileged user
+//! 65534.
 
 use std::env;
 use std::ffi::OsStr;
@@ -26,13 +27,14 @@ const UNPRIVILEGED: u32 = 65534;
 /// The environment variable that holds the data directory of a helper process.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
 
-/// The file name of a copy of the test executable that has a file capability. Only root can create it.
+/// The file name for a copy of the test executable with a file capability. Only root can create this copy.
 pub const CAPABLE: &str = "scenarios-with-capability";
 
 /// A scenario's name and function. The function runs in a separate process and panics on failure.
 pub type Scenario = (&'static str, fn());
 
-/// What a group of scenarios needs from the host. Without it, a scenario is reported as ignored.
+/// What a group of scenarios requires from the host. If the requirement is not met, the scenarios are reported as
+/// ignored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     Nothing,
@@ -63,7 +65,7 @@ impl Needs {
     }
 }
 
-/// Runs one scenario if this process was started for one, and the test harness otherwise. `parts` are helper
+/// Runs a single scenario if this process was spawned to run one. Otherwise, runs the test harness. `parts` are helper
 /// processes that scenarios start from this same executable.
 pub fn main(groups: &[(Needs, &[Scenario])], parts: &[Scenario]) -> ExitCode {
     if let Ok(name) = env::var(SCENARIO) {

@@ -23,7 +23,7 @@ use super::{Request, Response};
 /// The request timeout. An agent normally responds immediately, but the host may be overloaded.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A node's agent that has responded to the initial request.
+/// A node's agent, after it has responded to the initial request.
 #[derive(Clone)]
 pub(crate) struct Agent {
     socket: AgentSocket,

@@ -1,9 +1,9 @@
 //! The agent that runs inside each node's pause container.
 //!
 //! The pause container owns the node's network and PID namespaces, and the agent is the only binary in it. The agent
-//! does everything that needs privileges or those namespaces. It edits the neighbour table, sends and receives
-//! probes, counts, stops and resumes threads, and changes clocks. As a result, the suite needs only the Docker socket
-//! from the host, and nothing from a node's image.
+//! does everything that needs privileges or those namespaces. It edits the neighbour table, sends and receives probes,
+//! manages threads (counting, stopping and resuming them), and changes clocks. As a result, the suite needs only the
+//! Docker socket from the host, and nothing from a node's image.
 //!
 //! Requests and responses are JSON lines on a Unix socket in the run directory.
 
@@ -45,7 +45,7 @@ pub(crate) enum Request {
         burst: Burst,
         to: Vec<(u16, SocketAddr)>,
     },
-    /// Get the probes of a round that have arrived at the socket on this port.
+    /// Get the probes that the socket on this port has received for the given round.
     Receive {
         port: u16,
         round: u64,

@@ -22,7 +22,7 @@ use tokio::sync::Mutex;
 
 use super::{Request, Response, SOCKETS};
 
-/// The only interface of a container that is attached to one network.
+/// The name of the network interface in a container that is attached to a single network.
 const INTERFACE: &str = "eth0";
 
 /// Runs the agent with the arguments `NODE IP UID GID`. It runs until its container stops.
@@ -95,7 +95,7 @@ struct NodeNetwork {
     end: Endpoint,
     mac: Mac,
     ip: Ipv4Addr,
-    /// An additional probe socket, next to the permanent one in `end`.
+    /// A second probe socket, in addition to the permanent one in `end`.
     other_probe: Mutex<Option<ProbeSocket>>,
     proxy: Mutex<Option<ResponseProxy>>,
 }

@@ -87,7 +87,8 @@ impl Engine {
         let result = self.docker.create_container(Some(options), body).await;
         match result {
             Ok(result) => Ok(result.id),
-            // A 404 can also refer to the network or container to join, so check that the image is really missing.
+            // A 404 can also mean that the network or container to join does not exist, so check that the image is
+            // really missing.
             Err(error)
                 if status(&error) == Some(404) && self.image(&spec.image).await?.is_none() =>
             {
@@ -351,7 +352,7 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         cmd: Some(args.to_vec()),
         image: Some(spec.image.clone()),
         labels: Some(spec.labels.clone()),
-        // The image's health check would start processes in the node that faults do not expect.
+        // The image's health check would start extra processes in the node, which the faults do not account for.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..Default::default()

@@ -89,7 +89,7 @@ impl Engine {
             .metadata
             .and_then(|metadata| metadata.last_tag_time)
             .and_then(|time| time.parse::<Timestamp>().ok());
-        // An engine that does not know the time reports the year 1.
+        // If the engine does not know the time, it reports a date in the year 1.
         Ok(time
             .filter(|time| *time > Timestamp::UNIX_EPOCH)
             .and_then(|time| Timestamp::now().duration_since(time).try_into().ok()))

@@ -10,20 +10,20 @@ use crate::error::DockerError;
 
 /// The period of the CPU quota, in microseconds.
 const PERIOD: i64 = 100_000;
-/// More memory than any host has. This is the only way to remove a limit through the engine API.
+/// A limit larger than any host's memory. Setting such a limit is the only way to remove one through the engine API.
 const ALL_MEMORY: i64 = 1 << 50;
 
 /// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
 const SWAP: i64 = 1 << 20;
-/// The counter of pages scanned for reclaim. With cgroup v2, the engine reports this instead of how often the memory
-/// limit was hit.
+/// The counter of pages scanned for memory reclaim. With cgroup v2, the engine reports this counter but not how often
+/// the memory limit was hit.
 const RECLAIMED: &str = "pgscan";
 
 /// The limits of a container. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Limits {
     pub(crate) cores: Option<f64>,
-    /// The memory limit in bytes. A limit also allows almost no swap.
+    /// The memory limit in bytes. Setting a limit also restricts swap to almost zero.
     pub(crate) memory: Option<u64>,
 }
 
@@ -40,8 +40,8 @@ impl Limits {
             .map_or(ALL_MEMORY, |bytes| bytes.min(ALL_MEMORY))
     }
 
-    /// Returns the memory+swap limit. If it were equal to the memory limit, cgroup v1 would count hits in a file that
-    /// engines do not read.
+    /// Returns the memory+swap limit. If it were equal to the memory limit, cgroup v1 would count limit hits in a file
+    /// that engines do not read.
     fn with_swap(self) -> i64 {
         let memory = self.memory();
         (memory + SWAP).min(ALL_MEMORY)
@@ -60,7 +60,7 @@ impl Limits {
 }
 
 impl Engine {
-    /// Sets a container's CPU limit and returns the limit as read back.
+    /// Sets a container's CPU limit, then reads it back and returns it.
     pub(crate) async fn limit_cores(
         &self,
         id: &str,

@@ -1,4 +1,4 @@
-//! A typed wrapper around the Docker API. bollard's models do not leave this module.
+//! A typed wrapper around the Docker API. bollard's model types are not exposed outside this module.
 //!
 //! bollard sends unversioned URLs, so every engine responds with its newest API version. The requests used here have
 //! not changed their meaning since API 1.41.
@@ -30,7 +30,7 @@ use facts::EngineFacts;
 use crate::error::{API_MIN, DockerError};
 use crate::labels::MARKER;
 
-/// The request timeout. It does not apply to waiting for a container, whose response is a stream.
+/// The request timeout. It does not apply to the request that waits for a container, because that response is a stream.
 const REQUEST_SECONDS: u64 = 60;
 
 /// A local Docker engine that is reachable and recent enough.

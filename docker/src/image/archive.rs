@@ -1,4 +1,4 @@
-//! Builds archives for `docker load`, with one layer that any number of tags share.
+//! Builds archives for `docker load`. Each archive has a single layer, which is shared by all of its tags.
 //!
 //! Archives are reproducible because entries are sorted and timestamps are 0. The same files therefore yield the same
 //! image, and an engine that already has it needs no second copy.

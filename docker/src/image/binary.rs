@@ -10,7 +10,8 @@ use crate::error::{DockerError, io};
 
 /// The path of the suite's own executable in its images.
 pub(crate) const OWN: &str = "/keyquake";
-/// The path of a user's binary. It is also the default command of an image that has none.
+/// The path of a user-supplied binary inside its image. It is also the default command for images that do not define
+/// one.
 pub(crate) const APP: &str = "/app";
 
 /// The files of an image, mapping each absolute path to its content.

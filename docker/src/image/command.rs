@@ -17,8 +17,8 @@ const SHELLS: [&str; 4] = ["sh", "bash", "ash", "dash"];
 
 /// Returns the command that precedes a node's own arguments, given the entrypoint and command of the image `name`.
 ///
-/// As with `docker run`, the node's arguments replace the image's command. If the entrypoint is a wrapper, the binary
-/// that it should run is kept.
+/// As with `docker run`, the node's arguments replace the image's command. If the entrypoint is a wrapper, the part of
+/// the command that names the binary to run is kept.
 pub(super) fn of(
     name: &str,
     entrypoint: &[String],

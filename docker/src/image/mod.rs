@@ -15,13 +15,14 @@ use crate::engine::{Engine, ImageFacts};
 use crate::error::{DockerError, io};
 use crate::labels::CONTENT;
 
-/// The repository of the suite's own images: one for the agents, and one per release of the reference store.
+/// The repository of the suite's own images. It has one image for the agents, and one per release of the reference
+/// store.
 const OWN_NAME: &str = "keyquake";
 /// The repository of images that are built from a user's static binary.
 const BINARY_REPOSITORY: &str = "keyquake-program";
 /// The label that holds the release of one of the suite's images.
 const RELEASE: &str = "keyquake.release";
-/// Unused images from other builds are removed if they were tagged longer ago than this.
+/// How long unused images from other builds are kept after they were tagged.
 const KEPT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub struct ImageSources {
     pub by_release: BTreeMap<String, ImageSource>,
     /// The image for all other releases.
     pub other: Option<ImageSource>,
-    /// The releases of the reference store in this executable, which need no image from the user.
+    /// The releases of the reference store that are built into this executable. They need no image from the user.
     pub built_in: Vec<String>,
 }
 

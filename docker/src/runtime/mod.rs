@@ -208,7 +208,8 @@ impl Runtime for ContainerRuntime {
             "started {} as pid {}, release {}, in image {} ({})",
             spec.id, state.pid, spec.release, image.name, image.id
         ));
-        // Start copying output only now, so that it appears after the start line.
+        // Start copying the output only after the start has been logged, so that the output appears after that log
+        // line.
         tokio::spawn(node::listen(output, log.clone()));
         for args in &spec.launch.beside {
             let command = companion_command(args, spec, image);

@@ -1,4 +1,4 @@
-//! Tracks the output and exit status of a node's container for one start.
+//! Tracks the output and exit status of a node's container, from start to exit.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -11,11 +11,11 @@ use crate::engine::{ContainerState, Engine, Output};
 
 /// The retry interval for an engine that does not respond.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// How long after a container exits the engine may still learn that it was OOM-killed.
+/// How long to wait after a container exits for the engine to report an OOM kill.
 const OOM_WITHIN: Duration = Duration::from_secs(2);
 /// The interval at which the engine is polled for an OOM kill.
 const OOM_AGAIN: Duration = Duration::from_millis(50);
-/// Engines report death by a signal as this number plus the signal number.
+/// If a process is killed by a signal, engines report its exit code as this value plus the signal number.
 const SIGNALLED: i64 = 128;
 const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
 
@@ -78,8 +78,8 @@ impl NodeContainer {
         self.exited.send_replace(Some(exit_status));
     }
 
-    /// Determines whether a SIGKILL that the suite did not send was an OOM kill. The engine may only learn that after
-    /// the container has exited.
+    /// Determines whether a SIGKILL that the suite did not send was an OOM kill. The engine may not find out until
+    /// after the container has exited.
     async fn detect_oom(&self, engine: &Engine) -> Ending {
         let deadline = Instant::now() + OOM_WITHIN;
         while Instant::now() < deadline {

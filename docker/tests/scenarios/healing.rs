@@ -67,7 +67,7 @@ pub fn killed_suite() {
     fs::remove_dir_all(&dir).unwrap();
 }
 
-/// Healing also removes containers that are still being created while it runs.
+/// Healing also removes containers whose creation is still in progress when healing starts.
 pub fn late() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open_journal(dir.path());

@@ -16,7 +16,8 @@ pub fn memory() {
         fixture.start(0).await;
         let read = fixture.runtime.limit_memory("n1", Some(MEMORY)).await;
         assert_eq!(read.unwrap(), Some(MEMORY));
-        // The hit count cannot be checked because it disappears with the process, which may die immediately.
+        // The number of limit hits cannot be checked, because that counter disappears with the process, which may die
+        // immediately.
         let exit_status = fixture.cluster.wait_exit(0).await.unwrap();
         assert_eq!(exit_status, Ending::OutOfMemory);
         assert!(fixture.log(0).contains("out of memory"));
@@ -63,7 +64,7 @@ pub fn cpu_limit_slows_node() {
     });
 }
 
-/// Returns how far the node counts in one second.
+/// Returns how far the node's counter advances in one second.
 async fn work(fixture: &Fixture) -> u64 {
     // Wait for the quota that was granted under the previous limit to run out.
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -72,7 +73,8 @@ async fn work(fixture: &Fixture) -> u64 {
     count(fixture) - before
 }
 
-/// Returns the highest number in the node's log. The node's child counts too, at about the same rate.
+/// Returns the highest counter value in the node's log. The node's child process also logs a counter, which advances at
+/// about the same rate.
 fn count(fixture: &Fixture) -> u64 {
     let log = fixture.log(0);
     let output_lines = log.lines().filter_map(|line| line.split_once(" out "));

@@ -56,7 +56,7 @@ pub fn stop() {
         assert_eq!(status, NodeStatus::Exited(Ending::Signal(9)));
         assert!(started.elapsed() >= grace);
 
-        // A process without a SIGTERM handler is terminated by it, because it is not PID 1.
+        // SIGTERM terminates a process that has no handler for it, because the process is not PID 1.
         let mut spec = fixture.cluster.spec(1).await.unwrap();
         spec.launch.env[0].1 = "idle".into();
         fixture.cluster.restart(1, spec).await.unwrap();
@@ -92,7 +92,7 @@ pub fn pause() {
     block_on(async {
         let fixture = Fixture::new(1, "busy").await;
         fixture.cluster.start(0).await.unwrap();
-        // The node's four threads, and its child's three.
+        // The node has four threads, and its child has three.
         until("all threads have started", || {
             fixture
                 .cluster

@@ -42,7 +42,7 @@ fn stubborn() {
     idle();
 }
 
-/// Runs two threads that count as fast as they can, and a child process with two more.
+/// Runs two threads that increment counters in busy loops, and a child process with two more such threads.
 fn busy() {
     if std::env::var_os("KEYQUAKE_TEST_CHILD").is_none() {
         let mut child = Command::new("/keyquake")

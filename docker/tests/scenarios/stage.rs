@@ -56,7 +56,7 @@ impl Drop for Sweeper {
     }
 }
 
-/// Runs the test harness, and then removes the images of this executable, which no other run can use.
+/// Runs the test harness, and then removes the images built from this executable, because no other run can use them.
 ///
 /// Under nextest, each test is a separate process and the other tests still need the images. `tests/live.sh`
 /// therefore runs the executable once more at the end, without tests.
@@ -113,8 +113,8 @@ pub async fn run_in(dir: &Path, engine: &Engine, nodes: u16) -> RunSpec {
     }
 }
 
-/// Opens a journal with a unique run name. A marker consists of the run name and the process, so runs in one process
-/// need different names.
+/// Opens a journal with a unique run name. A marker consists of the run name and the process identity, so runs in the
+/// same process need different names.
 pub fn open_journal(dir: &Path) -> Arc<Journal> {
     static RUNS: AtomicU32 = AtomicU32::new(1);
     let run = format!("test{}", RUNS.fetch_add(1, Ordering::Relaxed));

@@ -1,6 +1,6 @@
-//! Executes client commands, locally on the leader and otherwise through a single RPC to the leader. The executor
-//! waits for a leader only as long as nothing has been sent or proposed. After that, it returns the outcome to the
-//! client and never retries.
+//! Executes client commands. The leader executes them locally, and any other node forwards them to the leader with a
+//! single RPC. The executor waits for a leader only until the command has been sent or proposed. After that, it returns
+//! the outcome to the client and never retries.
 
 use std::collections::HashMap;
 use std::error::Error as _;
@@ -36,7 +36,7 @@ const LATE: Duration = Duration::from_millis(1500);
 /// The reason why a command produced no reply.
 #[derive(Debug, Error)]
 pub enum ExecuteError {
-    /// The command was rejected or lost. Holds elastickv's error text.
+    /// The command was rejected or lost. Contains elastickv's error message.
     #[error("{0}")]
     Refused(String),
     /// No leader was found before the timeout. Nothing was sent.

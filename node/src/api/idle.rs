@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::bugs::{self, Bug};
 use crate::consensus::Node;
 
-/// A node is idle if it has had no command for this long.
+/// A node is considered idle once it has not handled a command for this long.
 const IDLE: Duration = Duration::from_secs(1);
 /// How long a leader skips the quorum check for reads after an idle period.
 const ALONE: Duration = Duration::from_secs(1);
@@ -35,8 +35,8 @@ pub struct Running {
 }
 
 impl LastCommand {
-    /// Records the start of a command, or returns `None` if the bug is disabled. A node that was the leader when it
-    /// became idle and has seen no later term assumes that it is still the leader.
+    /// Records the start of a command, or returns `None` if the bug is disabled. If the node was the leader when it
+    /// became idle and has not seen a later term since, it assumes that it is still the leader.
     pub fn start(&self, node: &Node) -> Option<Running> {
         if !bugs::on(Bug::IdleLeaderAlone) {
             return None;

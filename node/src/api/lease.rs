@@ -1,4 +1,5 @@
-//! The leader lease of the seeded bug `lease-by-wall-clock`. It expires by the wall clock, which can be set back.
+//! The leader lease of the seeded bug `lease-by-wall-clock`. Its expiry is based on the wall clock, which can be set
+//! back.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +9,8 @@ use tokio::time::Instant;
 use crate::bugs::{self, Bug};
 use crate::clock;
 
-/// How long no other leader can exist after a majority has confirmed this one. An election takes at least 600 ms.
+/// The lease duration. No other leader can exist for this long after a majority has confirmed the current one, because
+/// an election takes at least 600 ms.
 const LASTS: Duration = Duration::from_millis(400);
 
 #[derive(Default)]
@@ -19,9 +21,9 @@ pub struct Lease(Mutex<Terms>);
 struct Terms {
     /// The Raft term in which the node is the leader.
     term: u64,
-    /// The expiry by the wall clock.
+    /// The expiry time according to the wall clock.
     until_ms: u64,
-    /// The correct expiry, by the monotonic clock.
+    /// The correct expiry time, according to the monotonic clock.
     until: Option<Instant>,
 }
 

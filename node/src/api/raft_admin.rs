@@ -1,4 +1,5 @@
-//! elastickv's RaftAdmin service. Any node reports status and membership, and the leader handles changes.
+//! elastickv's RaftAdmin service. Any node can report its status and the membership, but only the leader handles
+//! changes.
 
 use elastickv_wire::raft_admin_server::RaftAdmin;
 use elastickv_wire::{

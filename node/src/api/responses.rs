@@ -7,7 +7,8 @@ use tokio::sync::oneshot;
 
 use crate::bugs::{self, Bug};
 
-/// The commands that are waiting for a response from the leader, keyed by a request number that is unique among them.
+/// The commands that are waiting for a response from the leader, keyed by request number. Each pending command has a
+/// different number.
 pub struct PendingResponses<T>(Mutex<Waiting<T>>);
 
 struct Waiting<T> {
@@ -71,7 +72,7 @@ mod tests {
         assert!(old.try_recv().is_err());
         pending.take(first, 2, 7);
         assert!(matches!(new.try_recv(), Ok(7)));
-        // The correct response no longer has a waiter.
+        // Nothing is waiting for the correct response any more.
         pending.take(second, 3, 8);
     }
 }

@@ -1,5 +1,5 @@
-//! Stores the log database in generations, `wal/%016x/`. When a generation's journal has grown too long, the live
-//! data is copied to the next generation and the old one is deleted. A generation that has its final name is
+//! Stores the log database in generations, `wal/%016x/`. When a generation's journal has grown too long, the live data
+//! is copied to the next generation and the old one is deleted. A generation gets its final name only once it is
 //! complete. Anything else is removed at the next startup.
 
 use std::fs;
@@ -55,7 +55,7 @@ impl Generation {
             Some(number) => Self::open_number(wal, number)?,
             None => Self::create(wal, 1, |_, _| Ok(()))?,
         };
-        // `create` may already have removed a leftover of the first generation.
+        // `create` may already have removed a leftover from an earlier attempt to create the first generation.
         for path in others.into_iter().filter(|path| path.exists()) {
             fs::remove_dir_all(&path).map_err(disk(&path))?;
         }

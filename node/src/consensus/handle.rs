@@ -34,7 +34,8 @@ pub enum Input {
     Propose(Command, Responder<Applied>),
     /// An encryption entry to validate and append to the log.
     Keys(KeyEntry, Responder<KeysApplied>),
-    /// This process is not registered for all keys. If it is the leader, it registers itself.
+    /// Signals that this process is missing a registration for at least one key. If it is the leader, it registers
+    /// itself.
     RegisterSelf,
     /// Wakes the thread because something outside it has changed.
     Wake,
@@ -46,7 +47,7 @@ pub enum Input {
     Transfer(TransferRequest, Responder<()>),
     /// Messages to this peer are being lost.
     Unreachable(u64),
-    /// A snapshot transfer to this peer has finished. The flag is true on success.
+    /// A snapshot transfer to this peer has finished. The boolean is true if it succeeded.
     SnapshotSent(u64, bool),
     /// The result of durably writing a snapshot of the local state.
     SnapshotWritten(Result<SnapshotMetadata, crate::fsm::FsmError>),

@@ -224,9 +224,9 @@ impl RaftLog {
         batch.insert(&self.disk.rows, PEERS, peers);
     }
 
-    /// Durably stores the entries and hard state of a `Ready`, truncating any conflicting entries. A change of only
-    /// the commit index is kept in memory. After a restart the commit index may be lower and is learned again from
-    /// the leader.
+    /// Durably stores the entries and hard state of a `Ready`, truncating any conflicting entries. If only the commit
+    /// index has changed, it is updated in memory only. After a restart, the commit index may therefore be lower and is
+    /// relearned from the leader.
     ///
     /// # Errors
     /// Fails on a disk error. This is fatal, because the contents of the page cache are then unknown.

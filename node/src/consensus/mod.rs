@@ -51,7 +51,7 @@ pub enum RequestRejection {
     /// The engine has stopped, and the outcome is unknown.
     #[error("etcd raft engine is closed")]
     Closed,
-    /// A membership change or leadership transfer was rejected. Holds elastickv's error text.
+    /// A membership change or leadership transfer was rejected. Contains elastickv's error message.
     #[error("etcd raft engine {0}")]
     Admin(&'static str),
 }
@@ -68,8 +68,8 @@ pub enum EngineError {
     /// raft-rs returned a fatal error.
     #[error("raft failed: {0}")]
     Raft(#[from] raft::Error),
-    /// The registry shows a condition that a startup guard would have rejected, so this process must not continue as
-    /// a writer.
+    /// The registry shows a condition that would have failed a startup guard, so this process must not continue as a
+    /// writer.
     #[error("encryption startup guard: {0}")]
     Guard(String),
     /// The node halted at an entry that this release cannot apply.

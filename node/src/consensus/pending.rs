@@ -1,5 +1,5 @@
-//! Pending requests. Proposals wait for their log index and reads for their read index. All of them fail when
-//! leadership is lost.
+//! Pending requests. A proposal waits until its entry is applied, and a read waits until its read index is applied. All
+//! of them fail when leadership is lost.
 
 use std::collections::HashMap;
 
@@ -41,7 +41,7 @@ impl Proposals {
         self.next_id
     }
 
-    /// Registers the waiter for a proposal, which will be at `index` unless leadership is lost.
+    /// Registers the waiter for a proposal. The proposal will be committed at `index` unless leadership is lost.
     pub fn wait(&mut self, id: u64, index: u64, waiter: Waiter) {
         self.waiting.insert(id, (index, waiter));
     }
@@ -113,7 +113,8 @@ impl Reads {
         Some(self.next_context.to_be_bytes().to_vec())
     }
 
-    /// Records that a majority confirmed leadership for `context`. Its reads can proceed once `index` is applied.
+    /// Records that a majority confirmed leadership for the request `context`. The reads that share this request can
+    /// proceed once `index` is applied.
     pub fn confirm(&mut self, context: &[u8], index: u64) {
         let in_flight = self
             .in_flight

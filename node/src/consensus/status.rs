@@ -53,7 +53,7 @@ impl Status {
         self.role == Role::Leader
     }
 
-    /// Returns true if something that tasks wait for has changed since `earlier`.
+    /// Returns true if the status differs from `earlier` in a way that should wake waiting tasks.
     pub(super) fn wakes(&self, earlier: &Status) -> bool {
         (self.role, self.leader, self.has_joined())
             != (earlier.role, earlier.leader, earlier.has_joined())

@@ -22,7 +22,7 @@ pub struct EntryEffect {
 /// Why an entry was not applied.
 #[derive(Debug, Error)]
 pub enum ApplyError {
-    /// The node must halt at this entry. The text starts with the error name.
+    /// The node must halt at this entry. The message starts with the error name.
     #[error("{0}")]
     Halt(String),
     /// The state could not be read.
@@ -172,7 +172,7 @@ fn unwraps(encryption: &Encryption, key: &KnownKey) -> Result<(), ApplyError> {
         .or_else(|error| halt(format!("ErrKEKMismatch: {error} (key_id {})", key.id)))
 }
 
-/// Applies a registration entry (`0x03`). It halts unless the row is new or has a higher epoch.
+/// Applies a registration entry (`0x03`). The node halts unless the row is new or has a higher epoch.
 fn register_once(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
@@ -198,7 +198,7 @@ fn register_once(
     }
 }
 
-/// Adds a registry row that accompanies a key. Its epoch may already be registered.
+/// Adds a registry row that is part of an entry with a key. The row's epoch may already be registered.
 fn merge(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

@@ -31,10 +31,10 @@ pub enum EnvelopeError {
     /// This node has no cipher configured.
     #[error("store: encrypted value present but no cipher configured")]
     NoCipher,
-    /// No key for this purpose may currently be used for encryption.
+    /// No key with this purpose is currently available for encryption.
     #[error("storage envelope active but writer not yet registered")]
     NotRegistered,
-    /// The process has encrypted 2^64 times.
+    /// This process has performed 2^64 encryptions and has run out of nonces.
     #[error("encryption: nonce write_count exhausted")]
     Exhausted,
 }

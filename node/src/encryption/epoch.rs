@@ -1,5 +1,5 @@
-//! The epochs that a process encrypts with. They are higher than those of all previous processes of the same node,
-//! and they are persisted before anything is encrypted.
+//! The epochs that a process uses for encryption. They are higher than the epochs of all previous processes of the same
+//! node, and they are persisted before anything is encrypted.
 
 use std::path::Path;
 use std::time::Duration;
@@ -119,7 +119,7 @@ mod tests {
             encryption.take_epochs(Some(Sidecar::read(&path)?), &[])?;
             Ok(encryption.epochs())
         };
-        // The Raft key's epoch only advances once log entries are encrypted.
+        // The Raft key's epoch does not advance until log entries are encrypted.
         assert_eq!(
             start()?,
             Epochs {

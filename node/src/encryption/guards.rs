@@ -1,5 +1,5 @@
-//! The startup guards of release 6C and later. Each guard refuses to start with a single line that names the error
-//! and the relevant flag, and modifies nothing.
+//! The startup guards of release 6C and later. A guard that fails aborts startup with a single-line message that names
+//! the error and the relevant flag. Guards never modify anything.
 
 use thiserror::Error;
 
@@ -12,7 +12,7 @@ use crate::bugs::{self, Bug};
 use crate::peers::Peers;
 use crate::release::Release;
 
-/// A refusal to start. Holds the complete error line.
+/// The error from a failed startup guard. Contains the complete error message.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct GuardError(pub String);
@@ -23,7 +23,7 @@ pub struct GuardInputs<'a> {
     pub state: &'a State,
     /// This node's last registered epoch for each key, from the local registry or the leader's.
     pub last_seen: &'a [(u32, u16)],
-    /// The current members, or those given in the flags.
+    /// The current members, or the members given in the command-line flags.
     pub members: &'a Peers,
     /// The cutover index in the header of the snapshot that precedes the log, or 0 if there is none. A newer snapshot
     /// file may have been received without being installed.
@@ -210,7 +210,7 @@ fn check_members(sidecar: &Sidecar, members: &Peers) -> Result<(), GuardError> {
     Ok(())
 }
 
-/// Checks that a node with a new disk can start at a higher epoch than any its ID has used.
+/// Checks that a node with a new disk can start at an epoch higher than any that was previously used under its ID.
 fn check_joining_node(last_seen: &[(u32, u16)]) -> Result<(), GuardError> {
     match last_seen.iter().find(|(_, seen)| *seen == u16::MAX) {
         None => Ok(()),

@@ -1,8 +1,8 @@
-//! Encryption at rest, as specified in `docs/encryption.md`. This module defines the contents of the log, the disk
-//! and the sidecar, which process may encrypt with which key, and when a node must refuse to start.
+//! Encryption at rest, as specified in `docs/encryption.md`. This module defines what is stored in the log, on disk and
+//! in the sidecar. It also determines which process may encrypt with which key, and when a node must refuse to start.
 //!
-//! The replicated [`State`] and the writer registry are stored as rows of the state machine. The [`Sidecar`] is their
-//! projection onto one node and is written before them.
+//! The replicated [`State`] and the writer registry are stored as rows of the state machine. The [`Sidecar`] is a
+//! node-local file derived from them, and is always written before those rows.
 
 mod applier;
 mod envelope;

@@ -38,7 +38,7 @@ struct HeldKeys {
     sidecar: Option<Sidecar>,
     keys: HashMap<u32, (Purpose, Aes256Gcm)>,
     epochs: Epochs,
-    /// The keys for which this process's registry row is committed, in commit order.
+    /// The keys for which this process has a committed registry row, in commit order.
     registered: Vec<u32>,
 }
 
@@ -58,7 +58,7 @@ pub struct Encryption {
 }
 
 impl Encryption {
-    /// Creates the encryption state from the flags. The KEK file is the only file that it reads.
+    /// Creates the encryption state from the flags. This reads no files other than the KEK file.
     ///
     /// # Errors
     /// Fails if the KEK file is unusable.
@@ -121,8 +121,8 @@ impl Encryption {
         self.path.as_deref()
     }
 
-    /// Returns true if mutating calls are allowed. They require the flag, a KEK, a sidecar path and a release that
-    /// can propose.
+    /// Returns true if mutating calls are allowed. They require `--encryption-enabled`, a KEK, a sidecar path and a
+    /// release that can propose encryption entries.
     pub fn may_mutate(&self) -> bool {
         if self.release == Release::Stage6A && bugs::on(Bug::InertProposes) {
             return true;
@@ -258,7 +258,7 @@ impl Encryption {
         }
         self.can_hold_keys().map_err(AdoptError::CannotHold)?;
         let mut held = self.held_mut();
-        // Keys from a snapshot bypass the applier, which would have halted at a key that cannot be unwrapped.
+        // Keys from a snapshot bypass the applier, which would have halted the node if a key could not be unwrapped.
         for key in state
             .keys
             .iter()
@@ -297,7 +297,7 @@ impl Encryption {
         Ok(())
     }
 
-    /// Applies `follower-keeps-old-key` on nodes with an even full ID.
+    /// Applies the bug `follower-keeps-old-key` on nodes whose full node ID is even.
     fn keep_old_key(&self, before: &Sidecar, next: &mut Sidecar) {
         if bugs::on(Bug::FollowerKeepsOldKey)
             && before.active.storage != 0
@@ -345,8 +345,8 @@ impl Encryption {
             .collect()
     }
 
-    /// Returns the storage key to encrypt with. This is the active key once this process is registered for it, and
-    /// until then the key that it most recently registered for.
+    /// Returns the storage key to encrypt with. This is the active key if this process is registered for it. Otherwise,
+    /// it is the key for which the process registered most recently.
     pub fn storage_key(&self) -> Option<u32> {
         let held = self.held();
         let active = held.sidecar.as_ref()?.active.storage;

@@ -72,7 +72,7 @@ impl Writer {
     }
 }
 
-/// The effect of a row on its slot.
+/// The effect of writing a registry row to its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Registration {
     /// The slot was empty.

@@ -1,6 +1,6 @@
-//! The replicated part of the sidecar's contents. It is a row of the state machine and is identical on all replicas
-//! at the same log index. Snapshots include it, so a node that skips encryption entries by installing a snapshot
-//! still has the wrapped keys before it applies anything.
+//! The replicated part of the sidecar's contents. It is a row of the state machine and is identical on all replicas at
+//! the same log index. Snapshots include this row, so a node that installs a snapshot has the wrapped keys before it
+//! applies any further entries, even though it skipped the encryption entries.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -53,7 +53,7 @@ pub struct State {
     pub storage_envelope_active: bool,
     /// The log index of the storage cutover.
     pub storage_envelope_cutover_index: u64,
-    /// Entries after this index are encrypted. 0 means that no entries are.
+    /// Entries after this index are encrypted. A value of 0 means that no entries are encrypted.
     pub raft_envelope_cutover_index: u64,
     /// The active keys.
     pub active: Active,

@@ -19,7 +19,7 @@ use crate::peers::Peers;
 pub enum Acceptance {
     /// Append the request to the log.
     Propose,
-    /// The request is already in effect. For a cutover, this holds the index of the original cutover.
+    /// The request is already in effect. For a cutover, the value is the log index of the original cutover.
     NoChange(Option<u64>),
 }
 
@@ -112,7 +112,7 @@ pub fn validate(
             check_wrapped(encryption, wrapped)?;
             let dek_id = state.active.of(*purpose);
             let active = WriterRow { dek_id, ..*row };
-            // A release that encrypts nothing doesn't register for keys that other nodes rotated in.
+            // A release that does not encrypt values does not register for keys that other nodes added by rotation.
             if encryption.seals_values() || writer(Slot::of(&active))?.is_some() {
                 check_proposer(members, &writer, &active)?;
             } else {
@@ -185,8 +185,8 @@ fn check_batch(
             Registration::Collision(known) => return refuse(collision(row, known)),
             _ => {}
         }
-        // Every process has epoch 0 before there are keys. A higher epoch here would make its later registration a
-        // rollback.
+        // Every process has epoch 0 until the first keys exist. If this row had a higher epoch, the process's later
+        // registration would be an epoch rollback.
         if row.local_epoch != 0 {
             return refuse(format!(
                 "writer_batch must have every member at local_epoch 0: {:#x} has {}",
@@ -242,7 +242,7 @@ fn check_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRejection> {
     Ok(())
 }
 
-/// Checks that the proposer is a member and that its epoch is the registered one.
+/// Checks that the proposer is a member and that its epoch matches its registered epoch.
 fn check_proposer(
     members: &Peers,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

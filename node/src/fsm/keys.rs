@@ -71,8 +71,8 @@ impl Fsm {
         has_cutover && self.encryption.seals_values() && !self.encryption.forgot_phase_1()
     }
 
-    /// Returns true if a command's values must be encrypted but cannot be yet, because this node has not applied the
-    /// cutover or this process is not registered for any key.
+    /// Returns true if a command has to wait for encryption keys. This happens if its values must be encrypted but this
+    /// node has not applied the cutover yet, or this process is not registered for any key.
     pub fn waits_for_keys(&self, command: &Command) -> bool {
         (command.must_seal && !self.encryption.has_storage_cutover())
             || (self.seals() && self.encryption.storage_key().is_none())
@@ -197,7 +197,7 @@ impl Fsm {
         self.encryption.adopt_from_snapshot(&state).map_err(halt)
     }
 
-    /// Returns the cutover index for the header of a snapshot of `snapshot`.
+    /// Returns the cutover index to store in the header of the snapshot file for `snapshot`.
     pub(super) fn cutover_at(&self, snapshot: &fjall::Snapshot) -> Result<u64, FsmError> {
         if !self.encryption.seals_entries() || bugs::on(Bug::SnapshotLosesCutover) {
             return Ok(0);

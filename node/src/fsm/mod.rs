@@ -72,7 +72,7 @@ pub struct Fsm {
     encryption: Arc<Encryption>,
     /// A cached copy of the encryption state row.
     keys: RwLock<Arc<State>>,
-    /// Whether the keys are in the log of another Raft group.
+    /// Whether the encryption keys are stored in the log of another Raft group.
     follows_keys: bool,
     seeded: Seeded,
 }
@@ -105,9 +105,9 @@ impl Fsm {
         }
     }
 
-    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The log
-    /// contains everything after that snapshot. The state then opens empty, with applied index 0. `needed` is called
-    /// only if the database would be discarded, and keeps it by returning true.
+    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The log contains
+    /// everything after that snapshot. The state then opens empty, with applied index 0. `needed` is called only if the
+    /// database is about to be discarded. If it returns true, the database is kept.
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -281,7 +281,7 @@ impl Fsm {
             let (key, value) = item.into_inner()?;
             seeded::write_revived(&mut revived, Some(&key), &mut out)?;
             let drop = bugs::on(Bug::SnapshotDropsRows) && row_number % 16 == 15;
-            // Keep the encryption rows, or the node would exit.
+            // Keep the encryption rows, because the node would exit without them.
             let drop = drop && !key.starts_with(b"!encryption|");
             if rows::user_key(&key).is_some() && !drop {
                 out.row(&key, &value)?;
@@ -291,8 +291,8 @@ impl Fsm {
         Ok(out.finish()?)
     }
 
-    /// Replaces the state with the snapshot file for `index`. A crash midway leaves the applied index at 0, which the
-    /// next startup detects and repairs from the same file.
+    /// Replaces the state with the snapshot file for `index`. A crash midway leaves the applied index at 0. The next
+    /// startup detects this and installs the same file again.
     ///
     /// # Errors
     /// Fails on a disk error, or if the file is missing or corrupt.

@@ -3,11 +3,11 @@
 
 use std::ops::RangeInclusive;
 
-/// The number of bytes that the inverted timestamp adds to a key.
+/// The number of bytes that the bitwise-inverted timestamp adds to a key.
 pub const STAMP: usize = 8;
 /// The number of bytes before a value's body.
 pub const VALUE_HEADER: usize = 9;
-/// Set in the flags byte of a deleted key's row.
+/// The flag that marks a row as the tombstone of a deleted key.
 pub const TOMBSTONE: u8 = 0x01;
 /// The two bits for the body's encoding: 0 is plaintext, 1 is encrypted, and 2 and 3 are reserved.
 const ENCODING: u8 = 0x06;
@@ -30,7 +30,8 @@ pub fn row_key(user_key: &[u8], ts: u64) -> Vec<u8> {
     key
 }
 
-/// Returns the range that contains the rows of `user_key`. It may also contain rows of keys with other lengths.
+/// Returns the range that contains the rows of `user_key`. It may also contain rows of other user keys that have a
+/// different length.
 pub fn row_range(user_key: &[u8]) -> RangeInclusive<Vec<u8>> {
     row_key(user_key, TS_LIMIT)..=row_key(user_key, 0)
 }
@@ -102,7 +103,8 @@ pub fn body(value: &[u8]) -> Result<Body<'_>, String> {
     }
 }
 
-/// Returns true if release 5D reads this value as a tombstone. 5D treats any nonzero flags byte as one.
+/// Returns true if release 5D reads this value as a tombstone. 5D treats any value with a nonzero flags byte as a
+/// tombstone.
 pub fn is_tombstone_to_5d(value: &[u8]) -> bool {
     value.first().is_some_and(|flags| *flags != 0)
 }
@@ -130,7 +132,7 @@ pub fn collection(key: &[u8]) -> Vec<u8> {
 /// The prefix of the user keys of all collection members.
 pub const MEMBER_PREFIX: &[u8] = b"!col|mem|";
 
-/// Returns the prefix that the user keys of this collection's members have, and no other keys.
+/// Returns the prefix shared by the user keys of this collection's members. No other key has this prefix.
 pub fn members(key: &[u8]) -> Vec<u8> {
     let length = (key.len() as u32).to_be_bytes();
     [MEMBER_PREFIX, &length[..], key].concat()
@@ -141,10 +143,10 @@ pub fn member(key: &[u8], member: &[u8]) -> Vec<u8> {
     [&members(key), member].concat()
 }
 
-/// The user key of the number of timestamp batches that a group has allocated.
+/// The user key that stores how many timestamp batches a group has allocated.
 pub const TIMESTAMP_BATCHES: &[u8] = b"!txn|batches";
 
-/// Returns the user key of the lock on a key. Its body is empty while the key is unlocked.
+/// Returns the user key of the row that holds the lock on `key`. The row's body is empty while `key` is unlocked.
 pub fn lock(key: &[u8]) -> Vec<u8> {
     [b"!txn|lock|", key].concat()
 }

@@ -20,13 +20,14 @@ use crate::database;
 
 const HEADER_1: &[u8; 8] = b"EKVTHLC1";
 const HEADER_2: &[u8; 8] = b"EKVTHLC2";
-/// The accepted number of bytes after the length field of a version 2 header. This store writes the minimum.
+/// The valid range for the number of bytes that follow the length field of a version 2 header. This store writes the
+/// minimum.
 const HEADER_2_BYTES: std::ops::RangeInclusive<u16> = 16..=1_024;
 const STREAM: &[u8; 8] = b"EKVPBBL1";
 /// The length of the shortest file header plus the stream header.
 const HEAD_BYTES: u64 = 32;
 const CRC_BYTES: u64 = 4;
-/// The number of snapshot files to keep, enough that a file is not deleted while it is being sent.
+/// The number of snapshot files to keep. This is large enough that a file is not deleted while it is being sent.
 const KEEP: usize = 3;
 /// The maximum length of a key or value. A larger length indicates corruption.
 const ITEM_LIMIT: u64 = 512 << 20;

@@ -29,7 +29,8 @@ pub type Writes = BTreeMap<Vec<u8>, Option<Value>>;
 /// For `hash-field-returns`: the values of deleted hash fields, by user key.
 pub(super) type DeletedFields = Arc<BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// For `expiry-forgotten`: the election of a leader, which has no timers for keys that expire after it.
+/// For `expiry-forgotten`: a leader's election. The new leader has no expiry timers for keys that expire after its
+/// election.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
     /// The last log index at the time of the election.
@@ -118,13 +119,14 @@ impl<'a> View<'a> {
         self.saw_recent_expiry.get()
     }
 
-    /// Returns the longest body written, if any. It is taken to be a user's value rather than metadata.
+    /// Returns the longest body that was written, if any. That body is assumed to be a user's value rather than
+    /// metadata.
     pub fn longest_body(&self) -> Option<&[u8]> {
         let bodies = self.writes.values().flatten().map(|value| &value.body[..]);
         bodies.max_by_key(|body| body.len())
     }
 
-    /// Returns the longest readable stored body, ignoring this view's writes.
+    /// Returns the longest stored body that can be read, ignoring this view's writes.
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -232,7 +234,7 @@ impl<'a> View<'a> {
         Ok(Some(Value { body, expires_at }))
     }
 
-    /// Returns the bodies of all user keys in `first..=last` that are as long as `first`, in order.
+    /// Returns the bodies of all user keys in `first..=last` that have the same length as `first`, in order.
     ///
     /// # Errors
     /// See [`View::value`].
@@ -245,7 +247,8 @@ impl<'a> View<'a> {
         Ok(found.into_values().collect())
     }
 
-    /// Returns all user keys that start with `prefix`, with the prefix stripped, and their bodies, in order.
+    /// Returns all user keys that start with `prefix`, in order. Each key has the prefix stripped and is paired with
+    /// its body.
     ///
     /// # Errors
     /// See [`View::value`].

@@ -30,8 +30,8 @@ impl CatalogService {
         Ok(reply.shape)
     }
 
-    /// Returns the catalog and its stored bytes. Until the first split, the catalog comes from the flags and is not
-    /// stored.
+    /// Returns the catalog and its stored bytes. Until the first split, the catalog is derived from the command-line
+    /// flags and is not stored.
     async fn read(&self) -> Result<(ListRoutesResponse, Option<Bytes>), Status> {
         if let Some(Shape::Bulk(stored)) = self.run(Op::Get(Get { key: KEY })).await? {
             let catalog = ListRoutesResponse::decode(stored.clone())

@@ -116,8 +116,8 @@ impl Router {
         }
     }
 
-    /// Returns the local replica's reply if it still holds the lock that blocked the command. Waiting locally keeps
-    /// futile retries out of the log.
+    /// Returns the local replica's reply if that replica still has the lock that blocked the command. Waiting locally
+    /// keeps futile retries out of the log.
     fn still_locked(
         &self,
         group: u64,

@@ -13,7 +13,7 @@ use crate::wire::{Book, Command, Del, Exists, Replies, Reply, Step, command::Bod
 /// The steps of a command, by group.
 pub(super) struct Parts {
     pub(super) steps: BTreeMap<u64, Vec<Step>>,
-    /// The group of each piece of each of the command's steps.
+    /// For each of the command's steps, the group that owns each of its single-key steps.
     sub_ops: Vec<Vec<u64>>,
     is_batch: bool,
 }
@@ -101,7 +101,7 @@ impl Parts {
     }
 }
 
-/// Converts the rejection of one piece into the command's reply.
+/// Converts the rejection of one single-key step into the reply for the whole command.
 pub(super) fn refused(refusal: Reply) -> Reply {
     match &refusal.shape {
         Some(Shape::Error(text)) if text == NOT_COVERED => Reply {

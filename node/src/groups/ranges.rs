@@ -5,7 +5,8 @@ use elastickv_wire::RouteDescriptor;
 
 use super::DEFAULT_GROUP;
 
-/// Sorted, contiguous key ranges. A split keeps every key in its group, so nodes do not need to be notified of it.
+/// Sorted, contiguous key ranges. A split never moves a key to another group, so nodes do not need to be notified of
+/// splits.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ranges(pub(super) Vec<RouteDescriptor>);
 

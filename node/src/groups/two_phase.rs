@@ -1,9 +1,9 @@
 //! The coordinator of cross-group transactions.
 //!
-//! All groups except the last prepare their parts and lock their keys. They do so in group order, which prevents
-//! deadlocks. The last group is the primary, and the log entry with its part commits the transaction. The other
-//! groups then apply their writes. If the coordinator is gone, a command that is blocked by one of its locks gets the
-//! outcome from the primary.
+//! Every group except the last one prepares its part and locks its keys. The groups do so in order, which prevents
+//! deadlocks. The last group is the primary, and the log entry that contains its part commits the transaction. The
+//! other groups then apply their writes. If the coordinator is gone, a command that is blocked by one of the
+//! transaction's locks gets the outcome from the primary.
 
 use super::Router;
 use super::parts::{Parts, refused};
@@ -80,8 +80,8 @@ impl Router {
         Ok((parts.join(replies), last_index))
     }
 
-    /// Finishes a transaction in the background. `commits` is `None` if only the primary knows the outcome. Until
-    /// then, the locks keep other commands away from its keys.
+    /// Finishes a transaction in the background. `commits` is `None` if only the primary knows the outcome. Until the
+    /// transaction is finished, its locks block other commands from accessing its keys.
     fn finish_later(&self, lock: Lock, groups: Vec<u64>, commits: Option<bool>) {
         let router = self.clone();
         tokio::spawn(async move {

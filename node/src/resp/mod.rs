@@ -22,7 +22,8 @@ pub async fn serve(listener: TcpListener, router: Router) -> std::io::Result<()>
     loop {
         let (stream, _) = match listener.accept().await {
             Ok(accepted) => accepted,
-            // The peer has already disconnected or file descriptors are exhausted. Neither is fatal.
+            // Either the peer has already disconnected, or the process has run out of file descriptors. Neither is
+            // fatal.
             Err(error) => {
                 tracing::warn!("RESP accept failed: {error}");
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;

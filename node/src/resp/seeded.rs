@@ -10,7 +10,7 @@ use crate::bugs::{self, Bug};
 /// A node stops accepting connections once it has leaked this many.
 const CONNECTIONS_MAX: usize = 200;
 
-/// Connections that their clients closed during a command.
+/// Connections that the client closed while a command was in progress.
 static LEAKED_CONNECTIONS: Mutex<Vec<TcpStream>> = Mutex::new(Vec::new());
 
 /// Returns true if the connection should be leaked, because its client closed it before the response.

@@ -22,7 +22,7 @@ fn status(text: &'static str) -> BytesFrame {
 }
 
 fn error(text: impl Into<String>) -> BytesFrame {
-    // An error is one line on the wire.
+    // A RESP error must fit on a single line.
     let text = text.into().replace(['\r', '\n'], " ");
     BytesFrame::Error(text.into())
 }
@@ -160,7 +160,7 @@ fn args(frame: BytesFrame) -> Option<Vec<Bytes>> {
         .collect()
 }
 
-/// Handles connection commands, just enough for common clients to connect.
+/// Handles the minimal set of connection commands that common clients need in order to connect.
 fn connection_command(name: &str, args: &[Bytes]) -> BytesFrame {
     match (name, args.len()) {
         ("PING", 1) => status("PONG"),

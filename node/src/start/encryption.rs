@@ -1,5 +1,5 @@
-//! The encryption steps of startup: query the leader for this node's epochs, run the guards and allocate new epochs.
-//! They run before the consensus thread starts, so that a refusal to start changes nothing.
+//! The encryption steps of startup, which query the leader for this node's epochs, run the guards and allocate new
+//! epochs. These steps run before the consensus thread starts, so that nothing is changed if the node refuses to start.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ pub(super) async fn settle(
     };
     encryption.take_epochs(sidecar, &last_seen)?;
     if bugs::on(Bug::RotationDropsOldKey) || bugs::on(Bug::OldSidecarAccepted) {
-        // Keep values readable that were encrypted with a key that is missing from the sidecar.
+        // Values must stay readable even if their key is missing from the sidecar.
         encryption.hold_early(&state);
     }
     if bugs::on(Bug::GuardRepairs) || bugs::on(Bug::SidecarLate) {
@@ -87,8 +87,8 @@ pub(super) async fn settle(
     leak_if_seeded(encryption, dir)
 }
 
-/// Returns the state to check. With `old-sidecar-accepted`, its index is rewound to the sidecar's if the log still
-/// has all later entries.
+/// Returns the state for the guards to check. With `old-sidecar-accepted`, the state's index is rewound to the
+/// sidecar's index if the log still has all later entries.
 fn state_for_guards(encryption: &Encryption, log: &RaftLog, state: &State) -> State {
     let mut guarded = state.clone();
     let sidecar = encryption.path().map(Sidecar::read);
@@ -117,8 +117,8 @@ fn members(log: &RaftLog, initial: &InitialMembers) -> Peers {
         .collect()
 }
 
-/// Queries all other members concurrently and returns the leader's response. A joining node must know which epochs
-/// its ID has used before, so it retries until a leader responds.
+/// Queries all other members concurrently and returns the leader's response. A joining node must know which epochs were
+/// previously used under its ID, so it retries until a leader responds.
 async fn request(own: u64, members: &Peers, is_joining: bool) -> RegistryResponse {
     loop {
         let mut queries = tokio::task::JoinSet::new();
@@ -171,7 +171,7 @@ async fn query_member(own: u64, address: String) -> RegistryResponse {
     }
 }
 
-/// Refuses to start in the cases that only seeded bugs reject.
+/// Runs the additional startup checks that seeded bugs introduce.
 fn seeded_startup_checks(
     log: &RaftLog,
     inputs: &GuardInputs<'_>,

@@ -112,7 +112,7 @@ fn several_groups(flags: &Flags) -> Result<Vec<InitialMembers>, String> {
     (DEFAULT_GROUP..).zip(own).map(group).collect()
 }
 
-/// Creates the directory of a group. A node with a single group uses its own data directory.
+/// Creates the directory of a group. If the node has only one group, that group uses the node's data directory itself.
 pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> {
     let mut dir = fsm::node_dir(Path::new(&flags.raft_data_dir), &flags.raft_id);
     if flags.raft_groups.contains(',') {
@@ -142,8 +142,9 @@ pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> 
     Ok(dir)
 }
 
-/// Returns true if an entry after the snapshot may change keys, which includes every encrypted entry. The guards
-/// compare the sidecar with the last such entry that was applied, and only the state records that.
+/// Returns true if any entry after the snapshot may change the keys. Every encrypted entry is assumed to do so. The
+/// guards compare the sidecar with the last applied entry of this kind, and only the state records which entry that
+/// was.
 fn guards_need_state(log: &RaftLog) -> bool {
     /// The first bytes of payloads that may change keys: encrypted entries, bootstraps, rotations and cutovers.
     const TURNS: [u8; 3] = [0x01, 0x04, 0x05];
@@ -158,7 +159,8 @@ fn guards_need_state(log: &RaftLog) -> bool {
         .map_or(last >= first, |entries| entries.iter().any(turns))
 }
 
-/// Opens the log and the state and makes them consistent. The flag is true if this bootstraps a new cluster.
+/// Opens the log and the state and makes them consistent. The returned boolean is true if this bootstraps a new
+/// cluster.
 pub(super) fn open(
     dir: &Path,
     initial: &InitialMembers,

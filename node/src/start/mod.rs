@@ -38,7 +38,7 @@ const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
 /// The capacity of the consensus thread's inbox. Further inputs are rejected or dropped.
 const INBOX: usize = 16_384;
 
-/// The reason why a node failed to start or stopped.
+/// The reason why a node stopped or failed to start.
 #[derive(Debug, Error)]
 pub enum StartError {
     /// The combination of flags is invalid.
@@ -71,7 +71,7 @@ pub enum StartError {
     /// The KEK file is unusable.
     #[error(transparent)]
     Kek(#[from] KekError),
-    /// A startup guard refused to start the node, or its condition was detected after startup.
+    /// A startup guard prevented the node from starting, or a guard's condition was detected after startup.
     #[error("{0}")]
     Guard(String),
     /// The sidecar could not be written.

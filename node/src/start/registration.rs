@@ -1,5 +1,5 @@
-//! Keeps this process registered as a writer for every active key: at startup, after a rotation and after joining.
-//! The process does not encrypt with a key until it is registered.
+//! Keeps this process registered as a writer for every active key. Registration happens at startup, after a rotation
+//! and after joining. The process does not encrypt with a key until it is registered for that key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Registers this process for every new key as long as the node runs. Returns only if the registry shows a condition
-/// that a startup guard would have rejected.
+/// that would have failed a startup guard.
 pub(super) async fn keep(node: Node, encryption: Arc<Encryption>) -> StartError {
     loop {
         let status = node.status();
@@ -82,7 +82,7 @@ fn skips_registration(node: &Node, encryption: &Encryption, missing: &[(u32, u16
     true
 }
 
-/// Returns true for a rejection that no retry can change.
+/// Returns true if a rejection is permanent, so that retrying is pointless.
 fn is_final(status: &Status) -> bool {
     let text = status.message();
     text.contains("ErrLocalEpochRollback") || text.contains("ErrNodeIDCollision")

@@ -1,6 +1,6 @@
 //! Implements `--encryption-rotate-on-startup` (6F), which is best effort. A leader rotates both keys once before it
-//! opens its client listeners. A follower rotates only if it becomes the leader before its next restart. The request
-//! may expire without any effect.
+//! opens its client listeners. A follower rotates only if it becomes the leader before its next restart, so the
+//! rotation may never happen.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl StartupRotation {
         let dek = rand::random::<[u8; 32]>().into();
         let kek = self.encryption.kek().ok_or("no KEK")?;
         let wrapped = kek.wrap(&dek).map_err(|error| error.to_string())?;
-        // Use the same ID for all attempts, so that a retry after an unknown outcome is the same rotation.
+        // Use the same ID for all attempts, so that a retry after an unknown outcome does not cause a second rotation.
         let known = self.fsm.keys();
         let id = std::iter::repeat_with(rand::random::<u32>)
             .find(|id| *id != 0 && known.key(*id).is_none())

@@ -39,7 +39,7 @@ pub(super) async fn in_time<T>(sending: impl Future<Output = T>) -> Option<T> {
     sent.ok()
 }
 
-/// Returns the file to send as the snapshot for `index`, given the correct file `right`.
+/// Returns the file to send as the snapshot for `index`. `right` is the file that would be sent without bugs.
 pub(super) async fn snapshot_file(to: u64, index: u64, right: File) -> File {
     if !bugs::on(Bug::SnapshotSentAgain) {
         return right;

@@ -123,7 +123,7 @@ impl Drop for Reader {
 }
 
 impl Reading {
-    /// Asserts that the wall clock was ahead by between `least` and `most` nanoseconds.
+    /// Asserts that the wall clock was at least `least` and at most `most` nanoseconds ahead.
     #[track_caller]
     pub fn assert_ahead(&self, least: i64, most: i64) {
         let [before, after] = self.wall_between;

@@ -69,7 +69,7 @@ fn wall_clock_drifts_jumps_and_swings() {
     let [before, after] = reading.monotonic_between;
     reading.assert_ahead(-(after - started) / 2 - 1, -(before - changed) / 2);
 
-    // Check the first three periods. The swing is negative in the second.
+    // Check the first three periods. The swing is negative in the second period.
     let leaps = ClockChange {
         jump: 5 * SECOND,
         swing: SECOND,

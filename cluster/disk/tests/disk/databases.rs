@@ -1,5 +1,5 @@
-//! Checks that databases that are known to be durable are durable on this disk too. A process commits until it is
-//! killed, the power is cut, and every acknowledged commit must survive.
+//! Checks that databases with proven durability are also durable on this disk. A process commits transactions until it
+//! is killed, and then the power is cut. Every acknowledged commit must survive.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -19,7 +19,7 @@ fn kill_after(mut program: Command, lines: usize) -> u64 {
     let output = BufReader::new(child.stdout.take().unwrap());
     let mut last = 0;
     for line in output.lines().map_while(Result::ok) {
-        // The last line may be truncated within or before its number.
+        // The last line may be cut off before or in the middle of its number.
         if let Some(Ok(number)) = line.strip_prefix("committed ").map(str::parse) {
             last = last.max(number);
             if last as usize >= lines {

@@ -1,5 +1,5 @@
-//! Tests of the file usage that a disk must support, such as mmap, direct I/O, sparse files and renames over open
-//! files.
+//! Tests of the file access patterns that a disk must support, such as mmap, direct I/O, sparse files and renames over
+//! open files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};

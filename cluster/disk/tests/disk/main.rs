@@ -50,7 +50,7 @@ impl Bench {
     }
 
     fn on(dir: &Path, watcher: Arc<dyn Watcher>) -> Self {
-        // This needs privileges. Without them, a killed test leaves a stale mount.
+        // Creating a mount namespace requires privileges. Without one, a killed test leaves a stale mount.
         let _ = own_mounts();
         let work = tempfile::tempdir_in(dir).unwrap();
         let (files, at) = (work.path().join("files"), work.path().join("at"));

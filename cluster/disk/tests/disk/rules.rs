@@ -12,7 +12,7 @@ use super::Bench;
 const PAGE: usize = 4096;
 /// The minimum number of power losses needed to conclude that no other state occurs.
 const ROUNDS: u64 = 15;
-/// The maximum number of power losses to wait for every state, including rare ones.
+/// The maximum number of power losses to simulate while waiting for every expected state to occur, including rare ones.
 const ROUNDS_MAX: u64 = 500;
 
 fn sync(path: &Path) {
@@ -38,8 +38,8 @@ fn pages(path: &Path) -> String {
     content.chunks(PAGE).map(page_char).collect()
 }
 
-/// Yields the states after repeated power losses. Before each, `work` runs in a new directory in which the file `a`
-/// has four durable pages of `A`.
+/// Yields the states after repeated power losses. Before each power loss, `work` runs in a new directory that contains
+/// a file `a` with four durable pages of `A`.
 fn losses(
     file_system: FileSystem,
     work: impl Fn(&Path),

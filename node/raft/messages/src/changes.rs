@@ -76,8 +76,8 @@ impl ConfChangeI for ConfChangeV2 {
 }
 
 impl ConfChangeV2 {
-    /// Returns `Some(auto_leave)` if the change enters joint consensus, where `auto_leave` is true if the cluster
-    /// leaves it automatically.
+    /// Returns `Some(auto_leave)` if the change enters joint consensus. `auto_leave` is true if the cluster then leaves
+    /// joint consensus automatically.
     #[must_use]
     pub fn enter_joint(&self) -> Option<bool> {
         match self.transition() {
@@ -87,7 +87,7 @@ impl ConfChangeV2 {
         }
     }
 
-    /// Returns true if the change leaves joint consensus, which means that it is empty and requests no transition.
+    /// Returns true if the change leaves joint consensus. Such a change is empty and requests no transition.
     #[must_use]
     pub fn leave_joint(&self) -> bool {
         self.transition() == ConfChangeTransition::Auto && self.changes.is_empty()

@@ -1,4 +1,4 @@
-//! Validation of request arguments. As in elastickv, it runs before the arguments are used.
+//! Validation of request arguments. As in elastickv, arguments are validated before they are used.
 
 use std::collections::BTreeMap;
 

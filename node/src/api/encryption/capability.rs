@@ -34,7 +34,7 @@ pub(super) fn report(encryption: &Encryption) -> CapabilityReport {
     report
 }
 
-/// Extracts the release from a build name, if it is a build of this store.
+/// Extracts the release from a build name, provided that the name identifies a build of this store.
 fn release_of(build: &str) -> Option<Release> {
     let (name, release) = build.rsplit_once('-')?;
     name.starts_with("keyquake-").then_some(())?;

@@ -1,4 +1,4 @@
-//! elastickv's EncryptionAdmin service. Any node serves queries. Mutating requests are validated here and on the
+//! elastickv's EncryptionAdmin service. Any node can serve queries. Mutating requests are validated here and on the
 //! consensus thread before they are proposed.
 //!
 //! The checks run in the same order as in elastickv: leadership, whether this node may propose, the arguments, and
@@ -73,7 +73,7 @@ impl EncryptionService {
         })
     }
 
-    /// Checks that this node is the leader and that a majority confirms it.
+    /// Checks that this node is the leader and that a majority confirms its leadership.
     async fn require_leader(&self) -> Result<(), Status> {
         if !self.node.status().is_leader() {
             return Err(self.not_leader());

@@ -80,8 +80,9 @@ impl Executor {
         }
     }
 
-    /// Evaluates the command against the current state and proposes the resulting writes, ignoring that other
-    /// commands may be applied in between. Returns `None` unless the writes are at most `most_writes` plain values.
+    /// Evaluates the command against the current state and proposes the resulting writes, even though other commands
+    /// may be applied in between. Returns `None` unless the command writes only plain values, and at most `most_writes`
+    /// of them.
     async fn propose_outcome(
         &self,
         command: &Command,
@@ -92,7 +93,7 @@ impl Executor {
     }
 
     /// For `conditions-on-old-state`: evaluates a conditional string write against the state as of this leader's
-    /// election. Applies only if the reply differs from the reply for the current state.
+    /// election. The bug takes effect only if the current state would produce a different reply.
     async fn decide_by_old_state(&self, command: &Command) -> Result<Option<Executed>, LocalError> {
         let foreseen = self.fsm.dry_run_at_election(command);
         let Some((reply, writes)) = foreseen.map_err(super::ExecuteError::from)? else {

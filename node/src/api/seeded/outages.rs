@@ -9,7 +9,7 @@ use crate::clock;
 
 /// How long a key change blocks commands. This is longer than the recovery bound of 5 s.
 const BLOCKS_FOR: Duration = Duration::from_secs(7);
-/// The clock error above which `clock-jump-stops-service` rejects commands.
+/// The threshold for `clock-jump-stops-service`, which rejects commands if the clock is off by more than this.
 const JUMP_MS: u64 = 1_000;
 
 /// The number of calls that currently block commands.
@@ -17,11 +17,11 @@ static BLOCKING_CALLS: AtomicU32 = AtomicU32::new(0);
 /// The monotonic time and the wall-clock time of the first command.
 static FIRST_COMMAND: OnceLock<(Instant, u64)> = OnceLock::new();
 
-/// Blocks all commands for some seconds if this bug is enabled.
+/// Blocks all commands for a few seconds if the given bug is enabled.
 pub(in crate::api) async fn block_commands(bug: Bug) {
     if bugs::acts(bug) {
         BLOCKING_CALLS.fetch_add(1, Ordering::Relaxed);
-        // A separate task releases the block even if the caller cancels its request.
+        // Release the block from a separate task, so that it is released even if the caller cancels its request.
         let release = tokio::spawn(async {
             tokio::time::sleep(BLOCKS_FOR).await;
             BLOCKING_CALLS.fetch_sub(1, Ordering::Relaxed);
@@ -30,7 +30,7 @@ pub(in crate::api) async fn block_commands(bug: Bug) {
     }
 }
 
-/// Returns whether one of these bugs rejects commands now.
+/// Returns whether any bug in this module is currently rejecting commands.
 pub(super) fn rejects_commands() -> bool {
     BLOCKING_CALLS.load(Ordering::Relaxed) > 0
         || (bugs::on(Bug::ClockJumpStopsService)

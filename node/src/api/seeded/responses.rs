@@ -34,8 +34,8 @@ impl Executor {
         }
     }
 
-    /// For `lost-answer-repeated`: returns true if a command that was sent in `term` and had this outcome should be
-    /// resent.
+    /// For `lost-answer-repeated`: returns true if a command should be resent, given the term in which it was sent and
+    /// its outcome.
     pub(in crate::api) fn repeats(&self, term: u64, outcome: &ExecuteResult) -> bool {
         matches!(outcome, Err(ExecuteError::Call { is_reset: true, .. }))
             && self.node.status().term == term

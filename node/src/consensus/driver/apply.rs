@@ -1,5 +1,5 @@
-//! Applies committed entries in order. An entry that this release cannot apply halts the node with its applied index
-//! below that entry, so a restart hits the same entry again.
+//! Applies committed entries in order. If this release cannot apply an entry, the node halts without advancing its
+//! applied index to that entry, so it hits the same entry again after a restart.
 
 use std::time::{Duration, Instant};
 
@@ -22,8 +22,8 @@ pub(super) const APPLY_TIME_SLICE: Duration = Duration::from_millis(20);
 #[derive(PartialEq, Eq)]
 enum EntryOutcome {
     Applied,
-    /// This entry and all later ones must wait, either because this process is missing the keys for its values, or
-    /// because it is a membership change and the leader is writing to its log.
+    /// This entry and all later ones must wait. Either this process does not have the encryption keys for the entry's
+    /// values, or the entry is a membership change and the leader is still writing to its log.
     Waits,
 }
 

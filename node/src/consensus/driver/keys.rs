@@ -1,8 +1,8 @@
-//! Proposes encryption entries on the leader, one at a time and validated against the state at the end of the log.
-//! Also implements the phase-2 barrier.
+//! Proposes encryption entries on the leader, one at a time. Each entry is validated against the state as of the end of
+//! the log. Also implements the phase-2 barrier.
 //!
-//! A leader applies its backlog before it proposes anything. The only exception is its own registration, because it
-//! cannot encrypt the values in the backlog until that is committed.
+//! A leader applies its backlog before it proposes anything. The only exception is its own registration, because the
+//! leader cannot encrypt the values in the backlog until its registration is committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ use crate::wire::Command;
 
 /// How long to wait for in-flight proposals to drain before the barrier is lifted.
 const DRAIN: Duration = Duration::from_secs(3);
-/// The maximum number of user proposals held while a barrier is up or a new leader applies its backlog.
+/// The maximum number of user proposals to hold back while a barrier is active or a new leader is applying its backlog.
 const HELD_MAX: usize = 16_384;
 /// How long a leader with the bug `leader-hesitates` blocks writes.
 const HESITATES: Duration = Duration::from_secs(60);
@@ -44,8 +44,8 @@ pub(super) struct Keys {
     elected: Option<Instant>,
     /// Whether user proposals are being held because of a cutover.
     after_cutover: bool,
-    /// Whether this process has been requested to register itself. Requests are coalesced per loop iteration, because
-    /// each one scans the unapplied tail of the log and they pile up on a busy host.
+    /// Whether this process has been asked to register itself. Requests are coalesced per loop iteration, because they
+    /// pile up on a busy host and each one requires a scan of the unapplied tail of the log.
     pub(super) registers: bool,
 }
 
@@ -56,14 +56,14 @@ impl Keys {
     }
 }
 
-/// The phase-2 barrier while in-flight proposals drain.
+/// The state of the phase-2 barrier while it waits for in-flight proposals to drain.
 struct Barrier {
     entry: KeyEntry,
     responder: Responder<KeysApplied>,
     deadline: Instant,
 }
 
-/// The state at the end of the log.
+/// The state as it will be once the entire log is applied.
 struct Preview {
     state: State,
     /// Registry rows from entries that are not yet applied, with the index of each entry.
@@ -197,8 +197,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Proposes an encryption entry. Returns the response channel if the entry must wait until this process is
-    /// registered for the Raft key.
+    /// Proposes an encryption entry. If the entry must wait until this process is registered for the Raft key, returns
+    /// the response channel instead.
     fn propose_keys(
         &mut self,
         preview: &Preview,
@@ -255,8 +255,8 @@ impl Driver {
         }
     }
 
-    /// Registers the leader as a writer. This happens before it has applied its log, because it may only encrypt
-    /// entries that come after its own registry row.
+    /// Registers the leader as a writer. This happens before the leader has applied its log, because it may only
+    /// encrypt entries that come after its own registry row.
     pub(super) fn register_self(&mut self) -> Result<(), EngineError> {
         if !std::mem::take(&mut self.keys.registers) || !self.is_leader() {
             return Ok(());
@@ -305,7 +305,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns the state at the end of the log, or the index of an entry that cannot be applied and the reason.
+    /// Returns the state as of the end of the log. If an entry cannot be applied, returns its index and the reason
+    /// instead.
     fn preview(&mut self) -> Result<Result<Preview, (u64, String)>, EngineError> {
         let mut preview = Preview {
             state: (*self.fsm.keys()).clone(),

@@ -1,5 +1,5 @@
-//! Membership changes. The leader validates each change before proposing it. A change is persisted with its index
-//! before its entry counts as applied, so that a restart neither loses nor repeats it.
+//! Membership changes. The leader validates each change before proposing it. Each change is persisted along with its
+//! log index before the entry is marked as applied, so that a restart neither loses nor repeats the change.
 
 use std::sync::Arc;
 
@@ -155,8 +155,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns false while the leader is writing to its log. raft-rs records that write in the leader's own progress,
-    /// which no longer exists once the leader has removed itself.
+    /// Returns false while the leader is writing to its log. When that write completes, raft-rs updates the leader's
+    /// own progress record, which no longer exists if the leader has removed itself in the meantime.
     pub(super) fn may_change_members(&self) -> bool {
         !(self.is_persisting && self.is_leader())
     }
@@ -168,7 +168,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Applies membership changes that are queued after an entry that is waiting for this process to register.
+    /// Applies queued membership changes early if an earlier entry is blocked until this process registers.
     /// Registration needs a leader, and raft-rs does not let a node campaign while it has an unapplied membership
     /// change.
     pub(super) fn change_members_ahead(&mut self) -> Result<(), EngineError> {
@@ -232,7 +232,7 @@ impl Driver {
             peers,
         })?;
         self.membership = Arc::new(self.node.store().membership().clone());
-        // A removed member may still have to learn of its removal from this leader.
+        // Keep a removed member reachable, because this leader may still have to notify it of its removal.
         let mut reachable = self.membership.peers.clone();
         if removal && let Some(peer) = &context.peer {
             let address = peer.address.clone();

@@ -44,10 +44,10 @@ const MESSAGE_BYTES: u64 = 1 << 20;
 const INFLIGHT_MESSAGES: usize = 1_024;
 /// The maximum number of inputs handled per log sync. This bounds the latency of the first input in a batch.
 const GROUP: usize = 4_096;
-/// The maximum number of ticks to catch up after a pause, so that a process that was stopped hears from its peers
-/// before it starts an election.
+/// The maximum number of missed ticks to process after a pause. The limit gives a resumed process time to hear from its
+/// peers before it starts an election.
 const MAX_CATCH_UP_TICKS: u32 = 3;
-/// How often the first member of a new cluster campaigns until there is a leader.
+/// The interval at which the first member of a new cluster campaigns until a leader is elected.
 const FIRST_CAMPAIGN: Duration = Duration::from_millis(30);
 
 /// The inputs needed to create the consensus thread.
@@ -114,7 +114,7 @@ impl Driver {
     /// Fails on a disk error, or if raft-rs rejects the log.
     pub fn new(mut setup: DriverSetup) -> Result<Self, EngineError> {
         let applied = setup.fsm.applied()?;
-        // Applied entries are known to be committed. Any higher commit index is learned again from the leader,
+        // Applied entries are known to be committed. Discard any higher commit index and relearn it from the leader,
         // because a node that exited before applying a membership change must still be able to campaign.
         setup.log.set_commit(applied);
         let config = Config {
@@ -221,8 +221,8 @@ impl Driver {
         }
     }
 
-    /// Returns how many upcoming ticks only advance counters, so that the thread can sleep through them. Returns 0 if
-    /// anything else is waiting on a timer.
+    /// Returns the number of upcoming ticks that would do nothing but advance counters. The thread can sleep through
+    /// these ticks. Returns 0 if anything else is waiting on a timer.
     fn idle_ticks(&self) -> u32 {
         let waits = self.first_campaign.is_some()
             || self.transfer.is_some()
@@ -239,14 +239,14 @@ impl Driver {
             (raft.heartbeat_timeout() - raft.heartbeat_elapsed())
                 .min(election(raft.election_timeout()))
         } else {
-            // Sleep for at most one heartbeat interval, so that a process that was stopped in the meantime hears from
-            // its peers before it starts an election.
+            // Sleep for at most one heartbeat interval. If the process is paused during the sleep, this gives it time
+            // to hear from its peers before it starts an election.
             election(raft.randomized_election_timeout()).min(HEARTBEAT_TICKS)
         };
         next.saturating_sub(1) as u32
     }
 
-    /// Does all the work that the latest inputs caused.
+    /// Performs all work triggered by the most recent inputs.
     fn settle(&mut self) -> Result<(), EngineError> {
         let now = Instant::now();
         self.campaign_first(now)?;
@@ -323,7 +323,7 @@ impl Driver {
         if message.get_msg_type() == MessageType::MsgHeartbeat {
             self.seeded.heartbeat(message.commit);
         }
-        // raft-rs rejects messages from non-members, which needs no handling.
+        // raft-rs rejects messages from non-members. These errors need no handling.
         if let Err(error) = self.node.step(message) {
             tracing::debug!("raft message refused: {error}");
         }
@@ -378,7 +378,7 @@ impl Driver {
             return Ok(());
         }
         if self.leads.is_some() {
-            // Let committed proposals get their real response first.
+            // Respond to committed proposals with their actual result before failing the rest.
             if self.node.has_ready() {
                 self.handle_ready()?;
             }
@@ -477,8 +477,8 @@ impl Driver {
             last_contact: self.last_contact,
             halted: self.halted,
         };
-        // No task waits for an index to change, and waking every task for each new index would cost more than the
-        // step itself.
+        // Do not wake tasks for index changes. No task waits for them, and waking every task for each new index would
+        // cost more than the step itself.
         self.status.send_if_modified(|status| {
             let should_wake = next.wakes(status);
             *status = Arc::new(next);

@@ -1,8 +1,8 @@
 //! Processes a raft-rs `Ready`: persists it with a single sync, sends messages and applies entries.
 //!
-//! The leader's appends are sent first, because they may run concurrently with its own sync. Next, committed entries
-//! are applied, all of which are already synced locally. Then the log is synced, followed by everything that depends
-//! on the sync.
+//! The leader's append messages are sent first, because replication may run concurrently with the leader's own sync.
+//! Next, committed entries are applied, all of which are already synced locally. Finally, the log is synced, and the
+//! work that depends on the sync is performed.
 
 use std::sync::Arc;
 
@@ -95,7 +95,7 @@ impl Driver {
                 let index = message.get_snapshot().get_metadata().index;
                 let origin = Origin {
                     peers: self.membership.peers.clone(),
-                    // Changes after the snapshot reach the receiver as log entries.
+                    // Membership changes made after the snapshot reach the receiver as log entries.
                     configuration_index: self.membership.index.min(index),
                 };
                 self.outbox.send_snapshot(message, origin);

@@ -16,7 +16,7 @@ pub(super) struct Snapshots {
     every: u64,
     reports: SyncSender<Input>,
     writing: bool,
-    /// Set when a member is added, because it can only start from a snapshot that includes it.
+    /// Set when a member is added, because the new member can only start from a snapshot that lists it as a member.
     pub(super) forced: bool,
 }
 
@@ -39,7 +39,7 @@ impl Driver {
         }
         let since_snapshot = self.applied - snapshot_index;
         let due = since_snapshot >= self.snapshots.every || self.snapshots.forced;
-        // After a restart the stored membership may be ahead of what is applied.
+        // After a restart, the stored membership may be ahead of the applied index.
         let members_ahead = self.membership.index > self.applied;
         if !due || since_snapshot == 0 || self.snapshots.writing || members_ahead {
             return Ok(());
@@ -56,7 +56,7 @@ impl Driver {
         let (fsm, snapshot) = (self.fsm.clone(), self.fsm.snapshot());
         let reports = self.snapshots.reports.clone();
         thread::spawn(move || {
-            // Sync the state too, because after a restart it must be at or past the snapshot.
+            // Sync the state too, because after a restart it must be at least as recent as the snapshot.
             let outcome = fsm
                 .write_snapshot(&snapshot, metadata.index)
                 .and_then(|()| {

@@ -7,8 +7,8 @@ use crate::consensus::RequestRejection;
 use crate::consensus::handle::Responder;
 use crate::peers;
 
-/// The timeout for a transfer. raft-rs aborts a transfer after one election timeout, and the new leader then needs
-/// time to appear.
+/// The timeout for a transfer. raft-rs aborts a transfer after one election timeout, and it then takes additional time
+/// for the new leader to become known.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 /// A requested leadership transfer.
@@ -16,7 +16,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_millis(2_000);
 pub struct TransferRequest {
     /// The name and address of the new leader. `None` selects the most up-to-date member.
     pub target: Option<(String, String)>,
-    /// Whether the target may lag by at most `max_lag` entries.
+    /// Whether to enforce the `max_lag` limit on the target.
     pub gated: bool,
     /// The maximum number of entries by which the target may lag.
     pub max_lag: u64,

@@ -12,13 +12,13 @@ use crate::consensus::RaftLog;
 const RESTS_FOR: Duration = Duration::from_secs(10);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
-/// How long `slow-failover` delays an election: more than the recovery bound, and less than twice as much.
+/// How long `slow-failover` delays an election. The delay is between one and two times the recovery bound.
 const FAILOVER_DELAY: Duration = Duration::from_millis(6_500);
 
 /// What a node remembers of earlier elections.
 #[derive(Default)]
 pub(super) struct LastElection {
-    /// The term and time of the last election, other than the first.
+    /// The term and time of the most recent election. The cluster's first election is not recorded.
     election: Option<(u64, Instant)>,
     /// The last known leader, and when the node last followed it.
     leader: Option<(u64, Instant)>,

@@ -23,7 +23,7 @@ impl Seeded {
             self.removals.push(change.clone());
             node.raft.prs().conf().to_conf_state()
         } else {
-            // A member that is added again has a new log, so apply its deferred removal first.
+            // A re-added member starts with a new log, so apply its deferred removal first.
             for removal in self
                 .removals
                 .extract_if(.., |removal| removal.node_id == id)

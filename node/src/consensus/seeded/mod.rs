@@ -36,7 +36,8 @@ pub(super) struct Seeded {
     last_election: LastElection,
     /// For `snapshot-stops-writes`: when this node last started writing a snapshot file.
     snapshot_started_at: Option<Instant>,
-    /// For `leader-keeps-raft-key`: a term in which this node was the leader, and the key used for its first command.
+    /// For `leader-keeps-raft-key`: a term in which this node was the leader, and the key that encrypted the first
+    /// command of that term.
     first_raft_key: Option<(u64, u32)>,
     /// For `removed-member-counts`: removals that have not been applied to the quorum configuration.
     removals: Vec<ConfChange>,
@@ -59,12 +60,12 @@ impl Seeded {
         }
     }
 
-    /// Records the leader, for the bugs in elections.
+    /// Records the current leader for the election bugs.
     pub(super) fn note_leader(&mut self, node: &RawNode<RaftLog>) {
         self.last_election.note(node);
     }
 
-    /// Returns whether a bug in elections drops an incoming or outgoing message.
+    /// Returns whether an election bug drops an incoming or outgoing message.
     pub(super) fn drops(&self, message: &Message) -> bool {
         self.last_election.drops(message)
     }
@@ -136,8 +137,8 @@ impl Seeded {
         }
     }
 
-    /// For `lost-write`: raises the read index so that reads on the same leader see the writes it acknowledged. The
-    /// bug then appears as lost writes rather than stale reads.
+    /// For `lost-write`: raises the read index so that reads on this leader see the writes that it has acknowledged.
+    /// The bug then shows up as lost writes rather than stale reads.
     pub(super) fn read_index(&self, index: u64, node: &RawNode<RaftLog>) -> u64 {
         if self.lost_write {
             index.max(node.raft.raft_log.last_index())
@@ -157,7 +158,7 @@ impl Seeded {
         self.flush_at = None;
     }
 
-    /// For `double-apply`: returns the entries that this new leader did not know were committed.
+    /// For `double-apply`: returns the entries that this new leader did not know to be committed.
     pub(super) fn elected(&self, node: &RawNode<RaftLog>) -> Result<Vec<Entry>, EngineError> {
         let log = &node.raft.raft_log;
         let first = (self.heartbeat_commit + 1).max(log.first_index());

@@ -12,7 +12,7 @@ use crate::consensus::RaftLog;
 const LAG_MAX: u64 = 500;
 /// How long `snapshot-stops-writes` blocks writes.
 const STOPS_FOR: Duration = Duration::from_secs(1);
-/// The time that a new leader gets to learn the progress of its members.
+/// The grace period in which a new leader learns the replication progress of the other members.
 const LEARNS_FOR: Duration = Duration::from_secs(1);
 
 impl Seeded {
@@ -21,7 +21,7 @@ impl Seeded {
         self.snapshot_started_at = Some(Instant::now());
     }
 
-    /// Returns true if a leader that was elected at `elected` blocks writes.
+    /// Returns true if a seeded bug makes the leader block writes. `elected` is the time of its election.
     pub(in crate::consensus) fn stops_writes(
         &self,
         node: &RawNode<RaftLog>,

@@ -55,8 +55,8 @@ pub(super) fn drop_old_keys(next: &mut Sidecar) {
     }
 }
 
-/// Returns true if the check of a proposer's registered epoch is skipped. Otherwise these bugs would block all
-/// further rotations in their cluster.
+/// Returns true if an enabled bug skips the check of a proposer's registered epoch. The check would otherwise block all
+/// further rotations in a cluster that has one of these bugs.
 pub(super) fn trusts_proposers() -> bool {
     let trusting = [
         Bug::SealsUnregistered,
@@ -66,7 +66,7 @@ pub(super) fn trusts_proposers() -> bool {
     trusting.into_iter().any(bugs::on)
 }
 
-/// For `old-key-returns`: returns the state in which an existing key is active again.
+/// For `old-key-returns`: returns a state in which the given existing key is reactivated.
 pub(super) fn put_back(state: &State, key: &KnownKey) -> Option<State> {
     if !bugs::on(Bug::OldKeyReturns) || state.active.of(key.purpose) == key.id {
         return None;
@@ -101,8 +101,8 @@ pub(super) fn change_sidecar(path: &Path, release: Release) {
     }
 }
 
-/// Returns true if startup checks the sidecar's index. With these bugs, the check would reject the sidecars that they
-/// produce.
+/// Returns true if startup should check the sidecar's index. The check is skipped for bugs that produce sidecars that
+/// it would reject.
 pub(super) fn checks_sidecar_index() -> bool {
     let blind = [
         Bug::GuardRepairs,
@@ -173,7 +173,8 @@ pub(super) fn storage_cipher(keys: &Keys, key_id: u32) -> Option<&(Purpose, Aes2
     keys.get(&key_id)
 }
 
-/// Tries all keys after a failed decryption, because `wrong-key-id` must be able to read its own writes.
+/// Tries all keys after a failed decryption, because a node with the bug `wrong-key-id` must still be able to read its
+/// own writes.
 pub(super) fn open_under_any(
     keys: &Keys,
     sealed: &[u8],

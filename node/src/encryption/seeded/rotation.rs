@@ -8,15 +8,15 @@ use std::time::Duration;
 use super::{Keys, Purpose};
 use crate::bugs::{self, Bug};
 
-/// The size in bytes from which `large-values-keep-key` treats a value as large.
+/// The minimum size in bytes of a value that `large-values-keep-key` treats as large.
 const LARGE: usize = 4 << 10;
 /// The size of the encryption buffer of `large-values-mixed`.
 const BUFFER: usize = 64 << 10;
 /// The delay that `rotation-slows-sealing` adds for each older key.
 const UNWRAPS_FOR: Duration = Duration::from_millis(3);
-/// The number of bytes after the list name in the key of a list's length row (the timestamp).
+/// The length of the suffix (a timestamp) that follows the list name in the key of a list's length row.
 const LENGTH_SUFFIX_BYTES: usize = 8;
-/// The number of bytes after the list name in the key of an item row (the position and the timestamp).
+/// The length of the suffix (a position and a timestamp) that follows the list name in the key of an item row.
 const ITEM_SUFFIX_BYTES: usize = 16;
 
 /// State about previously encrypted values.
@@ -33,7 +33,7 @@ pub(in crate::encryption) struct EarlierValues {
 }
 
 impl EarlierValues {
-    /// Returns the key to encrypt a value with, given the correct key `right`.
+    /// Returns the key to encrypt a value with. `right` is the key that would be used without bugs.
     pub(in crate::encryption) fn key_for(&self, right: u32, row_key: &[u8], body: &[u8]) -> u32 {
         let kept = if bugs::on(Bug::ListsKeepKey)
             && let Some(name) = list_name(row_key)
@@ -57,8 +57,8 @@ impl EarlierValues {
         }
     }
 
-    /// For `snapshot-hides-rotation`: records that a snapshot made `active` the active key while values were being
-    /// encrypted with `before`.
+    /// For `snapshot-hides-rotation`: records that a snapshot activated the key `active` while values were being
+    /// encrypted with the key `before`.
     pub(in crate::encryption) fn hide_rotation(&self, before: Option<u32>, active: u32) {
         if let Some(before) = before
             && before != active

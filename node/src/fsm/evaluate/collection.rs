@@ -7,7 +7,7 @@ use crate::fsm::view::{Member, Value};
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind};
 
-/// A collection that is being read or modified. An empty collection does not exist.
+/// A collection that is being read or modified. An empty collection is the same as a missing key.
 pub(super) struct Collection<'k> {
     key: &'k [u8],
     kind: Kind,

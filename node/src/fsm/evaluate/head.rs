@@ -1,12 +1,12 @@
-//! The head row of a key, which exists as long as the key does and holds its expiry. It contains a string's value, a
-//! list's length, or a collection's type and size.
+//! The head row of a key. This row exists as long as the key does, and stores the key's expiry. It also contains a
+//! string's value, a list's length, or a collection's type and size.
 
 use super::{StepError, WRONG_TYPE};
 use crate::fsm::view::Value;
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::Kind;
 
-/// The head of a key.
+/// The head row of a key.
 pub(super) struct Head {
     pub(super) kind: Kind,
     pub(super) row: Vec<u8>,
@@ -65,7 +65,7 @@ fn malformed() -> FsmError {
     FsmError::Row("store: the head of a list or collection is malformed".to_owned())
 }
 
-/// Removes all rows of a key, even if it has expired, so that a new key with the same name does not find them.
+/// Removes all rows of a key, even if the key has expired, so that a new key with the same name does not inherit them.
 pub(super) fn erase(view: &mut View<'_>, key: &[u8]) -> Result<(), FsmError> {
     view.remove(rows::redis_string(key));
     if let Some(head) = view.value(&rows::list_length(key))? {

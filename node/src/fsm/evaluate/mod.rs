@@ -26,7 +26,7 @@ const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 const OVERFLOW: &str = "ERR increment or decrement would overflow";
 const INVALID: &str = "ERR invalid request";
 
-/// The reason why a step produced no regular reply. A rejection holds the complete error text.
+/// The reason why a step produced no regular reply. A rejection contains the complete error message.
 enum StepError {
     Refused(&'static str),
     /// A transaction holds a lock on one of the keys.

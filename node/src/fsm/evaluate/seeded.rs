@@ -10,7 +10,8 @@ pub(super) fn keeps_last_member(kind: Kind, members: u64) -> bool {
     kind == Kind::Set && members == 1 && bugs::on(Bug::LastMemberReturns)
 }
 
-/// For `last-member-returns`: logs the bug's effect if a member is added to an empty set that has a leftover row.
+/// For `last-member-returns`: logs that the bug took effect if a member is added to an empty set that still has a
+/// leftover row.
 pub(super) fn notice_last_member(view: &View<'_>, key: &[u8]) -> Result<(), FsmError> {
     if bugs::on(Bug::LastMemberReturns) && !view.below(&rows::members(key))?.is_empty() {
         bugs::took_effect(Bug::LastMemberReturns);

@@ -84,7 +84,7 @@ fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, Ste
     }
 }
 
-/// Applies one side of a transfer. The replies of both sides add up to the reply of [`transfer`].
+/// Applies one side of a transfer. The sum of the replies for the two sides equals the reply of [`transfer`].
 pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     let old = balance(view, &book.key, book.opening_balance)?;
     let new = match book.pays {
@@ -97,7 +97,8 @@ pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     Ok(integer(book.pays.into()))
 }
 
-/// Like the script, this reads both balances first, so a transfer from an account to itself adds the amount.
+/// Like the original script, this reads both balances before writing either. A transfer from an account to itself
+/// therefore increases its balance by the amount.
 pub(super) fn transfer(view: &mut View<'_>, transfer: &wire::Transfer) -> StepResult {
     let [from, to] = &transfer.keys[..] else {
         return Err(StepError::Refused(super::INVALID));

@@ -1,4 +1,4 @@
-//! A group's side of cross-group transactions: locks, prepared writes and commit decisions.
+//! The participant side of cross-group transactions, which handles locks, prepared writes and commit decisions.
 
 use bytes::Bytes;
 use prost::Message;
@@ -70,7 +70,8 @@ pub(super) fn prepare(view: &mut View<'_>, part: &Part) -> StepResult {
     Ok(replies)
 }
 
-/// Runs the steps of the last group and thereby commits the transaction, unless it has already been aborted.
+/// Runs the steps of the transaction's last group, which commits the transaction. Does not commit a transaction that
+/// has already been aborted.
 pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     let row = rows::decision(part.lock.unwrap_or_default().timestamp);
     let decision = view.get(&row)?;
@@ -90,7 +91,7 @@ pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     Ok(replies)
 }
 
-/// Aborts a transaction unless it is already committed. Replies 1 if it is committed.
+/// Aborts a transaction unless it is already committed. The reply is 1 if it is committed.
 pub(super) fn decide(view: &mut View<'_>, timestamp: u64) -> StepResult {
     let row = rows::decision(timestamp);
     let decision = view.get(&row)?;

@@ -11,7 +11,7 @@ use crate::fsm::view::{DeletedFields, Value};
 use crate::fsm::{Fsm, FsmError, Row, SnapshotError, View, rows};
 use crate::wire::Kind;
 
-/// Only deletions in this many recent entries are resurrected.
+/// Deletions are resurrected only if they happened within this many of the most recent entries.
 const RECENT: u64 = 100;
 
 /// Recently deleted rows, oldest first, and the subset that a new leader still returns.
@@ -66,7 +66,8 @@ impl Fsm {
         Ok(())
     }
 
-    /// For `hash-field-returns`: collects the deleted fields that a leader elected after entry `index` still returns.
+    /// For `hash-field-returns`: collects the deleted fields that the new leader will still return. `index` is the last
+    /// log index at the time of its election.
     pub(super) fn find_deleted_fields(&self, index: u64) {
         if bugs::on(Bug::HashFieldReturns) {
             let mut deleted = self.deleted();

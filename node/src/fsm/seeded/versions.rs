@@ -35,7 +35,7 @@ impl Fsm {
         Ok(())
     }
 
-    /// Returns the version that was current at `time_ms`, which the read sees instead of the latest one.
+    /// Returns the version that was current at `time_ms`. The read sees this version instead of the latest one.
     pub(in crate::fsm) fn version_at(&self, command: &Command, time_ms: u64) -> Writes {
         let user_key = match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => match op {

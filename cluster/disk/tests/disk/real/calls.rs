@@ -185,7 +185,8 @@ impl Executor {
                 // Opening a FIFO would otherwise block until its other end is opened.
                 let flags = flags | libc::O_NONBLOCK;
                 let mut options = OpenOptions::new();
-                // Pass raw flags, because the standard library names some differently and rejects some combinations.
+                // Pass raw flags, because the standard library has different names for some flags and rejects some
+                // combinations.
                 options.read(true).write(true).custom_flags(flags);
                 let file = options.open(path(name))?;
                 let is_file = file.metadata()?.is_file();

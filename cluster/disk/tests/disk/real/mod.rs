@@ -27,7 +27,7 @@ fn duration() -> Duration {
     Duration::from_secs(if is_slow() { 120 } else { 4 })
 }
 
-/// Sequences in which a real file system once left a state that the model did not allow.
+/// Seeds of sequences for which a real file system once left a state that the model did not allow.
 const REGRESSIONS: [u64; 8] = [
     10163, // ext4 does not journal data in reserved blocks,
     20490, // a hole beyond the end of the file,
