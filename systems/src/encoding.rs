@@ -17,7 +17,7 @@ pub(super) fn list(key: Key) -> String {
     format!("kq-a-{key}")
 }
 
-/// Encodes a value for a key as its canary, padded with characters to the value's length.
+/// Encodes a key's value as its canary, padded with extra characters to the length of the value.
 pub(super) fn value(canary: &Canary, key: Key, value: Value) -> Vec<u8> {
     if value == EMPTY_VALUE {
         return Vec::new();
@@ -37,8 +37,8 @@ fn value_of(canary: &Canary, key: Key, bytes: &[u8]) -> Option<Value> {
 
 /// Decodes values that were read, and records bytes that are not a valid value.
 ///
-/// Bytes that the suite never writes to that key become [`CORRUPT_VALUE`], which no workload writes. The checker then
-/// sees a value that was never written, and the note shows the bytes.
+/// Bytes that the suite never writes to that key are decoded as [`CORRUPT_VALUE`], which no workload writes. The
+/// checker then sees a value that was never written, and the operation's note shows the actual bytes.
 pub(super) struct ValueReader<'a> {
     canary: &'a Canary,
     corrupt: Vec<String>,

@@ -101,8 +101,8 @@ pub const TABLE: &[ErrorRow] = &[
     ),
     open("after ambiguous dispatch", "ambiguous-dispatch"),
     open("retry limit exceeded", "retry-limit"),
-    // These are definite only if the node returns them before it proposes. A client can't distinguish that from a
-    // forwarded request, where the error may come after the proposal.
+    // These errors are definite only if the node returns them before it proposes the entry. A client can't distinguish
+    // that case from a forwarded request, where the error may come after the proposal.
     open("leader not found", "no-leader"),
     open("not leader", "not-leader"),
     open("notleader", "not-leader"),
@@ -111,7 +111,7 @@ pub const TABLE: &[ErrorRow] = &[
         "exec read fence spans multiple shard leaders",
         "split-leaders",
     ),
-    // The exhausted pool may be the leader's, if the request was forwarded.
+    // If the request was forwarded, it may be the leader's pool that is exhausted.
     open("busy server overloaded", "overloaded"),
     // Timeouts and connection errors.
     open("deadline exceeded", "deadline"),
@@ -140,7 +140,7 @@ pub const TABLE: &[ErrorRow] = &[
     open("startup rotation has not completed", "rotation-barrier"),
     open("read timestamp has been compacted", "compacted"),
     open("wrongtype", "wrong-type"),
-    // An earlier attempt may have made the last possible increment.
+    // An earlier attempt may have succeeded and incremented the counter to its maximum.
     open("would overflow", "overflow"),
     // The request itself is invalid, so every attempt is rejected before it has any effect.
     definite("value too large", "invalid-request"),
@@ -170,8 +170,8 @@ pub fn classify(text: &str) -> Option<&'static ErrorRow> {
     TABLE.iter().find(|row| text.contains(row.text))
 }
 
-/// The connect timeout. A node that takes longer is unreachable. No operation was sent, so this is a definite
-/// failure, and it is detected sooner than by the operation's own timeout.
+/// The connect timeout. A node that takes longer is considered unreachable. No operation was sent, so this is a
+/// definite failure, and it is detected before the operation's own timeout expires.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the error for a failed attempt to connect.
@@ -194,7 +194,7 @@ pub(super) fn connection_lost(error: &(dyn Error + 'static)) -> ClientError {
     ConnectionLost.with(chain(error))
 }
 
-/// Converts an error that occurred while connecting into the error of the operation that was never sent.
+/// Converts a connection error into the error for the operation, which was never sent.
 pub(super) fn not_connected(error: ClientError) -> ClientError {
     let kind = match error.kind {
         ConnectionRefused => ConnectionRefused,
@@ -212,7 +212,7 @@ pub(super) async fn within<T>(
     response.unwrap_or_else(|_| Err(Timeout.with(format!("no response within {timeout:?}"))))
 }
 
-/// Returns the kind of a gRPC error. Its class is the given one, or else follows from the status code.
+/// Returns the kind of a gRPC error. If `class` is `None`, the class is derived from the status code.
 pub(super) fn status_kind(status: &Status, class: Option<&'static str>) -> ClientErrorKind {
     let class = class.unwrap_or(match status.code() {
         Code::DeadlineExceeded => "deadline",
@@ -258,7 +258,7 @@ pub(super) fn aborted<A>(cause: &str) -> Completion<A> {
 
 /// Returns the outcome of a command whose reply has an unexpected type.
 pub(super) fn unexpected<A>(reply: &BytesFrame, effect: Effect) -> Completion<A> {
-    // Any command can fail, also inside a transaction, so an error is not a malformed response.
+    // Any command can fail, even inside a transaction, so an error reply is not a malformed response.
     let kind = if has_error(reply) {
         Rejected("unexpected")
     } else {
@@ -288,7 +288,7 @@ pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     texts.join(": ")
 }
 
-/// Returns the completion for an error that does not rule out that a write took effect.
+/// Returns the completion for an error after which a write may or may not have taken effect.
 pub(super) fn indeterminate<A>(error: ClientError, effect: Effect) -> Completion<A> {
     match effect {
         Effect::None => Completion::Fail(error),

@@ -14,7 +14,7 @@ const EVERY: Duration = Duration::from_millis(200);
 
 const NONE: u32 = u32::MAX;
 
-/// The maximum number of recorded changes. A cluster with more has no meaningful leader.
+/// The maximum number of leader changes to record. A cluster that exceeds it has no meaningful leader.
 const CHANGES_MAX: usize = 10_000;
 
 /// The leaders so far, each with the time at which it was first seen.
@@ -29,8 +29,8 @@ pub struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    /// Starts polling. Must be called inside a Tokio runtime. `leader` is used until the nodes respond, because
-    /// clients that know no leader connect to an arbitrary node.
+    /// Starts polling. Must be called inside a Tokio runtime. `leader` is used until the nodes respond, because clients
+    /// would otherwise connect to an arbitrary node.
     pub fn start(system: Arc<dyn System>, nodes: Vec<NodeSpec>, leader: Option<u16>) -> Self {
         let last = Arc::new(AtomicU32::new(leader.map_or(NONE, u32::from)));
         let changes = Arc::<Mutex<Changes>>::default();
@@ -41,8 +41,8 @@ impl LeaderWatch {
             async move {
                 loop {
                     let leader = system.leader(&nodes).await;
-                    // Without a leader, clients use a random node. In these stores, it could return a stale value or
-                    // accept a write that is later lost, so keep them on the last known leader.
+                    // Without a leader, clients use a random node. In stores that need a leader, that node could return
+                    // a stale value or accept a write that is later lost, so keep the clients on the last known leader.
                     if leader.is_some() || !needs_leader {
                         last.store(leader.map_or(NONE, u32::from), Ordering::Relaxed);
                     }

@@ -113,7 +113,7 @@ pub enum SystemError {
         system: &'static str,
         program: String,
     },
-    /// Each release of the store is a separate binary, and the user provided none for this release.
+    /// Each release of the store is a separate binary, and the user did not provide one for this release.
     #[error(
         "no {system} binary for release {release} (available: {}): pass --binary {release}=PATH, or --binary PATH \
          for all other releases",
@@ -196,7 +196,8 @@ pub trait System: Send + Sync {
     /// Waits until a node responds on its admin and client ports. It may not know a leader yet.
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError>;
 
-    /// Waits until there is exactly one leader, a majority confirms it and it is serving. Returns its index.
+    /// Waits until there is exactly one leader, which is confirmed by a majority and is serving requests. Returns its
+    /// index.
     async fn serving(&self, nodes: &[NodeSpec], deadline: Instant) -> Result<u16, SystemError>;
 
     /// Returns the current leader as the nodes report it, with the highest term winning. This is fast, because nodes
@@ -210,7 +211,7 @@ pub trait System: Send + Sync {
     /// Returns the operations that the store supports over a protocol.
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
 
-    /// Returns how long after the last fault operations may still fail.
+    /// Returns how long operations may keep failing after the last fault.
     fn recovery_bound(&self) -> Duration;
 
     /// Returns a node's maximum backoff before it reconnects to an unreachable peer.
@@ -218,7 +219,8 @@ pub trait System: Send + Sync {
         Duration::ZERO
     }
 
-    /// Returns how long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    /// Returns how long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong
+    /// clock.
     fn stall_recovery(&self) -> Duration {
         Duration::ZERO
     }
@@ -250,8 +252,8 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the faults or fault families that the store does not promise to survive, each with the reason. With a
-    /// variant, the result also has those that only apply under that variant.
+    /// Returns the faults or fault families that the store does not promise to survive, each with the reason. If a
+    /// variant is given, the result includes the faults that are specific to that variant.
     fn unpromised_faults(&self, _variant: Option<&str>) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
@@ -266,7 +268,8 @@ pub trait System: Send + Sync {
         Release::NEWEST
     }
 
-    /// Returns true if an older release refuses to start on a disk that is past a cutover which it does not support.
+    /// Returns true if an older release refuses to start on a disk that has been through a cutover that the release
+    /// does not support.
     fn refuses_downgrades(&self) -> bool {
         false
     }

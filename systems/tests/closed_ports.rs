@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::Instant;
 
-/// A store whose adapter fails every operation with the text of a closed port.
+/// A store whose adapter fails every operation with "Connection refused".
 const ADAPTER_STORE: &str = r#"
 format = 1
 name = "adapted"
@@ -24,7 +24,7 @@ can = ["read", "write"]
 
 #[derive(Clone, Copy)]
 enum Ports {
-    /// Bound but not listening, so that no other process can take them.
+    /// The ports are bound but not listening, so that no other process can take them.
     Closed,
     /// Served by [`reject_requests`].
     Open,
@@ -61,7 +61,7 @@ async fn readiness_error(store: &str, ports: Ports) -> SystemError {
     }
     loop {
         match system.ready(&node, Instant::now()).await.unwrap_err() {
-            // A busy host can miss the short timeout of a readiness check.
+            // On a busy host, a readiness check can exceed its short timeout.
             SystemError::NotReady { last, .. } if last.kind == Timeout => {}
             error => return error,
         }

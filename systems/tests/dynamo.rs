@@ -28,12 +28,12 @@ fn text(key: u64, value: u64) -> Json {
     json!({"S": canary().text(key, value)})
 }
 
-/// Returns a client of a server that accepts `CreateTable` and sends `response` to every other request.
+/// Returns a client for a mock server that accepts `CreateTable` and sends `response` to all other requests.
 async fn client(response: MockResponse) -> (Box<dyn Client>, Requests) {
     client_of(move |stream, requests| serve(stream, response.clone(), requests)).await
 }
 
-/// Returns a client of a server that handles each connection with `serve`.
+/// Returns a client for a mock server that handles each connection with `serve`.
 async fn client_of<F>(
     serve: impl Fn(TcpStream, Requests) -> F + Send + 'static,
 ) -> (Box<dyn Client>, Requests)
@@ -218,7 +218,7 @@ async fn each_action_sends_one_request() {
             assert_eq!(body["ConsistentRead"], json!(true));
         }
         if operation == "TransactWriteItems" {
-            // Each item appears in only one part.
+            // Each item appears in only one entry of `TransactItems`.
             let parts = body["TransactItems"].as_array().unwrap();
             let new = |at: usize| &parts[at]["Update"]["ExpressionAttributeValues"][":new"]["L"];
             assert_eq!(parts.len(), 2);

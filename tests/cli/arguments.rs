@@ -13,7 +13,7 @@ fn requested_fault_that_is_never_injected_is_inconclusive() {
     assert_eq!(verdict_of(&result, "SELF-NONEMPTY"), "inconclusive");
     let reason = result.to_string();
     assert!(reason.contains("requested but not injected: `pause`"));
-    // The stored run and its plan also record the omission.
+    // The stored run and its plan also record that the fault was not injected.
     assert_eq!(scene.run(&["check", "latest"]).code, 3);
     let plan = scene.run_dir().join("plan.toml");
     let plan = std::fs::read_to_string(plan).expect("a plan");
@@ -116,7 +116,8 @@ fn empty_environment_variable_is_ignored() {
     );
 }
 
-/// Scripts depend on the old names. Clap rejects an unknown option before it reaches `--help`.
+/// Scripts depend on the old option names. `--help` is enough to test them, because clap rejects an unknown option
+/// before it reaches `--help`.
 #[test]
 fn renamed_options_keep_their_old_names_as_hidden_aliases() {
     let scene = Scene::new();

@@ -128,7 +128,7 @@ fn detects_state_replaced_by_an_older_copy() {
     );
 }
 
-/// A registry imports the nonces of an audit only once, and only one process can use it at a time.
+/// Repeating an audit does not import its nonces again, and only one process can use a registry at a time.
 #[test]
 fn nonce_registry_is_idempotent_and_exclusive() {
     let (scene, run) = scene_with(CUTOVERS);

@@ -1,4 +1,5 @@
-//! Invalid input exits with code 2, and a missing host prerequisite with code 4. Neither leaves a run directory.
+//! Invalid input causes exit code 2, and a missing host prerequisite causes exit code 4. Neither leaves a run directory
+//! behind.
 
 use keyquake_test_support::{Scene, run_dirs};
 use std::net::TcpListener;

@@ -4,7 +4,7 @@ use keyquake_test_support::{CommandOutput, Scene};
 use std::path::Path;
 use std::process::Command;
 
-/// Followers always drop writes, regardless of the fault.
+/// With this bug, followers always drop writes, regardless of the fault.
 const PLAN: &str = r#"
 format = 1
 seed = 1

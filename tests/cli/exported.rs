@@ -123,7 +123,7 @@ fn exports_each_register_as_a_knossos_history() {
         let output = scene.run(&["check", &path, "--model", "cas-register"]);
         assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     }
-    // Files that exist are not overwritten.
+    // Existing files are not overwritten.
     let output = scene.run(&[&["check", &file], &export[..]].concat());
     assert!(output.code > 1 && output.stderr.contains("already exists"));
 }

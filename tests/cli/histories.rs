@@ -141,7 +141,7 @@ fn the_history_is_not_overwritten() {
     assert_eq!(output.code, 0, "{}", output.stderr);
 }
 
-/// A finding spells its key as the history does, and gives the line number of each operation.
+/// A finding shows its key exactly as it appears in the history, and gives the line number of each operation.
 #[test]
 fn findings_name_the_key() {
     let scene = Scene::new();
@@ -260,7 +260,7 @@ fn bank_checks_the_total_and_negative_balances() {
     }
 }
 
-/// A finding spells its key as the history does, and one pair of transactions yields only one finding.
+/// A finding shows its key exactly as it appears in the history, and one pair of transactions yields only one finding.
 #[test]
 fn transaction_findings_include_their_key() {
     let scene = Scene::new();

@@ -71,7 +71,7 @@ fn filters_shows_completes_and_deletes_runs() {
         "{shown}"
     );
     let details = on_terminal(&scene, &["report", &id, "--details"]);
-    // Only the details have the operation counts by outcome, and list each finding under its invariant.
+    // Only the `--details` output counts operations by outcome and lists each finding under its invariant.
     for part in ["420 operations (ok 420, fail 0, ", "-  nonlinearizable: "] {
         assert!(details.contains(part), "{part}: {details}");
         assert!(!shown.contains(part), "{part}: {shown}");
@@ -184,7 +184,8 @@ fn filters_shows_completes_and_deletes_runs() {
         "{}",
         refused.stderr
     );
-    // Closing the file is not enough: a child that another test has just forked may share the lock.
+    // Closing the file would not release the lock, because a child process that another test has just forked may share
+    // it.
     going_on.unlock().expect("the lock is released");
     let dry = scene.run(&["delete", &id, "--with-findings", "--dry-run"]);
     assert!(

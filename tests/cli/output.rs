@@ -1,4 +1,4 @@
-//! Output that cannot be written is an error, and text from a store or a file name cannot control the terminal.
+//! Failing to write output is an error, and text from a store or a file name cannot inject terminal control sequences.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use keyquake_test_support::Scene;
 use keyquake_test_support::mixed_results::{self, IntactRuns, NEWER_FORMAT};
 
-/// Only a server that hangs reaches this timeout.
+/// Long enough that only a hung server reaches it.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -187,7 +187,7 @@ fn serves_and_exports_runs_and_findings() {
     }
     assert!(pages.contains(&site.join(format!("findings/{finding}.html"))));
 
-    // The server notices changes of the results directory. It refreshes its index in the background.
+    // The server notices changes to the results directory, and refreshes its index in the background.
     fs::remove_dir_all(scene.dir.path().join("runs").join(&valid)).expect("the run is deleted");
     let deadline = Instant::now() + TIMEOUT;
     while server.page("/runs.html").contains(&valid) {

@@ -99,7 +99,7 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
     assert!(output.stdout.contains("report.html"), "{}", output.stdout);
     assert!(output.stderr.contains("No space left"), "{}", output.stderr);
 
-    // A campaign that exceeds its `keep` limit deletes everything except the verdict and the page.
+    // When a campaign exceeds its `keep` limit, it deletes all files of a run except the verdict and the report page.
     std::fs::remove_dir_all(&certificates).expect("the certificates are deleted");
     std::fs::remove_file(&history).expect("the history is deleted");
     let output = scene.run(&["report", "latest"]);

@@ -20,7 +20,7 @@ faults = ["none"]
 pub fn a_killed_campaign_leaves_no_trials_that_count(cli: &FakeCli) {
     cli.write("campaign.toml", CAMPAIGN);
     cli.pause_after(COMMAND, 0).signal(Signal::SIGKILL);
-    // The page is written while the campaign runs.
+    // The page exists even though the campaign was killed, because it is written while the campaign runs.
     assert_contains(
         &cli.campaign_page("html"),
         "keyquake campaign campaign.toml",
@@ -81,7 +81,7 @@ pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
     assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
     let reason = "consecutive trials failed to run; last error: scripted failure";
     assert_contains(string(&summary["lacks"][0]), reason);
-    // The campaign gives up at the first failure after 5% of its time.
+    // The campaign gives up at the first failure that occurs once 5% of its time has elapsed.
     let minutes = cli.time().duration_since(start).as_mins();
     assert!((24..=25).contains(&minutes), "{minutes}");
 
@@ -92,7 +92,7 @@ pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
 
 pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
     cli.write("campaign.toml", CLEAN);
-    // There are more failures than the limit of six, but never six in a row.
+    // The total number of failures exceeds the limit of six, but there are never six in a row.
     let mut script = [Outcome::Fail; 8];
     script[5] = Outcome::ByPlan;
     let line = "campaign campaign.toml --time 51m --parallel 1 --seed 1 --json";

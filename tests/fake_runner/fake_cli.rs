@@ -71,7 +71,7 @@ impl FakeCli {
         paused
     }
 
-    /// Returns the content of the only campaign's page in the format with this extension.
+    /// Returns the contents of the page with this file extension. There must be only one campaign.
     pub fn campaign_page(&self, extension: &str) -> String {
         let files = fs::read_dir(self.path("runs/campaigns")).expect("a directory of pages");
         let mut paths = files.map(|file| file.expect("a directory entry").path());
@@ -89,7 +89,7 @@ impl FakeCli {
             script: script.to_vec(),
         };
         let mut command = Command::new(std::env::current_exe().expect("the test executable"));
-        // Variables of a CI system would otherwise select a shard and a job.
+        // Clear the environment, because a CI system's variables would otherwise select a shard and a job.
         command
             .env_clear()
             .env(fake::CONFIG, serde_json::to_string(&config).expect("JSON"))

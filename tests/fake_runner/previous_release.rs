@@ -52,7 +52,7 @@ pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
     assert_eq!(results(&gate.json()), [(LEAK, "pre-existing")]);
     assert_contains(&gate.stderr, "on the previous release is violated");
 
-    // The next candidate finds the results of the previous release in the cache.
+    // The run for the next candidate finds the previous release's results in the cache.
     write_gate(
         cli,
         "cleartext-values",
@@ -81,7 +81,7 @@ pub fn an_undecided_comparison_can_be_continued(cli: &FakeCli) {
     let command = string(&report["command"]);
     assert!(string(&report["problems"][0]["text"]).ends_with(command));
 
-    // Two lucky trials must not make the gate forget the violation.
+    // Two trials that happen to miss the bug must not make the gate forget the violation.
     let line = command.strip_prefix("keyquake ").expect("a command");
     let mut codes = vec![cli.run_scripted(line, &[Outcome::Valid; 2]).code];
     while codes.last() == Some(&3) && codes.len() < 5 {

@@ -48,7 +48,8 @@ pub fn shrink_keeps_the_fault_that_the_bug_needs(cli: &FakeCli) {
 pub fn shrink_stops_at_its_time_limit(cli: &FakeCli) {
     let (stdout, faults) = shrink(cli, "--parallel 6 --time 10s");
     assert_eq!(faults, ["pause", "partition-one", "kill"]);
-    // Six trials start before the limit. The ten that measure the final rate are exempt from it.
+    // Six trials start before the time limit. The ten trials that measure the final reproduction rate are exempt from
+    // the limit.
     assert_contains(&stdout, "total trials: 16\n");
 }
 

@@ -1,5 +1,5 @@
-//! Jobs with several shards, and shards that must run again. A shard exits with code 4 while the job is missing its
-//! results, so that a job scheduler restarts it.
+//! Jobs with several shards, and shards that must run again. As long as a shard's results are missing from the job, the
+//! shard exits with code 4 so that a job scheduler restarts it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -54,14 +54,14 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
         "reproduced in 3 of 3 trials",
     );
 
-    // Finished trials do not run again, and count once.
+    // Finished trials do not run again, and are counted only once.
     let start = cli.time();
     let again = run_shard("1/2", "runs");
     assert_contains(&again.stderr, "of job rate: 2 trials");
     assert_eq!(cli.time().duration_since(start).as_secs(), 0);
     assert_eq!(merge().json(), rate);
 
-    // A pinned plan has the combined rate of the job and the unsharded replay.
+    // A pinned plan records the combined reproduction rate of the job and the unsharded replay.
     assert_eq!(cli.run(&format!("findings pin {id} kept.toml")).code, 0);
     assert_contains(&cli.read("kept.toml"), "shown = 4\ntrials = 4\n");
 }
@@ -141,7 +141,8 @@ fn run_and_lose_share(cli: &FakeCli, line: &str) -> CommandOutput {
         "the shard uploads its session"
     );
     fs::rename(&share, &moved).expect("the share can be moved");
-    // A file at the same path makes uploads fail. A background upload can recreate the directory first.
+    // Put a file in place of the share to make uploads fail. Retry, because a background upload can recreate the
+    // directory first.
     while fs::write(&share, "").is_err() {
         let _ = fs::remove_dir_all(&share);
     }

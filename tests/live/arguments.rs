@@ -1,4 +1,4 @@
-//! Repeating a stored run, by its name and by the command in its report.
+//! Repeating a stored run, both by its name and with the command in its report.
 
 use keyquake_test_support::{CommandOutput, Scene, binary, run_dirs};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Tests the S3, SQS and DynamoDB clients and their models against moto. Correct responses must yield no finding, and
-//! responses that a proxy falsifies must yield one. Needs `moto_server`.
+//! Tests the S3, SQS and DynamoDB clients and their models against moto. Correct responses must not yield a finding,
+//! and responses falsified by a proxy must. Needs `moto_server`.
 
 use std::path::Path;
 

@@ -8,7 +8,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Creates the binary for a release. The release name is appended to it, so that each binary has a different digest.
+/// Creates the binary for a release. The release name is appended to the file's contents, so that each binary has a
+/// different digest.
 fn create_binary(dir: &Path, release: &str) -> PathBuf {
     let path = dir.join(format!("keyquake-node-{release}"));
     std::fs::copy(binary(), &path).expect("a copy of keyquake");

@@ -137,7 +137,8 @@ fn live(plan: &str, args: &[&str]) {
         json(&run_dir.join(path.expect("a path")))
     };
     let first = sidecar(0);
-    // The bootstrap creates two keys, and each rotation adds one. A rotation whose response was lost may have failed.
+    // The bootstrap creates two keys, and each rotation adds one. The count varies, because a rotation whose response
+    // was lost may have failed.
     let keys = first["keys"].as_object().map_or(0, serde_json::Map::len);
     assert!((4..=6).contains(&keys), "{keys} keys");
     assert_eq!(first["storage_envelope_active"], true);
@@ -265,7 +266,7 @@ mod slow {
 
     #[test]
     fn a_trigger_finds_a_bug_with_a_50_ms_window() {
-        // On a busy host the window opens later, and its position varies.
+        // On a busy host the window opens later and at varying times, so try several delays.
         let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
         retry(delays.len(), || {
             let delay = delays.next().expect("a delay for each attempt");

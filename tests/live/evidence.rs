@@ -162,7 +162,7 @@ rate = 40.0
         let collections = index["collections"].as_array().expect("collections");
         let down = collections
             .iter()
-            // A collection after another fault may also find a node down.
+            // Ignore the collections that follow other faults, which may also find a node down.
             .filter(|collection| {
                 collection["why"]
                     .as_str()

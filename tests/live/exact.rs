@@ -1,5 +1,5 @@
-//! Exact runs in an emulated VM. A seed reproduces a run byte for byte, and a shell can be opened at any time in it.
-//! Needs QEMU.
+//! Exact runs in an emulated VM. A seed reproduces a run byte for byte, and a shell can be opened at any point in the
+//! run. Needs QEMU.
 
 use keyquake_test_support::{CommandOutput, Scene};
 use serde_json::Value;

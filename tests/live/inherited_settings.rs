@@ -1,4 +1,4 @@
-//! Settings that a run inherits from its parent process, and that must not change its verdict.
+//! Settings that a run inherits from its parent process must not change its verdict.
 
 use keyquake_test_support::{Scene, verdict_of};
 use nix::sys::signal::{SigHandler, Signal, signal};

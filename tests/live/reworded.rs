@@ -33,7 +33,7 @@ fn reword_history(path: &Path) {
     for mut event in events {
         let messages = match &mut event {
             Event::Op(op) => {
-                // The class before the colon is data.
+                // Keep the error class before the colon, because it is data rather than a message.
                 if let Some(error) = &mut op.error {
                     error.replace_range(error.find(':').expect("a class") + 1.., NONSENSE);
                 }
@@ -96,7 +96,7 @@ fn recheck(scene: &Scene) -> (Value, Vec<Value>) {
     fs::remove_file(&path).expect("a verdict");
     scene.run(&["report", "latest"]);
     reword_json(&path);
-    // Otherwise `findings` would use the IDs that it has cached.
+    // Delete the cache, because `findings` would otherwise use the cached IDs.
     for entry in fs::read_dir(scene.dir.path().join("runs"))
         .expect("results")
         .flatten()
@@ -118,7 +118,8 @@ fn plan_of(recording: &str) -> String {
     fs::read_to_string(run.join("plan.toml")).expect("a plan")
 }
 
-/// Runs a plan, and rewords the new run. Returns whether the result depends on the stored facts.
+/// Runs a plan, and asserts that rewording the run's messages does not change the result. Returns whether deleting the
+/// stored facts does change it.
 fn assert_same_after_rewording(plan: &str) -> bool {
     let scene = Scene::new();
     scene.run(&["run", "--plan", &scene.file("plan.toml", plan)]);

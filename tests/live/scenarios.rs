@@ -49,7 +49,7 @@ fn the_upgrade_to_6b_is_valid_on_loopback_and_shows_each_step() {
     let scene = Scene::new();
     let output = scene.conclusive_with(|| {
         let mut command = scene.keyquake(&args);
-        // Selects the summary for terminals.
+        // Force the summary format that is used on terminals.
         command.env("CLICOLOR_FORCE", "1").env_remove("NO_COLOR");
         command
     });

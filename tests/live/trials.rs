@@ -89,7 +89,7 @@ faults = ["kill"]
             .stderr(Stdio::null())
             .spawn()
             .expect("the campaign starts");
-        // Nodes have the work directory in their arguments.
+        // Wait for nodes to start. They can be recognized by the work directory in their arguments.
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut has_nodes = false;
         while !has_nodes && Instant::now() < deadline {

@@ -42,7 +42,8 @@ mod as_root {
         let output = scene.conclusive_with(|| as_nobody(&["run", "--seed", "2", "--time", "8s"]));
         assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
         let info = std::fs::read_to_string(scene.run_dir().join("run.json")).expect("run.json");
-        // The run may use namespaces or loopback. It must record which, and the limitations of loopback.
+        // The run may use namespaces or loopback. It must record which one it used and, for loopback, the resulting
+        // limitations.
         let is_kind_recorded = info.contains("\"kind\": \"namespace\"")
             || (info.contains("\"kind\": \"loopback\"") && info.contains("no partitions"));
         assert!(is_kind_recorded, "{info}");

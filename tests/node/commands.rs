@@ -166,7 +166,7 @@ async fn a_transaction_is_all_or_nothing() -> Result<(), Box<dyn std::error::Err
     let s: Option<String> = cmd("GET").arg("s").query_async(&mut c).await?;
     assert_eq!(s, None, "a rejected transaction must have no effect");
 
-    // Two keys must stay equal under concurrent transactions through all nodes.
+    // Two keys must stay equal while concurrent transactions are sent through all nodes.
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..6 {
         let mut c = cluster.redis(writer % 3).await;

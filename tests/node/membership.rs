@@ -85,7 +85,7 @@ async fn a_learner_is_added_promoted_and_removed() -> Result<(), Box<dyn Error>>
     let again = admin.promote_learner(promote(added, 0, false)).await;
     assert!(again.is_err_and(|s| s.message().contains("target is not a learner")));
 
-    // With one follower down, a majority of the four voters needs the new voter.
+    // With one follower down, the new voter is needed to form a majority of the four voters.
     let follower = (0..3).find(|&n| n != leader).ok_or("a follower")?;
     cluster.kill(follower);
     cluster.put(leader, "three-of-four", "v").await?;

@@ -8,7 +8,8 @@ use redis::aio::MultiplexedConnection;
 use redis::{Value, cmd};
 use tokio::time::{Instant, sleep};
 
-/// A sequence of commands, each with the response of Redis. A leading `!` marks a substring of an error message.
+/// A sequence of commands, each with the response that Redis gives. A leading `!` marks a substring of an error
+/// message.
 const TRANSCRIPT: &str = "
 TYPE k -> none
 TTL k -> -2
@@ -265,7 +266,8 @@ async fn types_and_expiry_survive_snapshots_and_leader_changes() {
          RPUSH l secret -> 1\nEXPIRE l 500 -> 1\nZADD z 1.5 a -> 1",
     )
     .await;
-    // n3 receives all of this in a snapshot, and must reach the same state after the entries that follow.
+    // n3 receives the effects of these commands in a snapshot, and must reach the same state as the other nodes after
+    // applying the entries that follow.
     for _ in 0..250 {
         let command = MIXED[rand::random_range(0..MIXED.len())];
         let key = ["k1", "k2", "k3"][rand::random_range(0..3)];

@@ -21,7 +21,8 @@ const OFTEN_MISSED: [&str; 4] = [
 /// Bugs that need a power loss or a failing disk. The live tier runs them in addition to one bug per invariant.
 const DISK_BUGS: [&str; 2] = ["sidecar-not-synced", "failed-sync-ignored"];
 
-/// The bugs that the live tier also runs in containers: a startup guard, and a cutover that one member prevents.
+/// The bugs that the live tier also runs in containers. One affects a startup guard, and the other a cutover that one
+/// member should prevent.
 const CONTAINER_BUGS: [&str; 2] = ["guard-skips-kek", "capable-without-flag"];
 
 /// Bugs that a generated plan exposes, as in `keyquake run --bug NAME`.
@@ -72,7 +73,8 @@ pub fn tests() -> Vec<Trial> {
     tests
 }
 
-/// Returns the bug and plan that represent each invariant in the live tier: the shortest plan that needs no FUSE.
+/// Returns the bug and plan that represent each invariant in the live tier. For each invariant, this is the shortest
+/// plan that does not need FUSE.
 fn one_per_invariant(rows: &[Row]) -> BTreeMap<&str, (&str, &str)> {
     let mut candidates: Vec<_> = rows
         .iter()

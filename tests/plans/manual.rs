@@ -15,15 +15,15 @@ use keyquake_test_support::{
 };
 use libtest_mimic::Trial;
 
-/// Pairs of a command substring that implies a prerequisite, and a tag for the test name. `./test` uses the tag to
-/// skip the test if the prerequisite is missing.
+/// Maps command substrings that imply a prerequisite to tags for the test name. `./test` uses the tag to skip the test
+/// if the prerequisite is missing.
 const PREREQUISITES: [(&str, &str); 3] = [
     ("--runtime docker", "in_containers"),
     ("etcd", "etcd"),
     ("chromium", "browser"),
 ];
 
-/// The exit code of a page's script when a command that should find a seeded bug was valid.
+/// The exit code of a page's script when a command should have found a seeded bug but reported a valid run.
 const MISSED_BUG: i32 = 10;
 
 pub fn tests() -> Vec<Trial> {
@@ -99,7 +99,7 @@ fn follow(page: &str, commands: &[Shown], retried: &[String]) -> CommandOutput {
     shell
         .args(["-c", &script(commands, retried, subnet.ip(0))])
         .env("PATH", format!("{}:{path}", bin.display()))
-        // Files that a page installs for its user are removed with the directory.
+        // Point `HOME` at the test directory, so that any per-user files that a page installs are removed with it.
         .env("HOME", dir)
         .env_remove("KEYQUAKE_RESULTS")
         .process_group(0)
@@ -109,7 +109,7 @@ fn follow(page: &str, commands: &[Shown], retried: &[String]) -> CommandOutput {
 
 /// Returns a script that exits with `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 if not.
 fn script(commands: &[Shown], retried: &[String], host: Ipv4Addr) -> String {
-    // Nodes that a page leaves running are in its process group.
+    // Kill the script's process group on exit, which includes any nodes that the page leaves running.
     let mut script = "trap 'trap : TERM; kill 0; wait' EXIT\n".to_owned();
     for Shown { text, code } in commands {
         let retries = retried.iter().filter(|command| *command == text).count();
@@ -177,7 +177,7 @@ fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
     text = text.replace("$(seq 1 50)", "1");
     text = text.replace("./elastickv-", "./keyquake-node-");
     text = text.replace("./elastickv", "./keyquake-node-6f");
-    // Nodes that a page starts by hand get an address of their own, and ports below the ephemeral range.
+    // Give nodes that a page starts manually their own address, and ports below the ephemeral range.
     text = text.replace("127.0.0.1:5005", &format!("{host}:2005"));
     text.replace("127.0.0.1:6379", &format!("{host}:2379"))
 }

@@ -18,7 +18,8 @@ pub fn short_name(path: &str) -> &str {
     path.trim_start_matches("plans/").trim_end_matches(".toml")
 }
 
-/// Returns the plan for containers if `path` is a rollout plan. Only those are tested in both runtimes.
+/// Returns a version of the plan that runs in containers, if `path` is a rollout plan. Only those plans are tested in
+/// both runtimes.
 pub fn in_containers(path: &str) -> Option<Plan> {
     path.starts_with("plans/rollout/").then(|| {
         let mut plan = read(path);

@@ -1,8 +1,8 @@
 //! Finds import cycles of any length within a crate.
 //!
-//! Two graphs are checked: that of files, and that of sibling modules, where a directory includes all its files. An
-//! import counts for the file that defines the item, even if it goes through a re-export. Imports between a module and
-//! its own descendants are ignored.
+//! Two graphs are checked: imports between files, and imports between sibling modules, where a directory includes all
+//! its files. An import is attributed to the file that defines the item, even if it goes through a re-export. Imports
+//! between a module and its own descendants are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

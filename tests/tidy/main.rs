@@ -16,7 +16,8 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Adds the paths of all files below `dir`, relative to the root, except those that a `.gitignore` names literally.
+/// Adds the paths of all files below `dir`, relative to the root. Skips files that are listed by their literal name in
+/// a `.gitignore`.
 ///
 /// The tests do not call git, so that they also run in a source archive.
 fn walk(dir: &Path, ignored: &mut Vec<PathBuf>, paths: &mut Vec<PathBuf>) {
@@ -188,7 +189,7 @@ fn crates_have_no_forbidden_dependencies() {
     for (package, other) in forbidden {
         let manifest = fs::read_to_string(root().join(package).join("Cargo.toml"))
             .expect("every crate has a manifest");
-        // Any crate that records or predicts a run may use its types.
+        // Any crate that records or predicts a run may use the types of these shared crates.
         let is_shared = |line: &str| {
             ["keyquake-invariants", "keyquake-record"]
                 .iter()
@@ -207,7 +208,7 @@ fn crates_have_no_forbidden_dependencies() {
     assert_none(complaints);
 }
 
-/// The crates that must not mention a specific store, including the command line.
+/// The crates that must not mention a specific store. The command-line crate is one of them.
 const GENERAL: [&str; 13] = [
     "campaigns",
     "campaigns/trials",
@@ -294,7 +295,8 @@ fn every_fault_and_step_has_a_section() {
     );
 }
 
-/// Import cycles that have yet to be removed, as a directory and modules in it. No cycle may include another module.
+/// Import cycles that have yet to be removed, each as a directory and the modules involved. These cycles must not grow
+/// to include other modules.
 const KNOWN_CYCLES: &[(&str, &str)] = &[
     ("checker/audit/src", "checks inspect keyring nonces"),
     ("checker/audit/src/inspect", "reader rows state"),

@@ -17,7 +17,7 @@ pub const EMPTY_VALUE: u64 = 5_000_000_000;
 /// The number of characters in a canary.
 pub const CANARY_BYTES: usize = 32;
 
-/// Separates these streams from all others that are derived from the same seed.
+/// A domain separator that keeps the canary RNG streams distinct from all others derived from the same seed.
 const DOMAIN: &[u8; 24] = b"keyquake: canaries (v1)\0";
 /// The number of words in a ChaCha block. Each value uses its own block.
 const BLOCK_WORDS: u128 = 16;
@@ -153,7 +153,7 @@ mod tests {
             let count = char_counts[usize::from(*ch)];
             (least.min(count), most.max(count))
         });
-        // Each character is expected 8192 times, and five standard deviations are 450.
+        // Each character should occur about 8192 times. Five standard deviations is about 450.
         assert!(least > 7_700 && most < 8_700, "{least} to {most}");
         assert_eq!(
             char_counts.iter().sum::<u32>(),

@@ -83,7 +83,7 @@ impl Dek {
         Dek(Zeroizing::new(*bytes))
     }
 
-    /// Returns the raw bytes, for decrypting envelopes or scanning for leaks. Do not keep copies for long.
+    /// Returns the raw bytes, for decrypting envelopes or scanning for leaks. Any copies should be short-lived.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }
@@ -152,7 +152,7 @@ impl Kek {
         })
     }
 
-    /// Returns the raw bytes, for scanning for leaks. Do not keep copies for long.
+    /// Returns the raw bytes, for use in leak scans. Any copies should be short-lived.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }

@@ -1,8 +1,8 @@
 //! The formats that the suite both writes and reads: canaries, key files, wrapped keys, sidecars and node IDs.
 //!
-//! This is a separate crate, without clients or async code, because two crates that must not depend on each other
-//! need it. `systems` writes values and generates keys, and the auditor scans for the values and unwraps the keys. No
-//! code is shared with the reference store.
+//! This is a separate crate, without clients or async code, because it is needed by two crates that must not depend on
+//! each other. `systems` writes values and generates keys, and the auditor scans for the values and unwraps the keys.
+//! No code is shared with the reference store.
 
 pub mod canary;
 pub mod keys;

@@ -207,7 +207,7 @@ fn check_active(
     }
 }
 
-/// The fields of a JSON object, which are removed as they are parsed.
+/// The remaining fields of a JSON object. Each field is removed once it has been parsed.
 struct Fields {
     path: String,
     fields: Map<String, Value>,

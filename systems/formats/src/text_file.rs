@@ -1,4 +1,4 @@
-//! Reads and appends to users' text files in UTF-8 or UTF-16, which some editors and shells write.
+//! Reads and appends to users' text files. Supports UTF-16 as well as UTF-8, because some editors and shells write it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
@@ -46,7 +46,7 @@ pub fn append(path: &Path, text: &str) -> io::Result<()> {
 pub fn with_short_lines(error: &str) -> String {
     const CHARACTERS: usize = 400;
     let shortened = |line: &str| match line.char_indices().nth(CHARACTERS) {
-        // Only the quoted line and its marker have a gutter.
+        // Only the quoted source line and the marker line below it have a ` | ` gutter.
         Some((end, _)) if line[..end].contains(" | ") => format!("{}…", line[..end].trim_end()),
         _ => line.to_owned(),
     };

@@ -33,8 +33,8 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// Maps the protocol named after this service to the default protocol. A store with only this service offers it
-    /// under both names.
+    /// Maps this service's protocol to the default protocol. A store that has only this service offers it under both
+    /// names.
     pub(crate) fn as_own(self, protocol: Protocol) -> Protocol {
         match (self, protocol) {
             (Service::DynamoDb, Protocol::Dynamo)
@@ -71,7 +71,7 @@ impl Service {
     }
 }
 
-/// Creates the clients of one cluster, which share their knowledge of its resources.
+/// Creates the clients of one cluster. The clients share a cache of the resources that have been created.
 pub(crate) struct AwsClients {
     cancellation: Cancellation,
     canary: Canary,

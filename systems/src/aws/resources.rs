@@ -26,8 +26,8 @@ impl Resources {
         Ok(address)
     }
 
-    /// Passes the result of a request through. If the resource was missing, this clears the cache so that later
-    /// requests recreate their resources, because a store may acknowledge a creation that did not happen.
+    /// Returns the result of a request unchanged. If the resource was missing, clears the cache so that later requests
+    /// recreate their resources. A store may acknowledge creating a resource without actually creating it.
     pub(super) fn notice_missing<T>(
         &self,
         result: Result<T, RequestError>,

@@ -22,8 +22,8 @@ use crate::errors::Effect;
 pub(crate) const BUCKETS: Key = 8;
 /// The minimum size of every part except the last. Longer values use a multipart upload.
 const PART_BYTES: usize = 5 << 20;
-/// One in this many shorter values uses a multipart upload with a single part, so that uploads often overlap with
-/// faults.
+/// One in this many of the values that fit in a single part still uses a multipart upload, so that such uploads often
+/// overlap with faults.
 const IN_PARTS_EVERY: Value = 8;
 /// The number of ETags cached for each key.
 const ETAGS_PER_KEY: usize = 1_024;
@@ -213,8 +213,8 @@ impl S3Client {
         }
     }
 
-    /// Writes the object of a `PUT` with a multipart upload and returns its ETag. Only the final request can change
-    /// the object.
+    /// Performs a `PUT` as a multipart upload and returns the object's ETag. Only the final request can change the
+    /// object.
     async fn upload_in_parts(
         &self,
         key: Key,

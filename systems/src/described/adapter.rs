@@ -364,7 +364,7 @@ impl Client for AdapterClient {
         }
     }
 
-    /// Sends a late read to the adapter as an ordinary read.
+    /// Sends a late read (one that may return a stale value) to the adapter as an ordinary read.
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
         let plain = match *action {
             ObjectAction::Write { key, value } => Action::Write { key, value },

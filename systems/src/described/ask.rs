@@ -33,7 +33,7 @@ pub(super) async fn ask(
     ask_notifying(query, file, first_port, node, names, within, None).await
 }
 
-/// Like [`ask`], and drops `sending` when the request is written to its connection or has failed.
+/// Like [`ask`], but drops `sending` once the request has been written to the connection or has failed.
 pub(super) async fn ask_notifying(
     query: &NodeQuery,
     file: &StoreFile,
@@ -105,8 +105,8 @@ async fn over_http(
     Ok(serde_json::from_str(&text).unwrap_or(Json::String(text)))
 }
 
-/// Returns a request body that owns `sending`. reqwest has no hook for the end of a request, but it drops a streamed
-/// body when it writes the request. `map_err` is used because it preserves the content length.
+/// Returns a request body that owns `sending`. reqwest has no hook for when a request has been sent, but it drops a
+/// streamed body when it writes the request. `map_err` is used because it preserves the content length.
 fn body(text: String, sending: Option<oneshot::Sender<()>>) -> reqwest::Body {
     let Some(sending) = sending else {
         return text.into();
@@ -124,7 +124,7 @@ async fn over_redis(
 ) -> Result<Json, ClientError> {
     let command = args.iter().fold(Command::default(), Command::arg);
     let mut connection = Connection::open(address).await?;
-    // The command is written in this poll, before the receiver can run.
+    // The command is written during this same poll, so the receiver cannot run before it is sent.
     drop(sending);
     json(&connection.command(command).await?)
 }
@@ -158,8 +158,8 @@ fn side(text: &str, response: &Json, names: &Names) -> Option<String> {
     }
 }
 
-/// Returns the text at the JSON pointer `pointer` in a response. In an array, a pointer segment may also be a substring
-/// that exactly one element contains.
+/// Returns the text at the JSON pointer `pointer` in a response. To select an array element, a pointer segment may also
+/// be a substring that occurs in exactly one element.
 pub(super) fn part(response: &Json, pointer: &str) -> Option<String> {
     let mut parts = pointer.split('/').skip(1);
     let found = parts.try_fold(response, |value, part| match value {

@@ -104,7 +104,8 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     })
 }
 
-/// Rejects a name in `[values]` that no template could refer to, because a variant would then have no effect.
+/// Rejects names in `[values]` that no template could refer to, because overriding them in a variant would have no
+/// effect.
 fn check_values(file: &StoreFile) -> Result<(), String> {
     for name in file.values.keys() {
         if !is_identifier(name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
@@ -208,7 +209,7 @@ fn texts(query: &NodeQuery) -> impl Iterator<Item = &String> {
     query.url.iter().chain(&query.send).chain(args)
 }
 
-/// Fills in every template for a dummy cluster. The error holds an unknown placeholder and the list of known ones.
+/// Fills in every template for a dummy cluster. On failure, returns the unknown placeholder and the list of known ones.
 fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     let nodes = (0..2).map(|index| NodeText {
         id: node_name(index),
@@ -280,7 +281,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     Ok(())
 }
 
-/// Fills in the templates of a task. The error is an unknown placeholder.
+/// Fills in the templates of a task. On failure, returns the unknown placeholder.
 fn check_task(task: &Task, mut known: Names) -> Result<(), String> {
     if let Some(first) = &task.first {
         known = check_lookup(first, known)?;
@@ -290,7 +291,7 @@ fn check_task(task: &Task, mut known: Names) -> Result<(), String> {
     all.try_for_each(|text| fill(text, &known).map(drop))
 }
 
-/// Fills in the templates of a lookup, and returns all placeholders that are known after it.
+/// Fills in the templates of a lookup, and returns all placeholders that are defined once the lookup has run.
 fn check_lookup(lookup: &Lookup, mut known: Names) -> Result<Names, String> {
     let mut all = texts(&lookup.ask).chain(lookup.names.values());
     all.try_for_each(|text| fill(text, &known).map(drop))?;

@@ -8,8 +8,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::process::Command;
 
-/// Kills the process group of an unfinished command when dropped. Otherwise, every query to a paused node would leave
-/// the children of a shell behind.
+/// Kills the process group of an unfinished command when dropped. Otherwise, every query to a paused node would leak
+/// the shell's child processes.
 struct GroupGuard(Option<Pid>);
 
 impl GroupGuard {

@@ -27,10 +27,10 @@ pub struct StoreFile {
     pub folder: Option<PathBuf>,
     /// The names of a node's ports.
     pub ports: Vec<String>,
-    /// How long after a fault operations may still fail.
+    /// How long operations may keep failing after a fault.
     #[serde(default = "five_seconds", with = "duration_text")]
     pub recovers_within: Duration,
-    /// How long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
     #[serde(
         default,
         with = "duration_text",
@@ -38,7 +38,7 @@ pub struct StoreFile {
     )]
     pub stall_recovery: Duration,
     pub start: Start,
-    /// Placeholders that join one string per node.
+    /// Placeholders that expand to one string per node, joined together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all: BTreeMap<String, Joined>,
     /// Placeholders with a fixed value, which a variant can override.
@@ -89,7 +89,7 @@ impl StoreFile {
     }
 }
 
-/// Another configuration of the store, given as its differences from the rest of the file.
+/// An alternative configuration of the store, expressed as overrides of the base configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct StoreVariant {
@@ -199,7 +199,7 @@ pub type Pairs = BTreeMap<String, String>;
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Ready {
     pub ask: NodeQuery,
-    /// The node is ready if all pairs of any one group are equal.
+    /// The node is ready if, in at least one group, both sides of every pair are equal.
     pub any: Vec<Pairs>,
 }
 
@@ -219,7 +219,7 @@ pub struct LeaderQuery {
     /// The queried node is the leader if all pairs are equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itself: Option<Pairs>,
-    /// The response identifies the leader, which is the node whose placeholders make all pairs equal.
+    /// For responses that identify the leader. The leader is the node whose placeholder values make all pairs equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Pairs>,
     /// A JSON pointer to a number that increases with each election. The highest number wins.
@@ -349,7 +349,7 @@ pub struct Lookup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Members {
-    /// Looks up a node among the members. Its placeholders are defined only if the node is a member.
+    /// Looks up a node in the member list. The lookup's placeholders are defined only if the node is a member.
     pub find: Lookup,
     /// Arguments that are appended to the command of a joining node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -365,7 +365,8 @@ pub struct Members {
 }
 
 impl Members {
-    /// Returns the membership requests with their names in the file. Replacing a node combines several of them.
+    /// Returns the membership requests that the file defines, each with the change that it makes. Replacing a node
+    /// combines several of them.
     pub fn requests(&self) -> impl Iterator<Item = (MemberChange, &Task)> {
         let all = [
             (MemberChange::AddLearner, &self.add_learner),

@@ -8,8 +8,8 @@ use super::file::StoreFile;
 use super::names::{NodeText, names};
 use super::text::fill;
 
-/// Builds the launch configuration for the node at index `index` and the given key number. The error is an unknown
-/// placeholder.
+/// Builds the launch configuration for the node at index `index` and the given key number. On failure, returns the
+/// unknown placeholder.
 pub(super) fn launch(
     file: &StoreFile,
     nodes: &[NodeText],

@@ -72,8 +72,8 @@ impl FileMaintenance {
         Ok(node)
     }
 
-    /// Runs a task's lookup and returns the extracted placeholders. The inner error names a part that is missing from
-    /// the response.
+    /// Runs a task's lookup and returns the extracted placeholders. The inner error names the field that is missing
+    /// from the response.
     pub async fn look_up(
         &self,
         lookup: &Lookup,
@@ -149,7 +149,7 @@ pub(super) fn unknown(name: String) -> String {
     format!("unknown placeholder {{{name}}}")
 }
 
-/// Truncates a response for use as evidence. The response to a backup is as large as the data.
+/// Truncates a response for use as evidence. The response to a backup request can be as large as the entire data set.
 fn shortened(response: String) -> String {
     match response.char_indices().nth(RESPONSE_CHARS_MAX) {
         Some((end, _)) => format!("{}… ({} bytes)", &response[..end], response.len()),

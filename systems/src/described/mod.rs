@@ -164,7 +164,7 @@ impl DescribedSystem {
             };
             match completion {
                 Completion::Ok(()) | Completion::Corrupt { .. } => Ok(()),
-                // Readiness errors display only the text, and should name the class too.
+                // Readiness errors display only the error text, so add the error class to that text.
                 Completion::Fail(error) | Completion::Info(error) => {
                     Err(error.kind.with(error.to_string()))
                 }
@@ -301,7 +301,7 @@ impl System for DescribedSystem {
             };
             let Err(mut last) = seen else { return Ok(()) };
             if Instant::now() >= deadline {
-                // Adapters and commands report their errors as free text, which cannot identify a closed port.
+                // Adapters and commands report errors as free text, so a closed port has to be detected separately.
                 let is_free_text =
                     self.file().clients.command.is_some() || self.store.has_query_commands();
                 if is_free_text && self.is_port_closed(node).await {
@@ -322,7 +322,8 @@ impl System for DescribedSystem {
         let all = nodes.iter().map(|node| self.ready(node, deadline));
         join_all(all).await.into_iter().collect::<Result<(), _>>()?;
         loop {
-            // The write is sent even without a leader, because the first write may create the group that has one.
+            // Send the write even if there is no leader, because the first write may be what creates the group that
+            // elects one.
             let leader = self.leader(nodes).await;
             let position = nodes.iter().position(|node| Some(node.index) == leader);
             let write = Action::Write {
@@ -348,7 +349,8 @@ impl System for DescribedSystem {
     }
 
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
-        // A single node is the leader if it is serving, regardless of what it reports about a cluster.
+        // In a single-node cluster, the node is the leader if it is serving, regardless of the cluster state that it
+        // reports.
         let leader = self.file().leader.as_ref();
         let Some(leader) = leader.filter(|_| nodes.len() > 1) else {
             // If there is no leader to look for, any node that is serving will do.
@@ -447,7 +449,8 @@ impl System for DescribedSystem {
         };
         let promised = match file.promises.reads {
             Reads::Latest | Reads::LatestAtLeader | Reads::LateAtFormerLeader => all,
-            // Any other workload with reads would be checked against a guarantee that the store does not make.
+            // Only late reads are supported. Any other workload with reads would be checked against a guarantee that
+            // the store does not make.
             Reads::Late => Capabilities {
                 late_reads: true,
                 ..Capabilities::NONE

@@ -84,8 +84,8 @@ fn files_of(spec: &NodeSpec) -> PathBuf {
     run.join(FILES).join(&spec.id)
 }
 
-/// Returns all placeholders for the node at index `index`. `key` is the number of the key that the node starts with,
-/// or `None` without encryption. The error is an unknown placeholder.
+/// Returns all placeholders for the node at index `index`. `key` is the number of the key that the node starts with, or
+/// `None` without encryption. On failure, returns the unknown placeholder.
 pub(super) fn names(
     file: &StoreFile,
     nodes: &[NodeText],

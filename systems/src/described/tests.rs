@@ -1,4 +1,4 @@
-//! Tests of the settings in a store file, from its text to the specs of its nodes.
+//! Tests that the settings in a store file's text end up in the node specs.
 
 use std::path::Path;
 

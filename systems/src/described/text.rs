@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 /// The values of placeholders by name.
 pub(super) type Names = BTreeMap<String, String>;
 
-/// Replaces each `{name}` placeholder. Other braces, such as those in JSON, and a shell's `${name}` are left
-/// unchanged. The error is the first unknown placeholder.
+/// Replaces each `{name}` placeholder. Other braces, such as those in JSON, and a shell's `${name}` are left unchanged.
+/// On failure, returns the first unknown placeholder.
 pub(super) fn fill(text: &str, names: &Names) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;

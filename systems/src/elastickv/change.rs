@@ -21,8 +21,8 @@ const RELEASE: &str = "--release=";
 /// The timeout for a query right after the node became ready.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns the release and encryption flags that a node's binary accepts. If the release is not a known stage, the
-/// binary is unknown and gets all flags.
+/// Returns the release flag and the encryption flags, limited to those that the node's binary accepts. If the release
+/// is not a known rollout stage, nothing is known about the binary, so it gets all flags.
 pub(super) fn flags(
     name: SystemName,
     id: &str,
@@ -74,8 +74,8 @@ pub(super) fn changed(
 ) -> Result<NodeSpec, SystemError> {
     let files = key_files(node);
     let mut setup = setup::given(node, &files).map_err(SystemError::Flags)?;
-    // Every release accepts the sidecar path. If a node has only that flag because its release accepts no others, it
-    // gets the others with the first release that accepts them.
+    // Every release accepts the sidecar path flag. If a node has only that flag because its release accepts no others,
+    // add the other flags as soon as it runs a release that accepts them.
     let had_all = takes(name, &node.release, EncryptionFlag::Enabled);
     if !had_all && setup.sidecar != SidecarPath::Off {
         (setup.enabled, setup.kek) = (true, KekFile::Own);
@@ -143,7 +143,7 @@ struct NodeReport {
 }
 
 /// Determines from the response to `GetSidecarState` whether a node was given a sidecar path. This is the only flag
-/// that every release reveals, with or without keys.
+/// that can be observed in every release, whether or not the node has keys.
 fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     match state {
         Ok(_) => Ok(true),
@@ -156,8 +156,9 @@ fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     }
 }
 
-/// Checks that a node's report matches the change. The reference store includes its release in its build name. Only a
-/// missing capability is an error here. A node that claims to be capable without all flags is caught by the cutovers.
+/// Checks that a node's report matches the change. The reference store includes its release in its build name. For the
+/// encryption capability, only its absence is an error here. If a node claims to be capable without having all flags,
+/// the cutovers detect that.
 fn check_report(
     name: SystemName,
     report: &NodeReport,
@@ -180,7 +181,8 @@ fn check_report(
         rotate_on_startup: setup.rotate_on_startup,
         ..Setup::full(setup.release)
     };
-    // Releases that predate the cutovers need not be capable. In later ones, a node with all three flags must be.
+    // Releases that predate the cutovers need not report the capability. In later releases, a node with all three flags
+    // must report it.
     let missing_capability = *setup == full && setup.release >= Release::R6D && !capable;
     if other_release || other_path || missing_capability {
         Err(format!("the node reports {shown}"))

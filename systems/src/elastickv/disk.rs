@@ -1,9 +1,9 @@
 //! Saves, restores and tampers with the files of a stopped node.
 //!
-//! Copies are stored in `saved/<id>` in the run directory. `kept` holds what a plan saved, and `before` holds the
-//! originals of what the last tampering changed. Files that were not tampered with are never restored, because a log
-//! would lose what its node has acknowledged since. A node's directories are never recreated, because a container has
-//! them mounted. Only their contents are replaced.
+//! Copies are stored in `saved/<id>` in the run directory. `kept` holds the files that a plan saved, and `before` holds
+//! the originals of the files that were last tampered with. Other files are never restored, because the log would lose
+//! entries that the node has acknowledged since. A node's directories are never recreated, because they may be mounted
+//! in a container. Only their contents are replaced.
 
 mod raft_files;
 
@@ -28,7 +28,7 @@ const BEFORE: &str = "before";
 /// The two subdirectories of every copy.
 const DATA: &str = "data";
 const KEYS: &str = "keys";
-/// A file next to the data copy in `before` that summarizes the log as the tampering left it.
+/// The file that summarizes the state of the log right after tampering. It is stored next to the data copy in `before`.
 const LOG: &str = "log";
 /// With this epoch, a node can start exactly once more.
 const EPOCH_NEAR: u64 = 0xFFFE;
@@ -72,7 +72,7 @@ impl NodeFiles {
         copied.map_err(|error| format!("failed to copy {} to {}: {error}", self.id, to.display()))
     }
 
-    /// Backs up the files that a tampering will change.
+    /// Backs up the files that are about to be tampered with.
     fn keep_before(&self, what: &[Tamper]) -> Result<(), String> {
         let before = self.copy(&self.id, BEFORE);
         let removed = match fs::remove_dir_all(&before) {
@@ -101,7 +101,7 @@ impl NodeFiles {
         fs::write(&file, log).map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// Restores what the last tampering changed.
+    /// Restores the files that were last tampered with.
     fn undo(&self) -> Result<String, String> {
         let (id, before) = (&self.id, self.copy(&self.id, BEFORE));
         if !before.exists() {
@@ -135,8 +135,8 @@ impl NodeFiles {
         })
     }
 
-    /// Applies the tamperings in order and returns a description of each change. `from` is the source node for a
-    /// clone. [`Tamper::Undone`] restores the previous files.
+    /// Applies the modifications in order and returns a description of each. `from` is the source node for a clone.
+    /// [`Tamper::Undone`] restores the previous files.
     pub fn tamper(&self, what: &[Tamper], from: Option<&str>) -> Result<Vec<String>, String> {
         let is_new = what.first().is_some_and(|first| *first != Tamper::Undone);
         if is_new {

@@ -1,4 +1,4 @@
-//! Determines from the last lines of its log why a process exited on its own.
+//! Uses the last lines of a process's log to determine why the process exited on its own.
 //!
 //! elastickv logs only the message of an error, while the reference store prefixes it with the error's name. Both
 //! forms are supported.
@@ -26,7 +26,7 @@ const SENTENCES: [(&str, &str); 17] = [
         "does not support durable directory sync",
         "ErrUnsupportedFilesystem",
     ),
-    // The same probe, when it cannot even create its file.
+    // The message of the same file system probe when it cannot even create its test file.
     ("for fsync support", "ErrUnsupportedFilesystem"),
     (
         "requested index is unavailable due to compaction",
@@ -54,7 +54,7 @@ const SENTENCES: [(&str, &str); 17] = [
     ),
 ];
 
-/// The various wordings of an epoch rollback. A line must contain both parts of a pair.
+/// The various error messages for an epoch rollback. A line matches if it contains both strings of a pair.
 const EPOCHS: [(&str, &str); 4] = [
     ("local_epoch rollback", "registry"),
     ("writer-registry has no row", ""),
@@ -62,7 +62,7 @@ const EPOCHS: [(&str, &str); 4] = [
     ("is behind registry last_seen", ""),
 ];
 
-/// Messages of a process that cannot apply an entry.
+/// Messages that a process logs when it cannot apply an entry.
 const HALTS: [&str; 5] = [
     "apply requested halt",
     "FSM apply failed; halting apply",
@@ -71,7 +71,7 @@ const HALTS: [&str; 5] = [
     "the node halted at entry",
 ];
 
-/// The message of a process that installs a snapshot.
+/// The message that a process logs when it installs a snapshot.
 const INSTALLS: &str = "installing a snapshot";
 
 /// Phrases that introduce the reason why a process exits or refuses to start.
@@ -97,7 +97,7 @@ const CRASHES: [&str; 8] = [
     "engine stopped: ",
 ];
 
-/// The suite's log marker before the exit code of a process that exited on its own.
+/// The marker that precedes the exit code in the log. The suite writes it when a process exits on its own.
 const EXITED: &str = " --- exited with code ";
 
 /// The marker after the timestamp in every line that the suite itself writes.
@@ -106,7 +106,7 @@ const SUITE: &str = " --- ";
 /// The separator between an elastickv error and its stack trace, as escaped by its logger.
 const TRACE: &str = "\\n(1) attached stack trace";
 
-/// Log levels that never contain an exit reason, in the formats of the stores' loggers.
+/// The log levels whose lines never contain an exit reason, as the stores' loggers format them.
 const QUIET: [&str; 8] = [
     " INFO ",
     " WARN ",
@@ -358,7 +358,7 @@ mod tests {
             reason.line,
             "unwrap failed; halting apply err=\"unknown key_id"
         );
-        // A reason that the store gives takes precedence over the crash that follows.
+        // A reason logged by the store takes precedence over the crash that follows it.
         let both = format!("ErrKEKMismatch: the KEK is another\n{trace}");
         let reason = of_text(&both).unwrap();
         assert!(!reason.crashed && reason.name.is_some());

@@ -1,8 +1,8 @@
 //! The RawKV client, which uses gRPC.
 //!
-//! Each client has one channel and connects it explicitly, so that an unreachable node is a definite failure with
-//! nothing sent. The channel is dropped after any error. tonic sends each request once, because it only reconnects
-//! before it takes a request (see `tests/no_hidden_retry.rs`).
+//! Each client has one channel and connects it explicitly, so that an unreachable node causes a definite failure with
+//! nothing sent. The channel is dropped after any error. tonic sends each request once, because it reconnects only
+//! before it accepts a request for sending (see `tests/no_hidden_retry.rs`).
 
 use std::net::SocketAddr;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::{errors, http};
 
-/// Returns true if a node is the leader and a majority confirms it.
+/// Returns true if a node is the leader and a majority confirms its leadership.
 pub(super) async fn is_verified_leader(
     address: SocketAddr,
     timeout: Duration,

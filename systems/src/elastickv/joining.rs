@@ -25,9 +25,9 @@ fn entry(node: &NodeSpec) -> String {
     format!("{}={}", raft_id(node), addresses::of(node, GRPC))
 }
 
-/// Returns the node with the command line for joining `members` through `change`. The leader must be among the
-/// members, because a joining node queries it for the epochs that its ID has used. The node's listeners stay closed
-/// until it is in the configuration.
+/// Returns the node's spec with a command line for joining `members` by means of `change`. `members` must include the
+/// leader, because a joining node queries the leader for the epochs that its own ID has already used. The node's
+/// listeners stay closed until the node is part of the Raft configuration.
 pub(super) fn joining(
     name: SystemName,
     node: &NodeSpec,
@@ -36,8 +36,8 @@ pub(super) fn joining(
 ) -> Result<NodeSpec, String> {
     let can_join = takes_join(name, &node.release);
     if change == MemberChange::Replace && !can_join {
-        // A node that is started with the full member list creates its own log and then stalls at the entry that
-        // removed it.
+        // Without the flag, a node is started with the full member list. It would create its own log and then stall at
+        // the entry that removed it.
         return Err(format!(
             "cannot replace {}: elastickv release {} does not have the flag {}",
             node.id,
@@ -60,8 +60,8 @@ pub(super) fn joining(
     Ok(joining)
 }
 
-/// Returns true if this change adds the node as a learner first. elastickv documents that for every joining node, and
-/// has a flag for it at HEAD.
+/// Returns true if this change adds the node as a learner first. elastickv's documentation prescribes this for every
+/// joining node, and its HEAD has a flag for it.
 pub(super) fn joins_as_learner(name: SystemName, node: &NodeSpec, change: MemberChange) -> bool {
     match change {
         MemberChange::AddLearner | MemberChange::Replace => true,
@@ -69,8 +69,8 @@ pub(super) fn joins_as_learner(name: SystemName, node: &NodeSpec, change: Member
     }
 }
 
-/// Returns the node with the command line of an existing member, which reads the other members' addresses from its
-/// disk.
+/// Returns the node's spec with the command line of an existing member, which reads the other members' addresses from
+/// its disk.
 pub(super) fn joined(node: &NodeSpec) -> NodeSpec {
     let is_of_joining =
         |arg: &String| arg == AS_LEARNER || arg.starts_with(BOOTSTRAP) || arg.starts_with(JOIN);
@@ -145,7 +145,7 @@ mod tests {
                 .any(|arg| arg.starts_with(BOOTSTRAP))
         );
         assert_eq!(join(&learner, members, MemberChange::AddVoter), voter);
-        // A rejoining member lists itself only once, and includes the nodes that were added since.
+        // A rejoining member lists itself only once, and also lists the nodes that have been added in the meantime.
         let again = join(&specs[1], &specs, MemberChange::Replace);
         let [.., list, last] = &again.launch.args[..] else {
             panic!("{again:?}");

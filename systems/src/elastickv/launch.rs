@@ -156,7 +156,8 @@ impl CommonFlags<'_> {
         format!("{}:{}", node.ip, node.ports[service])
     }
 
-    /// Returns the members of the group on this port as `n1=host:port,n2=…`, with `sign` as the separator.
+    /// Returns the members of the group on this port as `n1=host:port,n2=…`, with `sign` between each ID and its
+    /// address.
     fn members(&self, port: &str, sign: char) -> String {
         let member = |index| format!("{}{sign}{}", self.ids[index], self.address(index, port));
         Vec::from_iter((0..self.members).map(member)).join(",")
@@ -179,8 +180,8 @@ fn list(pairs: impl Iterator<Item = (String, String)>) -> String {
 fn environment(name: SystemName, options: &SystemOptions) -> Vec<(String, String)> {
     let mut env = Vec::new();
     if name == SystemName::Elastickv {
-        // elastickv rejects concurrent transactions and scripts beyond this limit with `BUSY server overloaded`. Its
-        // default is a few per core, which a small host reaches immediately.
+        // elastickv rejects concurrent transactions and scripts beyond this limit with `BUSY server overloaded`. The
+        // default limit is a few per core, which a small host reaches immediately.
         env.push((
             "ELASTICKV_REDIS_HEAVY_COMMAND_SLOTS".to_owned(),
             "64".to_owned(),

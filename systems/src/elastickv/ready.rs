@@ -99,8 +99,8 @@ async fn leaders(nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
         .collect()
 }
 
-/// Returns a node's view of the Raft group on this port. It uses a new connection, because one that a fault has cut
-/// would stay unresponsive for a while after the fault.
+/// Returns a node's view of the Raft group on this port. Uses a new connection, because a connection that was cut by a
+/// fault would stay unresponsive for a while after the fault ends.
 pub(super) async fn status(
     node: &NodeSpec,
     port: &str,

@@ -42,8 +42,9 @@ impl EncryptionFlag {
         start.trim_end_matches('=')
     }
 
-    /// Returns true if the store's binary of this release accepts the flag. A binary that doesn't exits immediately
-    /// with its usage text. The reference store accepts all flags and ignores those of later releases.
+    /// Returns true if this release of the store accepts the flag. Given a flag that it does not accept, a binary
+    /// prints its usage text and exits immediately. The reference store accepts all flags and ignores those of later
+    /// releases.
     pub fn is_taken(self, name: SystemName, release: Release) -> bool {
         match (name, self) {
             (SystemName::Reference, _) | (_, EncryptionFlag::SidecarPath) => true,

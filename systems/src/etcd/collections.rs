@@ -143,7 +143,8 @@ pub(super) async fn replace(
         PutIf::Absent => vec![exist(keys(to), false)],
         PutIf::Present => vec![exist(keys(to), true)],
     };
-    // Delete around the element, because etcd rejects a transaction that deletes and writes the same key.
+    // Delete the ranges before and after the element, because etcd rejects a transaction that deletes and writes the
+    // same key.
     let (all, own) = (keys(to), Bytes::from(key(to, element)));
     let before = KeyRange {
         first: all.first,
@@ -220,8 +221,8 @@ fn read_elements(reader: &mut ValueReader<'_>, of: Collection, pairs: &[KeyValue
         if pair.key == key(of, element) {
             element
         } else {
-            // The value belongs to another element. A key is never a valid value, so decoding the key makes the
-            // reader record corruption.
+            // The value belongs to another element. Pass the key to the reader instead: it is never a valid value, so
+            // the reader records corruption.
             reader.value(of.key, &pair.key)
         }
     };

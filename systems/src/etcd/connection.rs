@@ -1,4 +1,4 @@
-//! A connection that sends each request once. tonic only reconnects before it takes a request.
+//! A connection that sends each request once. tonic reconnects only before it accepts a request for sending.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

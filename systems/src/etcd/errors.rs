@@ -1,6 +1,6 @@
 //! Decides whether a request that returned an error may have taken effect.
 //!
-//! etcd validates some requests before it proposes them, and those errors are definite. Every other error leaves a
+//! etcd validates some requests before it proposes them, and validation errors are definite. Every other error leaves a
 //! write indeterminate. That includes the error for an exceeded disk quota, which a node may also send after writing,
 //! and `Unavailable`, which covers proposals that got no response.
 
@@ -12,7 +12,7 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::errors::{self, Effect};
 
-/// The code, message prefix and history class of each error that rejects a request before it is proposed.
+/// The errors with which etcd rejects a request before proposing it, as status code, message prefix and error class.
 const REFUSED: [(Code, &str, &str); 6] = [
     (
         Code::InvalidArgument,

@@ -1,6 +1,6 @@
 //! The extra watchers of the `watch` workload, and the client that writes, deletes and compacts their keys.
 //!
-//! Each node has a resident watcher, which keeps its stream open through faults for as long as the node does. Roaming
+//! Each node has a resident watcher, which keeps its stream open during faults until the node closes it. Roaming
 //! watchers keep replacing their streams, and choose the node, the start revision and the style at random.
 
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -28,7 +28,7 @@ const VALUE_BYTES: usize = 2_048;
 const STALL_MAX_MS: u64 = 8_000;
 /// The average number of transactions between two compactions.
 const COMPACTION_EVERY: u64 = 100;
-/// The number of transactions after which the writer changes its node.
+/// The number of transactions after which the writer switches nodes.
 const TRANSACTIONS_PER_NODE: u32 = 50;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before reconnecting, and before a compaction.
@@ -38,7 +38,8 @@ pub(super) struct ExtraWatchers {
     /// The watchers that serve the workload's reads, indexed by node.
     nodes: Vec<Arc<Watcher>>,
     log: RevisionLog,
-    /// Signals each write of the workload, so that these keys change at its rate and pause with it.
+    /// Signals each write of the workload, so that the extra watchers' keys change at the workload's rate and stop
+    /// changing when it pauses.
     writes: Arc<Notify>,
     rng: Mutex<ChaCha8Rng>,
     /// The revision of the writer's last transaction.
@@ -82,7 +83,7 @@ impl ExtraWatchers {
         self.below(count) == 0
     }
 
-    /// Returns a number of revisions below 2,048. Each order of magnitude is about equally likely.
+    /// Returns a random distance of fewer than 2,048 revisions. Each order of magnitude is about equally likely.
     fn distance(&self) -> i64 {
         let bound = 1 << self.below(12);
         self.below(bound) as i64
@@ -112,7 +113,8 @@ impl ExtraWatchers {
             match self.below(4) {
                 0 => next = (latest - self.distance()).max(1),
                 1 => next = latest + 1 + self.distance(),
-                // Resume the last stream. If that was compacted, this starts exactly at the compaction's revision.
+                // Resume where the last stream stopped. If that revision was compacted, the stream starts exactly at
+                // the compaction revision.
                 _ => {}
             }
             let mut style = WatchStyle {
@@ -150,7 +152,7 @@ impl ExtraWatchers {
             let latest = connection.revision();
             self.latest.store(latest, Ordering::Relaxed);
             if self.one_in(COMPACTION_EVERY) {
-                // Let the workload's watchers pass this revision.
+                // Give the workload's watchers time to get past this revision.
                 sleep(PAUSE).await;
                 let compacted = connection.compact(self.compaction_revision(latest));
                 timeout(REQUEST_TIMEOUT, compacted).await.ok()?.ok()?;
@@ -159,8 +161,8 @@ impl ExtraWatchers {
         Some(())
     }
 
-    /// Returns writes and deletions of distinct keys. Most transactions have one step, so that some revisions only
-    /// delete.
+    /// Returns writes and deletions of distinct keys. Most transactions have one step, so that some revisions contain
+    /// only a deletion.
     fn steps(&self) -> Vec<Request> {
         let count = if self.one_in(4) { 2 + self.below(2) } else { 1 };
         let first = self.below(KEYS);
@@ -177,8 +179,8 @@ impl ExtraWatchers {
         (first..first + count).map(step).collect()
     }
 
-    /// Chooses the last transaction's revision or an earlier one. It spares the changes that the workload's watchers
-    /// have yet to receive, because the workload could never read those keys again.
+    /// Chooses the revision to compact at: that of the last transaction or an earlier one. Changes that the workload's
+    /// watchers have yet to receive are never compacted, because the workload could then never read those keys again.
     fn compaction_revision(&self, latest: i64) -> i64 {
         let back = if self.one_in(2) { 0 } else { self.distance() };
         let needed = self.nodes.iter().map(|watcher| watcher.next_revision());

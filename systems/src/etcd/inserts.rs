@@ -14,9 +14,9 @@ use super::messages::{KeyRange, exist, put};
 
 /// The number of other keys. etcd allows 128 steps per transaction.
 const OTHERS: u64 = 100;
-/// How many times each insert compares all other keys. A kill during the comparisons exposes a node that persists an
-/// entry's index before the entry itself. More comparisons widen that window, but each takes 0.16 ms of CPU time away
-/// from the other clients.
+/// How many times each insert compares all other keys. Killing a node during the comparisons reveals whether it
+/// persists an entry's index before the entry itself. More comparisons widen that window, but each takes 0.16 ms of CPU
+/// time away from the other clients.
 const COMPARISONS: usize = 5;
 
 /// Returns the range of the other keys. `.` is the character after `-`.

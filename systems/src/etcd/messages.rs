@@ -63,7 +63,7 @@ pub(super) fn has_value(key: String, value: Vec<u8>) -> Compare {
     }
 }
 
-/// Builds a comparison that holds if keys exist in the range or, if `are_there` is false, if none do.
+/// Builds a comparison that holds if the range contains keys. If `are_there` is false, it holds if the range is empty.
 pub(super) fn exist(keys: KeyRange, are_there: bool) -> Compare {
     let result = if are_there {
         CompareResult::Greater

@@ -1,7 +1,7 @@
 //! The etcd client, which uses etcd's native gRPC protocol.
 //!
 //! Objects are mapped to keys so that each operation takes one request. etcd can compare and write atomically, but it
-//! cannot compute. If a new value depends on the old one, the client therefore reads first and then writes in a
+//! cannot compute a new value from the old one. For such operations, the client reads first and then writes in a
 //! transaction that compares the revisions of everything it read. If another client wrote in between, nothing is
 //! written and the operation fails.
 
@@ -77,7 +77,7 @@ struct Connector {
     /// One watcher per node.
     watchers: Vec<Arc<Watcher>>,
     canary: Canary,
-    /// Whether the keys that [inserts] compare have been written.
+    /// Whether the keys that are compared by [inserts] have been written.
     has_others: Arc<AtomicBool>,
     log: OnceLock<RevisionLog>,
     /// Signals each write of the `watch` workload to the extra watchers.

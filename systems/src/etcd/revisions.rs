@@ -1,4 +1,4 @@
-//! Extracts the revisions and changes of etcd's messages for the revision log.
+//! Extracts revisions and key changes from etcd's messages, for the revision log.
 
 use etcd_wire::request_op::Request;
 use etcd_wire::response_op::Response;
@@ -17,7 +17,7 @@ pub(super) fn numbered(pair: &KeyValue) -> NumberedChange {
     }
 }
 
-/// Returns the change that a step requests, unless it reads or deletes a range.
+/// Returns the change that a step requests, or `None` for a read or a range deletion.
 pub(super) fn change(step: &Request) -> Option<KeyChange> {
     match step {
         Request::RequestPut(put) => Some(KeyChange::put(&put.key, &put.value)),
@@ -54,7 +54,8 @@ pub(super) fn of_put(sent_ns: u64, written: Vec<KeyChange>, put: &PutResponse) -
     }
 }
 
-/// Describes a transaction, given the [`change`] of each step. It only gets a new revision if a step changed a key.
+/// Describes a transaction, given the [`change`] of each step. A transaction gets a new revision only if one of its
+/// steps changed a key.
 pub(super) fn of_transaction(
     sent_ns: u64,
     changes: Vec<Option<KeyChange>>,

@@ -20,7 +20,7 @@ use crate::channel;
 
 /// The prefix of the watched keys.
 pub(super) const PREFIX: &str = "kq-v-";
-/// The end of their range. `.` is the character after `-`.
+/// The end of the watched key range. `.` is the character after `-`.
 const RANGE_END: &str = "kq-v.";
 /// The HTTP/2 stream window. With the default of 2 MiB, the node would not notice a slow reader.
 const WINDOW_BYTES: u32 = 16 << 10;
@@ -31,13 +31,13 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 /// How a client uses a watch.
 #[derive(Clone, Copy, Default)]
 pub(super) struct WatchStyle {
-    /// How long it does not read after the watch is created.
+    /// How long the client waits after the watch is created before it starts reading.
     pub stall: Duration,
     pub requests_progress: bool,
 }
 
-/// Watches from revision `next` until the stream ends, and keeps `next` at the revision from which to resume. Returns
-/// `None` if the connection failed.
+/// Watches from revision `next` until the stream ends, and keeps `next` updated with the revision to resume from.
+/// Returns `None` if the connection failed.
 pub(super) async fn follow(
     address: SocketAddr,
     log: &RevisionLog,
@@ -67,9 +67,10 @@ pub(super) async fn follow(
         };
         let response = tokio::select! {
             response = read => response.ok()??,
-            // A notification covers the watches that exist on the stream, so it means nothing before the creation.
+            // A progress notification covers only the watches that exist on the stream, so it is meaningless until this
+            // watch has been created.
             _ = ticks.tick(), if is_created && style.requests_progress => {
-                // A request is skipped if the node has not taken the previous one.
+                // Skip this progress request if the node has not consumed the previous one.
                 let _ = requests.try_send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                 continue;
             }

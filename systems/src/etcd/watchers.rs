@@ -39,7 +39,7 @@ fn watched() -> KeyRange {
 
 pub(super) struct Watcher {
     pub address: SocketAddr,
-    /// The changes that the watcher has received. The watcher starts with the first read.
+    /// The changes that the watcher has received. The watcher is started lazily by the first read.
     known_changes: OnceLock<watch::Receiver<KnownChanges>>,
 }
 
@@ -168,7 +168,7 @@ async fn watch_once(
     let request = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(create)),
     };
-    // Keep the request stream open, because etcd cancels the watch when it closes.
+    // Keep the request stream open, because etcd cancels the watch when that stream closes.
     let requests = stream::iter([request]).chain(stream::pending());
     let mut client = WatchClient::new(channel::open(address).await.map_err(|error| error.text)?);
     let broken = |status: tonic::Status| errors::chain(&status);
@@ -201,8 +201,8 @@ impl KnownChanges {
     }
 }
 
-/// Resumes after compacted changes. A key has missed changes if its version differs from the number of its known
-/// values.
+/// Skips past changes that were compacted. A key has missed changes if its version differs from the number of values
+/// received for it.
 async fn skip_compacted(
     address: SocketAddr,
     known_changes: &watch::Sender<KnownChanges>,

@@ -1,4 +1,4 @@
-//! A client for one node, which forwards each request to the leader of the stream.
+//! A client for one node. The node forwards each request to the leader of the stream.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

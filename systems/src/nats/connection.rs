@@ -16,7 +16,7 @@ use crate::errors::{self, CONNECT_TIMEOUT};
 /// The CONNECT command. It enables headers, because the server reports "no responders" in a header.
 const CONNECT: &str = r#"CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"protocol":1,"lang":"rust","version":"1","name":"keyquake"}"#;
 const PONG: &[u8] = b"PONG\r\n";
-/// The status of a request that no server is subscribed to.
+/// The status returned when no server is subscribed to a request's subject.
 const NO_RESPONDERS: u16 = 503;
 
 /// The response to a request.

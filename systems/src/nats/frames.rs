@@ -80,7 +80,7 @@ fn info(text: &str) -> io::Result<Frame> {
     Ok(Frame::Info { max_payload })
 }
 
-/// The first line of a message.
+/// The parsed first line of a message.
 struct Sizes {
     subject: String,
     header: usize,
@@ -109,7 +109,8 @@ impl Sizes {
     }
 }
 
-/// Takes a message whose first line ends at `start`, or returns `None` if it is not complete yet.
+/// Removes a message from the buffer, or returns `None` if it is not complete yet. The message's first line ends at
+/// `start`.
 fn message(buffer: &mut BytesMut, start: usize, sizes: Sizes) -> Option<Frame> {
     let frame_len = start + sizes.total + LINE_END.len();
     if buffer.len() < frame_len {

@@ -1,8 +1,9 @@
-//! JetStream requests. A stream's leader stores its messages and serves all reads made here.
+//! JetStream requests. A stream's leader stores the stream's messages and serves all reads in this module.
 //!
-//! Only two rejections prove that nothing was stored. If there are no responders, the message was not delivered. If a
-//! leader has a newer message on the subject than the expected one, no other leader could have accepted the publish
-//! either. Any other rejection may come from a former leader, while the message also reached the new one.
+//! Only two kinds of rejection prove that nothing was stored. If there are no responders, the message was not
+//! delivered. If a leader's last message on the subject is newer than the expected one, no other leader could have
+//! accepted the publish either. Any other rejection may come from a former leader even though the message also reached
+//! the new leader.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -35,7 +36,7 @@ const WRONG_LAST_SEQUENCE: u32 = 10_071;
 #[derive(Debug)]
 pub(super) struct Failure {
     error: ClientError,
-    /// Whether nothing was stored for certain.
+    /// Whether it is certain that nothing was stored.
     is_definite: bool,
     /// The server's error code, or 0 if the failure did not come from the server.
     code: u32,
@@ -85,7 +86,7 @@ impl Failure {
     }
 }
 
-/// The fields of any response that this client uses.
+/// The response fields that this client uses, across all APIs.
 #[derive(Debug, Deserialize)]
 struct ApiResponse {
     error: Option<ApiError>,
@@ -124,7 +125,7 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Configures streams with a replica on every node, if the cluster is small.
+    /// Chooses the number of replicas for the streams. In a small cluster, every node has one.
     pub(super) fn of_cluster(nodes: usize) -> Self {
         Streams {
             replicas: match nodes {
@@ -241,7 +242,7 @@ pub(super) async fn publish(
     }
 }
 
-/// Classifies a rejection, which may come from the stream's current or a former leader.
+/// Classifies a rejection, which may come from either the stream's current leader or a former one.
 fn refusal(error: ApiError, expected: Option<u64>) -> Failure {
     let last = error
         .description
@@ -264,8 +265,9 @@ pub(super) async fn last(
     get(connection, BUCKET, &json!({"last_by_subj": subject})).await
 }
 
-/// Returns all messages on a list's subject. Messages are only ever appended, so those present at the last request
-/// form a valid state of the list. The server can also report their count, but any replica may serve that request.
+/// Returns all messages on a list's subject. Messages are only ever appended, so the messages that exist at the time of
+/// the last request form a valid state of the list. The server's message count is not used, because any replica may
+/// serve that request.
 pub(super) async fn all(
     connection: &mut Connection,
     subject: &str,
@@ -361,7 +363,7 @@ mod refusal_tests {
         };
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(7)));
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(0)));
-        // A former leader has an older last message.
+        // A former leader's last message is older than the expected one.
         assert!(!is_definite(10_071, "wrong last sequence: 6", Some(7)));
         assert!(!is_definite(10_071, "wrong last sequence: 0", Some(7)));
         // Another message is in flight and may never be stored.

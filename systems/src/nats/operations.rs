@@ -158,7 +158,7 @@ impl<'a> Operations<'a> {
         let sent_ns = self.log.sending(&[]);
         let all = jetstream::all(self.connection, subject).await;
         let all = self.streams.found(all)?;
-        // All but the last message are earlier states of the subject.
+        // Every message except the last represents an earlier state of the subject.
         let recorded = response(sent_ns, RequestKind::PastRead, subject, &all);
         self.log.received(recorded);
         let elements = all.iter().map(|one| self.reader.value(key, &one.bytes));

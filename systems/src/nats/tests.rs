@@ -28,8 +28,8 @@ fn connect(addresses: Vec<SocketAddr>) -> Arc<dyn Connect> {
     connector(addresses, Canary::of_seed(1), CAPABILITIES)
 }
 
-/// Starts a server that creates streams and responds to every other request with `respond`, or disconnects if that
-/// returns `None`. Also returns a counter of the messages published to the bucket.
+/// Starts a server that handles stream creation itself and passes all other requests to `respond`. The server
+/// disconnects if `respond` returns `None`. Also returns a counter of the messages published to the bucket.
 async fn mock(respond: fn(&str) -> Option<String>) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();

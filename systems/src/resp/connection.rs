@@ -63,8 +63,9 @@ impl Connection {
         Self { in_slots, ..self }
     }
 
-    /// Returns true if the server has sent nothing unsolicited. Otherwise it has closed the connection or replied to
-    /// a command twice, and the second reply would be mistaken for the reply to the next command.
+    /// Returns true if the server has sent nothing unsolicited. False means that the server has closed the connection
+    /// or replied to a command twice, in which case the second reply would be mistaken for the reply to the next
+    /// command.
     pub fn is_silent(&mut self) -> bool {
         self.frames.next().now_or_never().is_none()
     }

@@ -4,17 +4,17 @@ use elle_rs::history::Key;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::generator::KEYS_PER_WORKLOAD;
 
-/// The number of counters at the start of a workload's key range whose initial values do not depend on the seed.
+/// The number of counters with seed-independent initial values. They are the first keys in a workload's key range.
 const FIXED: Key = 3;
-/// The number of increments before a counter near `i64::MAX` overflows. A 30-second run exceeds it.
+/// The number of increments before a counter near `i64::MAX` overflows. A 30-second run performs more than this.
 const INCREMENTS_LEFT: i64 = 100;
-/// The widths of integer types with and without a sign, and of the significands of floating-point types.
+/// The bit widths of signed and unsigned integer types, and of floating-point significands.
 const BITS: [u32; 9] = [7, 8, 15, 16, 23, 24, 31, 32, 53];
 
 /// Returns a counter's initial value.
 ///
-/// Of a workload's first three counters, two start at 0 and one near `i64::MAX`, which no increment may exceed. Every
-/// other counter starts 2 to 8 below a positive or negative power of two or ten, which the seed selects.
+/// Of a workload's first three counters, two start at 0 and one starts near `i64::MAX`, which no increment may exceed.
+/// All other counters start 2 to 8 below a power of two or ten, or below its negative. The seed selects the power.
 pub(super) fn counter_start(canary: &Canary, key: Key) -> i64 {
     if key % KEYS_PER_WORKLOAD < FIXED {
         return match key % FIXED {

@@ -438,7 +438,7 @@ mod tests {
             ]),
             "no-transaction: ",
         );
-        // EXEC ran although a step was rejected.
+        // EXEC ran even though a step was rejected.
         let partly = BytesFrame::Array(vec![BytesFrame::Array(vec![])]);
         info(
             exec_outcome(&[ok(), refused, queued(), partly]),

@@ -29,7 +29,7 @@ pub(super) fn account_name(key: Key) -> String {
     format!("kq-b-{key}")
 }
 
-/// Returns true if the register is stored as the last item of a list, which every second register is.
+/// Returns true if the register is stored as the last item of a list. This applies to odd-numbered keys.
 pub(super) fn is_list(key: Key) -> bool {
     key % 2 == 1
 }

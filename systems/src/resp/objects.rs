@@ -74,7 +74,8 @@ pub(super) async fn invoke(
     }
 }
 
-/// Initializes a counter with a nonzero start value unless it exists. On error, the increment is not sent.
+/// Initializes a counter with a nonzero start value unless the counter exists. If this fails, the increment is not
+/// sent.
 async fn init_counter(
     connection: &mut Connection,
     canary: &Canary,

@@ -352,8 +352,8 @@ impl<'a> Replies<'a> {
     }
 }
 
-/// Returns the note for a duplicate of an element that was added once. The checker parses the element from the class
-/// before the colon.
+/// Returns the note for an element that was added once but appears several times. The checker parses the element from
+/// the error class, which is the text before the colon.
 fn several_times(element: Element, count: i64) -> String {
     format!("duplicate-elements {element}: element {element} appears {count} times")
 }

@@ -1,4 +1,4 @@
-//! Tests all operations against a real single-node etcd on loopback, which exits with the test.
+//! Tests all operations against a real single-node etcd on loopback. The etcd process exits with the test.
 
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};

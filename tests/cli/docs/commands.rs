@@ -1,4 +1,4 @@
-//! The commands in the manual exist. The target `live-plans` runs them.
+//! Checks that the commands in the manual exist. The `live-plans` target runs them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{anchor, pages, root};
 use keyquake_test_support::{CommandOutput, Scene};
 
-/// The commands that reproduce a finding. The options that all of them have are listed in a separate table.
+/// The commands that reproduce a finding. Their common options are listed in a separate table.
 const REPEATING: [&str; 3] = ["replay", "shrink", "bisect"];
 const COMMON_TITLE: &str = "replay, shrink and bisect";
 const MARK: &str = ": written by scripts/tables.sh -->\n";
@@ -21,7 +21,7 @@ const OPTION_INDENT: usize = 6;
 /// The cells of a table row.
 type Row = Vec<String>;
 
-/// The options that the earlier tables of a page describe, each with a link to the section of its table.
+/// The options already described by earlier tables on a page, each with a link to the section that contains its table.
 type ListedOptions = BTreeMap<Row, String>;
 
 #[test]
@@ -92,8 +92,8 @@ fn own_options(title: &str) -> Vec<Row> {
     rows
 }
 
-/// Renders a table of options. Options that an earlier table describes with the same text are replaced by a link to
-/// that table. The others are added to `listed_options` with `link`.
+/// Renders a table of options. If an earlier table describes an option with the same text, the option is replaced by a
+/// link to that table. The other options are added to `listed_options` with `link`.
 fn options_table(rows: Vec<Row>, link: &str, listed_options: &mut ListedOptions) -> String {
     let mut new_rows = Vec::new();
     let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -216,8 +216,9 @@ fn every_workload_has_a_row() {
     );
 }
 
-/// The `SELF-` invariants check keyquake itself, so no store can violate them. REV and WATCH apply only to the
-/// protocols of etcd and NATS, which the reference store lacks, so the checker's own tests inject their anomalies.
+/// The `SELF-` invariants check keyquake itself, so no store can violate them. REV and WATCH apply only to the etcd and
+/// NATS protocols, which the reference store does not implement. Their anomalies are injected by the checker's own
+/// tests instead.
 #[test]
 fn every_invariant_of_a_store_has_a_seeded_bug() {
     let texts = |list: &str, field: &str| {
@@ -230,7 +231,7 @@ fn every_invariant_of_a_store_has_a_seeded_bug() {
     assert_eq!(invariants, texts("bugs", "breaks"));
 }
 
-/// Returns the options that all commands in [`REPEATING`] have.
+/// Returns the options common to all commands in [`REPEATING`].
 fn common_options() -> Vec<Row> {
     let [first, others @ ..] = REPEATING.map(options);
     let is_common = |row: &Row| others.iter().all(|rows| rows.contains(row));

@@ -95,7 +95,7 @@ pub fn of_findings(findings: &Value) -> String {
     out
 }
 
-/// Appends an occurrence of a finding, and below it the ones that it masks.
+/// Appends an occurrence of a finding, followed by the occurrences that it masks.
 fn push_occurrence(out: &mut String, occurrence: &Value, depth: usize) {
     *out += &format!(
         "{}{}{}\n",

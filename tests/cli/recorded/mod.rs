@@ -24,7 +24,7 @@ const WITH_PAGES: [&str; 7] = [
     "valid-halt",
 ];
 
-/// Defines one test per recording. The name of the recording is that of the test, with hyphens.
+/// Defines one test per recording. The recording's name is the test's name with hyphens instead of underscores.
 macro_rules! recordings {
     ($($test:ident),* $(,)?) => {
         const TESTS: &[&str] = &[$(stringify!($test)),*];
@@ -119,7 +119,7 @@ fn check_recording(name: &str) {
     let run = unpack(&scene, name);
     let mut stored_verdict = without_causes(&read_verdict(&run));
     if name == "valid-cutovers" {
-        // The recording version skipped rotations whose log entries had been compacted.
+        // The version that recorded this run skipped rotations whose log entries had been compacted.
         stored_verdict = stored_verdict.replace("ENC-RETIRE ", "ENC-ROTATE valid\nENC-RETIRE ");
     }
     let stored_findings = facts::of_findings(&findings(&scene));
@@ -128,7 +128,8 @@ fn check_recording(name: &str) {
     let result = recompute(&scene, &run);
 
     result.assert_facts(name);
-    // Updating the snapshots cannot hide a difference from the version that recorded the run.
+    // Also compare with the results of the version that recorded the run, so that updating the snapshots cannot hide a
+    // difference.
     assert_eq!(without_causes(&result.verdict), stored_verdict);
     assert_eq!(facts::of_findings(&result.findings), stored_findings);
     assert_eq!(result.certificates, stored_certificates);
@@ -146,7 +147,8 @@ fn check_recording(name: &str) {
     }
 }
 
-/// Returns the facts of a verdict without its causes, which the recording version grouped differently from findings.
+/// Returns the facts of a verdict without its causes. The version that made the recordings grouped causes differently
+/// from findings.
 fn without_causes(verdict: &Value) -> String {
     let mut verdict = verdict.clone();
     verdict["causes"] = Value::Array(Vec::new());
@@ -162,7 +164,7 @@ struct Recomputed {
     summary: String,
 }
 
-/// Checks the only run of a scene again.
+/// Rechecks the only run in a scene.
 fn recompute(scene: &Scene, run: &Path) -> Recomputed {
     // `findings` and `serve` read the stored verdict, so replace it with the one that `report` computes.
     remove_derived_files(run);
@@ -259,7 +261,7 @@ fn site_text(scene: &Scene, run: &Path, findings: &Value) -> String {
     texts.join("\n")
 }
 
-/// Compares text that may contain the path of the scene.
+/// Compares text with its snapshot, after replacing the scene's path with `$TMP`.
 fn assert_text(scene: &Scene, file: &str, actual: &str) {
     let path = scene.dir.path().to_str().expect("a UTF-8 path");
     assert_snapshot(file, &actual.replace(path, "$TMP"));

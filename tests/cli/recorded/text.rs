@@ -1,4 +1,4 @@
-//! Extracts the text that people read from keyquake's JSON output and HTML pages.
+//! Extracts the human-readable text from keyquake's JSON output and HTML pages.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::json::{items, string};
 
-/// Occurrences of one anomaly repeat the same sentence with other numbers, which the facts already cover.
+/// The limit on occurrences per anomaly. They repeat the same sentence with different numbers, and the facts already
+/// cover those numbers.
 const OCCURRENCES_PER_ANOMALY: usize = 3;
 
 /// Elements that do not start a new line.

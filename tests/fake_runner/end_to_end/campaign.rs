@@ -1,4 +1,5 @@
-//! `keyquake campaign` and `keyquake findings`: a seeded bug is one finding, until it is accepted.
+//! `keyquake campaign` and `keyquake findings`: a seeded bug is reported as a single finding until that finding is
+//! accepted.
 
 use std::fs;
 
@@ -18,10 +19,10 @@ faults = ["none"]
 bug = ["kek-in-log"]
 "#;
 
-/// Has time for two concurrent trials, but not for a third.
+/// The time limit allows two concurrent trials, but not a third trial.
 pub const COMMAND: &str = "campaign campaign.toml --time 21s --parallel 2 --seed 1 --json";
 
-/// Expects [`CAMPAIGN`] in `campaign.toml`, and no trials that count.
+/// Expects [`CAMPAIGN`] in `campaign.toml`, and no earlier trials that count toward the campaign.
 pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
     let first = cli.run(COMMAND);
     assert_eq!(first.code, 1);
@@ -30,7 +31,7 @@ pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
     assert_eq!(array(&summary["open"]).len(), 1);
     cli.assert_no_leftovers();
 
-    // The command that repeats a trial names the trial's final directory.
+    // The command for repeating a trial refers to the trial's final run directory.
     let runs = run_dirs(&cli.path("runs"));
     assert_eq!(runs.len(), 2);
     for run in runs {

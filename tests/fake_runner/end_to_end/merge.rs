@@ -21,7 +21,7 @@ bug = ["kek-in-log"]
 pub fn a_shard_uploads_its_results_and_another_host_merges_them(cli: &impl Cli) {
     cli.write("nightly.toml", CAMPAIGN);
     let mut command = cli.command("campaign nightly.toml --time 22s --parallel 1");
-    // The second task of a Slurm array of two.
+    // Act as the second task of a two-task Slurm array.
     command
         .env("SLURM_ARRAY_TASK_ID", "1")
         .env("SLURM_ARRAY_TASK_COUNT", "2")

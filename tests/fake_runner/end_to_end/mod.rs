@@ -1,4 +1,5 @@
-//! One test per command that runs twice: here with the fake runner, and in `tests/live/trials.rs` on real clusters.
+//! One test per command. Each test runs twice: here with the fake runner, and in `tests/live/trials.rs` on real
+//! clusters.
 
 pub mod campaign;
 pub mod gate;

@@ -1,5 +1,5 @@
-//! `keyquake replay`, `shrink`, `bisect` and `findings pin`: a seeded bug is reproduced, in a smaller plan, and from
-//! the release that introduced it.
+//! `keyquake replay`, `shrink`, `bisect` and `findings pin`: a seeded bug is reproduced, reduced to a smaller plan, and
+//! traced to the release that introduced it.
 
 use std::fs;
 use std::path::Path;
@@ -88,7 +88,7 @@ fn shrink(cli: &impl Cli, id: &str) {
 fn bisect(cli: &impl Cli, id: &str) {
     let introduced = cli.run(&format!("bisect {id} --release 6b,6c,6d,6e --json"));
     assert_eq!(introduced.json()["first"], "6d");
-    // In reverse order, the bug looks as if it was fixed.
+    // With the releases in reverse order, the bug appears to have been fixed.
     let fixed = cli.run(&format!("bisect {id} --fixed --release 6e,6d,6c --json"));
     assert_eq!(fixed.json()["first_without"], "6c");
 }

@@ -10,14 +10,14 @@ use jiff::Timestamp;
 use keyquake::StopToken;
 use keyquake::entry::Clock;
 
-/// The time at which each test starts. It is later than all recordings.
+/// The simulated time at which each test starts. It is later than any recording.
 const START: &str = "2030-01-01T12:00:00Z";
 /// The minimum time between the ends of two trials. Run IDs have this resolution.
 const TICK: Duration = Duration::from_millis(1);
 /// How often a waiting trial polls its stop token, in real time.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Returns the simulated time of the test with this state directory.
+/// Returns a test's simulated time, given its state directory.
 pub fn read_time(state: &Path) -> Timestamp {
     let saved = fs::read_to_string(state.join("time"));
     let text = saved.as_deref().unwrap_or(START);
@@ -41,7 +41,8 @@ struct Schedule {
     elapsed: Duration,
     waiting: Vec<TrialEnd>,
     arrivals: u64,
-    /// Set once a trial was stopped. All trials share one stop token, so none waits for the clock any longer.
+    /// Set once a trial has been stopped. All trials share one stop token, so from then on no trial waits for the
+    /// clock.
     stopped: bool,
 }
 
@@ -50,12 +51,12 @@ struct Schedule {
 struct TrialEnd {
     at: Duration,
     key: String,
-    /// Depends on thread scheduling, but only orders trials that are interchangeable.
+    /// The final tie-breaker. It depends on thread scheduling, but only affects the order of interchangeable trials.
     arrival: u64,
 }
 
 impl SimulatedClock {
-    /// Continues just after the time at which the test's previous process ended.
+    /// Resumes the clock just after the time at which the test's previous process exited.
     pub fn resume(state: &Path) -> SimulatedClock {
         SimulatedClock {
             state: state.to_owned(),

@@ -19,7 +19,7 @@ pub const CONFIG: &str = "FAKE_RUNNER_CONFIG";
 /// The instructions from a test to its child process.
 #[derive(Serialize, Deserialize)]
 pub struct Config {
-    /// The directory that all processes of one test share: the simulated time and the unpacked recordings.
+    /// The directory shared by all processes of one test. It holds the simulated time and the unpacked recordings.
     pub state: PathBuf,
     /// The outcomes of the first trials, in the order in which they end. Later trials use [`Outcome::ByPlan`].
     pub script: Vec<Outcome>,
@@ -36,8 +36,8 @@ pub enum Outcome {
     Inconclusive,
     /// Returns an error, and creates no run directory.
     Fail,
-    /// Pauses instead of ending a trial. The next trial to start creates [`pause_file`], and waits until the file is
-    /// deleted or the trial is stopped. No simulated time passes meanwhile.
+    /// Pauses the command instead of ending a trial. The next trial to start creates [`pause_file`], and waits until
+    /// the file is deleted or the trial is stopped. No simulated time passes in the meantime.
     Pause,
 }
 

@@ -1,7 +1,7 @@
 //! A runner that returns recorded runs instead of starting clusters.
 //!
-//! A run has the requested plan, and the history, disks and verdict of a recording. It is not checked again, because
-//! the recording's history belongs to a different plan.
+//! Each run combines the requested plan with the history, disks and verdict of a recording. The run is not checked
+//! again, because the recording's history belongs to a different plan.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -19,7 +19,7 @@ use keyquake_test_support::{recorded, run_dirs};
 use super::clock::SimulatedClock;
 use super::{Config, Outcome, pause_file};
 
-/// The simulated time that a trial takes in addition to its plan.
+/// The simulated time that a trial takes in addition to the duration of its plan.
 const OVERHEAD: Duration = Duration::from_secs(3);
 
 pub struct FakeRunner {
@@ -88,7 +88,8 @@ impl FakeRunner {
     }
 
     fn pause(&self, plan: &Plan, options: &RunOptions) {
-        // A process that is killed now leaves a complete run in its work directory.
+        // Store the run first, so that killing the process during the pause leaves a complete run in its work
+        // directory.
         let run = self.store(recording_for(plan), plan, self.clock.timestamp(), options);
         let directory = run
             .expect("the recording can be stored")
@@ -148,7 +149,8 @@ fn recording_of_binary(options: &RunOptions) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// Returns the recording of the plan's seeded bug if the plan triggers that bug, and a valid one otherwise.
+/// Returns the recording of the plan's seeded bug if the plan triggers that bug, and the recording of a valid run
+/// otherwise.
 fn recording_for(plan: &Plan) -> &str {
     let is_triggered = |bug: &&str| match *bug {
         "drops-writes-from-6d" => plan.cluster.release.as_str() >= "6d",

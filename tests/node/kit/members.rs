@@ -70,7 +70,7 @@ impl Lab {
         raft.remove_server(request).await.expect("a removal");
     }
 
-    /// Starts a new node, adds it, and waits until it has applied its own membership.
+    /// Starts a new node, adds it, and waits until it has applied the entry that added it.
     pub async fn join(&mut self, node: usize, setup: Setup, role: As) -> u64 {
         self.start_joining_node(node, setup);
         // The leader can query the node's capabilities only once its port is open.

@@ -61,7 +61,7 @@ impl Setup {
         }
     }
 
-    /// Returns whether the node takes a new epoch at each start and registers it.
+    /// Returns whether the node advances its epoch at each start and registers the new epoch.
     pub fn registers_epoch(&self) -> bool {
         self.enabled && !["5d", "6a", "6b", "6c"].contains(&self.release)
     }
@@ -101,7 +101,7 @@ pub struct Lab {
     pub bugs: Vec<&'static str>,
     /// The flags of nodes that join instead of bootstrapping.
     joins: BTreeMap<usize, Vec<String>>,
-    /// The length of each node's log file at its last start, in bytes.
+    /// The length of each node's log file when the node was last started, in bytes.
     lives: BTreeMap<usize, usize>,
     next_dek: u32,
 }

@@ -167,7 +167,8 @@ impl Lab {
     /// Waits until every running node has applied the leader's current commit index, has the same keys as the leader,
     /// and is registered with the epoch in its sidecar.
     pub async fn settle(&self) {
-        // The target index is fixed by the first poll, because under load a node always lags a little.
+        // Keep the commit index from the first poll as the target, because under load a node always lags a little
+        // behind the current one.
         let mut commit = None;
         wait("the cluster to settle", async || {
             self.settled(&mut commit).await
@@ -318,7 +319,7 @@ impl Lab {
         .await;
     }
 
-    /// Waits until a single node becomes the leader or exits. Returns `false` if it exited.
+    /// Waits until the node of a single-node cluster becomes the leader or exits. Returns `false` if it exited.
     pub async fn leads_or_exits(&mut self, node: usize) -> bool {
         let deadline = Instant::now() + TIMEOUT;
         loop {

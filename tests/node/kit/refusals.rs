@@ -13,9 +13,9 @@ use super::{Call, Lab};
 #[derive(Clone, Copy, Debug)]
 pub struct Refused {
     pub codes: &'static [Code],
-    /// Error names, one of which the message must contain. If this is empty, any message matches.
+    /// The message must contain one of these error names. If the list is empty, any message matches.
     pub names: &'static [&'static str],
-    /// The full node ID of a member that the message must contain, in decimal or hexadecimal.
+    /// A member's full node ID, which the message must contain in decimal or hexadecimal.
     pub member: Option<u64>,
 }
 

@@ -34,7 +34,7 @@ async fn lease_by_wall_clock_outlives_the_majority() {
     shows("lease-by-wall-clock", &[BARE; 3], async |lab| {
         lab.write("k", 1).await;
         lab.lead(0).await;
-        // This read acquires the lease that is still held when the clock is set back.
+        // This read makes the leader acquire a lease, which it still holds when the clock is set back.
         lab.cluster
             .get(0, "k-0")
             .await

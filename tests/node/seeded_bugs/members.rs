@@ -1,4 +1,4 @@
-//! Seeded bugs that make the cluster or one node unavailable although a majority is up.
+//! Seeded bugs that make the cluster or one node unavailable even though a majority is up.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! Tests of seeded bugs that do not use keyquake's checkers. They cover a few bugs as a cross-check of its findings,
-//! the two that only a power loss would expose, and those that depend on precise timing. The detection matrix
-//! (`docs/matrix.toml`) runs all bugs.
+//! Tests that detect seeded bugs without using keyquake's checkers. They cover a few bugs as a cross-check of
+//! keyquake's findings, the two bugs that only a power loss would expose, and the bugs that depend on precise timing.
+//! The detection matrix (`docs/matrix.toml`) runs all bugs.
 
 mod clocks;
 mod deletions;

@@ -10,7 +10,7 @@ use crate::kit::{Lab, Purpose, disk, keys};
 /// The length of a value's header, which precedes the envelope.
 const VALUE_HEADER: usize = 9;
 
-/// Kills a node, and returns whether it has a row with the prefix `user_key` that is encrypted with the storage key
+/// Kills a node, and returns whether any of its rows with the prefix `user_key` is encrypted with the storage key
 /// `old`.
 fn is_encrypted_with(lab: &mut Lab, node: usize, old: u32, user_key: &str) -> bool {
     lab.kill(node);
@@ -58,7 +58,8 @@ async fn a_snapshot_hides_a_rotation() {
         lab.settle().await;
         let old = lab.keys_of(2).active.storage;
         lab.cluster.pause(2);
-        // Until the connection times out, it would buffer the entries for the paused node.
+        // Wait for the connection to the paused node to time out. Until then, it would buffer the entries for that
+        // node.
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         let rotate = lab.rotate_call(Purpose::Storage).await;
         lab.done(&rotate).await;

@@ -1,5 +1,5 @@
-//! What must work at any point of the rollout: restarts, log replays, leadership changes, and termination of every
-//! call. Other files cover catching up by snapshot, late requests and membership.
+//! Properties that must hold at any point of the rollout: restarts, log replays and leadership changes work, and every
+//! call terminates. Other files cover catching up by snapshot, late requests and membership.
 
 use std::fs;
 use std::time::Duration;
@@ -181,8 +181,8 @@ async fn a_later_release_starts_where_an_earlier_one_stopped() {
     }
 }
 
-/// Kills the node and restarts it on an older copy of its state database. A power loss can do this to the unsynced
-/// database, but not to the sidecar, which is synced.
+/// Kills the node and restarts it on an older copy of its state database. A power loss can roll back the database in
+/// this way because it is not synced, but it cannot roll back the sidecar.
 async fn replay(lab: &mut Lab, old_state: &std::path::Path) {
     lab.settle().await;
     let before = lab.keys_of(0);
@@ -219,7 +219,7 @@ async fn replayed_encryption_entries_change_nothing() {
             replay(&mut lab, &state).await;
         }
     }
-    // A replay must not leave state that breaks the next replay.
+    // A replay must not leave behind any state that breaks the next replay.
     replay(&mut lab, &state).await;
     assert!(lab.nonces.len() > 30);
 }

@@ -1,5 +1,5 @@
-//! Rollbacks that nothing prevents, because a release without startup guards runs on a disk that is past a cutover.
-//! The damage must be visible to readers.
+//! Rollbacks in which a release without startup guards runs on a disk that has been through a cutover. Nothing prevents
+//! them, so the damage must be visible to readers.
 
 use crate::kit::{Lab, Setup, together};
 
@@ -35,7 +35,7 @@ async fn roll_back_in_phase_1(release: &'static str) {
     lab.settle().await;
     lab.write("sealed", 5).await;
     lab.restart_as(0, Setup::bare(release));
-    // The node may halt while it replays an encryption entry, which also counts as visible.
+    // The node may halt while it replays an encryption entry, which also counts as visible damage.
     let up = lab.leads_or_exits(0).await;
     let harm = if up {
         visible_harm(&lab, 0).await

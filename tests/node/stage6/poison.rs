@@ -10,7 +10,7 @@ const COLLISION: Refused = Refused::precondition(&["ErrNodeIDCollision"]);
 const MISMATCH: Refused = Refused::precondition(&["ErrKEKMismatch"]);
 const REUSED: Refused = Refused::precondition(&["already loaded with different key material"]);
 const SECOND: Refused = Refused::precondition(&["cluster already bootstrapped"]);
-/// The registry does not know the epoch or the member.
+/// The rejection for an epoch or a member that is not in the registry.
 const UNREGISTERED: Refused = Refused::precondition(&["registered", "not a member"]);
 
 /// Returns three nodes in phase 2. Each has been restarted once, so that its epoch is above 0.

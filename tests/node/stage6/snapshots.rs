@@ -127,7 +127,8 @@ async fn a_follower_misses_rotations_of_both_keys_in_phase_2() {
     lab.cluster.kill(2);
     lab.rotate(Purpose::Storage).await;
     lab.rotate(Purpose::Raft).await;
-    // The restart also advances an epoch. The log now has entries under keys that n3 has never seen.
+    // The restart also advances the restarted node's epoch. The log then has entries encrypted with keys that n3 has
+    // never seen.
     lab.restart(1);
     catch_up_by_snapshot(&mut lab, "missed").await;
     finish(&mut lab).await;
@@ -222,7 +223,7 @@ async fn guards_reject_the_disk_of_a_5d_member_past_the_bootstrap() {
     lab.cluster.kill(2);
     let index = lab.bootstrap().await.index;
     lab.write("meanwhile", 120).await;
-    // Release 5d does not know the new rows, and nothing is encrypted yet.
+    // Release 5d does not recognize the new rows, and nothing is encrypted yet.
     lab.start(2);
     lab.cluster
         .until(2, "catching up", move |s| s.applied_index > index)
@@ -250,14 +251,14 @@ async fn a_joining_node_is_registered_before_it_becomes_a_member() {
     lab.rotate(Purpose::Storage).await;
     lab.settle().await;
     let id = lab.full_node_id(3);
-    // No process runs under this name.
+    // No node with this name is running.
     let absent = Refused::because_of(id);
     lab.refuses("add a member", &absent, async |lab, leader| {
         let added = lab.add(leader, 3, As::Learner).await;
         added.map(|index| format!("at {index}"))
     })
     .await;
-    // The snapshot that a joining node receives ends at its membership entry.
+    // The snapshot that a joining node receives ends at the entry that added the node.
     let index = lab.join(3, ALL, As::Learner).await;
     let snapshot = format!("fsm-snap/{index:016x}.fsm");
     let snapshot = std::fs::read(lab.data_dir(3).join(snapshot)).expect("a snapshot");

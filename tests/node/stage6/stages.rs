@@ -1,4 +1,4 @@
-//! Behavior of each release that a plan cannot test, because it needs crafted log entries or direct access to files.
+//! Per-release behavior that a plan cannot test, because the tests need crafted log entries or direct access to files.
 
 use std::os::unix::fs::PermissionsExt as _;
 

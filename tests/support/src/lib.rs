@@ -66,7 +66,7 @@ impl Scene {
         self.conclusive_with(|| self.keyquake(args))
     }
 
-    /// Like [`Scene::conclusive`], for a command that needs more than arguments.
+    /// Like [`Scene::conclusive`], but for a command that needs more setup than just arguments.
     pub fn conclusive_with(&self, command: impl Fn() -> Command) -> CommandOutput {
         let results = self.dir.path().join("runs");
         let earlier = run_dirs(&results);
@@ -134,7 +134,7 @@ impl CommandOutput {
 
 /// Sends a signal to a child process. `name` is an option of `kill`, such as `-TERM`.
 pub fn signal(child: &Child, name: &str) {
-    // The shell's builtin is available where the `kill` binary is not installed.
+    // Use the shell's builtin, which is available even if the `kill` binary is not installed.
     let status = Command::new("sh")
         .args(["-c", &format!("kill {name} {}", child.id())])
         .status();

@@ -58,7 +58,7 @@ pub fn create(results_dir: &Path) -> IntactRuns {
         "\"release\": \"<script>alert(1)</script>",
     );
 
-    // A finding's page shows its shortest run, which must be the intact one.
+    // A finding's page shows its shortest run. Lengthen the altered copies, so that the page shows the intact run.
     for run in [&older, &with_markup] {
         replace(&run.join("plan.toml"), "time = \"8s\"", "time = \"9s\"");
     }

@@ -1,7 +1,7 @@
 //! The only way for a live test to repeat a run.
 //!
-//! A run may be repeated if it was inconclusive, or if it missed a bug that shows only with some probability. A false
-//! violation is never repeated, because it is a bug in keyquake.
+//! A run may be repeated if it was inconclusive, or if it missed a bug that reproduces only intermittently. A run that
+//! reports a false violation is never repeated, because that is a bug in keyquake.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -9,7 +9,7 @@ use std::io::Write;
 /// The maximum number of runs, including the first.
 pub const ATTEMPTS: usize = 3;
 
-/// Names the file in which `./test` collects retries for its summary.
+/// The environment variable that names the file in which `./test` collects retries for its summary.
 const RETRY_LOG: &str = "KEYQUAKE_TEST_RETRIES";
 
 /// Calls `attempt` until it returns `Ok`, and reports each retry with the reason in `Err`.

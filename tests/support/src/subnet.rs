@@ -9,8 +9,8 @@ const LOCK_PORT: u16 = 20_000;
 
 /// A `/24` network on loopback that no other test uses while this value exists.
 ///
-/// A server can listen on any port in it, and every other port stays closed. A port that was found by binding to port 0
-/// gives neither guarantee, because another process can take it as soon as it is released.
+/// A server can listen on any port in this network, and all other ports stay closed. A port that was found by binding
+/// to port 0 gives neither guarantee, because another process can take it as soon as it is released.
 pub struct LoopbackSubnet {
     prefix: [u8; 2],
     _lock: TcpListener,
@@ -19,7 +19,7 @@ pub struct LoopbackSubnet {
 impl LoopbackSubnet {
     /// Reserves a free subnet.
     pub fn reserve() -> Self {
-        // A random start avoids the subnet that another test has just released.
+        // Start at a random subnet, to avoid one that another test has just released.
         Self::reserve_from(RandomState::new().hash_one(()) as u16)
     }
 

@@ -10,8 +10,8 @@ use serde_json::{Value as Json, json};
 use crate::encoding::{self, ValueReader};
 use crate::slots::{SLOTS, slot_of};
 
-/// No table name is a prefix of another. With such a pair, elastickv deletes writes to the table with the shorter
-/// name, which would mask all other findings.
+/// No table name is a prefix of another. Otherwise, elastickv would delete writes to the table with the shorter name,
+/// which would mask all other findings.
 pub(crate) const TABLES: [&str; SLOTS] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
 /// The table with a sort key.
 pub(super) const LISTINGS: &str = "keyquake-listings";

@@ -88,8 +88,8 @@ pub(super) async fn perform_late(
     }))
 }
 
-/// Builds the request that writes a value. Ten consecutive values, one of each type, use `PutItem`, and the next ten
-/// use `UpdateItem`.
+/// Builds the request that writes a value. The operation alternates between `PutItem` and `UpdateItem` every ten
+/// values, so that both cover all ten attribute types.
 pub(super) fn write(client: &DynamoClient, key: Key, value: Value) -> (&'static str, Json) {
     let (string, (_, typed)) = (string(&client.canary, key, value), typed(value));
     let mut body = register(key);

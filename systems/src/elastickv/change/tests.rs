@@ -14,7 +14,7 @@ fn nodes(name: SystemName, options: SystemOptions) -> Vec<NodeSpec> {
     prepare(name, &binaries(), 3, run, &network, &options).unwrap()
 }
 
-/// Returns binaries in which every release without its own binary uses the test executable.
+/// Returns a set of binaries that falls back to the test executable for any release without its own binary.
 fn binaries() -> Programs {
     Programs {
         by_release: [("6a".to_owned(), PathBuf::from("/bin/sh"))].into(),
@@ -78,7 +78,7 @@ fn changes_only_release_and_encryption_flags() {
     assert_eq!(rolled, nodes(SystemName::Reference, started_so)[1]);
     assert!(rolled.launch.args.ends_with(&WITH_KEYS.map(str::to_owned)));
     assert!(rolled.launch.args.contains(&"--bug=stale-read".to_owned()));
-    // Changing only the release keeps the flags, and changing the flags can remove them.
+    // Changing only the release preserves the flags, whereas a flag change can remove them.
     let later = changed(SystemName::Reference, &rolled, &release("6c")).unwrap();
     assert!(later.launch.args.ends_with(&WITH_KEYS.map(str::to_owned)));
     let off = changed(SystemName::Reference, &rolled, &encryption(false)).unwrap();

@@ -40,7 +40,7 @@ impl RaftFiles {
         Ok(Self { data, files })
     }
 
-    /// Returns a string that is equal if and only if the records and snapshots are equal.
+    /// Returns a summary string. Two summaries are equal if and only if the records and snapshots are equal.
     pub(super) fn summary(&self) -> String {
         let line = |(path, (length, digest)): (&PathBuf, &(usize, [u8; 32]))| {
             let path = path.strip_prefix(&self.data).unwrap_or(path);
@@ -122,7 +122,7 @@ fn complete_records_len(segment: &[u8]) -> usize {
         let mut length = [0; 8];
         length.copy_from_slice(head);
         let field = u64::from_le_bytes(length);
-        // If the highest bit is set, the three lowest bits of that byte are the padding length.
+        // If the highest bit is set, the three lowest bits of the most significant byte are the padding length.
         let filled = match field >> 63 {
             0 => 0,
             _ => (field >> 56) & 0b111,
@@ -148,7 +148,7 @@ fn is_torn(segment: &[u8], start: usize, end: usize) -> bool {
     while at < end {
         let sector_end = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
         let upto = sector_end.min(end);
-        // Ignore short runs, because padding is also zero.
+        // Ignore short runs of zeros, because padding also consists of zeros.
         if upto - at >= HEAD_BYTES && segment[at..upto].iter().all(|&byte| byte == 0) {
             return true;
         }

@@ -1,7 +1,7 @@
 //! A client for a node's admin API.
 //!
-//! Every call opens a new connection, so that an unreachable node is a definite failure. Every call has a deadline
-//! that includes connecting, and is sent at most once.
+//! Every call opens a new connection, so that a call to an unreachable node is a definite failure. Every call has a
+//! deadline that includes connecting, and is sent at most once.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -155,8 +155,8 @@ impl AdminClient {
         let deadline = options
             .timeout
             .map_or(deadline, |timeout| Instant::now() + timeout);
-        // If this thread is preempted, the response may be ready at the first poll. Yielding once lets a `during`
-        // trigger see the request in flight even then.
+        // If this thread is preempted, the response may already be available at the first poll. Yield once, so that a
+        // `during` trigger still sees the request in flight.
         let let_triggers_run = async {
             if flight.is_some() {
                 tokio::task::yield_now().await;

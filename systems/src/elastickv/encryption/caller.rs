@@ -45,9 +45,9 @@ impl Caller {
         }
     }
 
-    /// Makes a call, either exactly once on the node `at` or on the leader. A call on the leader is retried as long
-    /// as it definitely had no effect, because there was no leader, the leader was busy or had just changed, or a
-    /// member was about to register. Any other rejection is final.
+    /// Makes a call, either exactly once on the node `at` or on the leader. A call on the leader is retried only if it
+    /// definitely had no effect for one of these reasons: there was no leader, the leader was busy or had just changed,
+    /// or a member was about to register. Any other rejection is final.
     pub async fn call(
         &self,
         order: &CallRequest,
@@ -111,8 +111,8 @@ impl Caller {
         node.queries.sidecar_state().await.ok()
     }
 
-    /// Returns the log index up to which a node's keys are current. For a release that doesn't track this, returns
-    /// the node's applied index, which stops before an entry that halts the node.
+    /// Returns the log index up to which a node's keys are current. If the release doesn't track this, returns the
+    /// node's applied index, which never advances to an entry that halts the node.
     async fn applied_index(&self, node: u16) -> Option<u64> {
         let state = self.state(node).await?;
         if !keeps_no_index(&state) {
@@ -122,8 +122,8 @@ impl Caller {
         Some(node.queries.raft_view().await.ok()?.applied_index)
     }
 
-    /// Waits until the keys of the nodes `of` are current up to `index`, or until `deadline`. Returns the nodes that
-    /// have caught up.
+    /// Waits until the nodes in `of` have keys that are current up to `index`, or until `deadline`. Returns the nodes
+    /// that have caught up.
     pub async fn caught_up(&self, index: u64, of: &[u16], deadline: Instant) -> Vec<u16> {
         loop {
             let indexes = join_all(of.iter().map(|&node| self.applied_index(node))).await;
@@ -157,7 +157,7 @@ impl CallAttempts<'_> {
         let (mut request, mut timeout) = (None, QUERY_TIMEOUT);
         loop {
             let attempt = self.once(source, timeout, &mut request).await;
-            // Back off, because a host that was too busy for this attempt needs more time for the next.
+            // Double the timeout, because a host that was too busy for this attempt needs more time for the next.
             timeout = (timeout * 2).min(MAX_QUERY_TIMEOUT);
             let again = self.at.is_none() && self.is_retryable(&attempt, source);
             if !again || Instant::now() >= until {

@@ -77,7 +77,7 @@ impl Node {
             Call::RegisterWriter => {
                 let epoch = recipient.epoch(Purpose::Storage, order.epoch)?;
                 let key = match recipient.active(Purpose::Storage) {
-                    // There is no key yet, and 0 would only be rejected as an invalid argument.
+                    // There is no key yet. Use a random ID, because 0 would simply be rejected as an invalid argument.
                     0 => new_id(&[0])?,
                     id => id,
                 };
@@ -89,8 +89,8 @@ impl Node {
         }
     }
 
-    /// Returns the node's keys. A node without keys rejects the query, which is not an error. A node that doesn't
-    /// respond is one.
+    /// Returns the node's keys. A node without keys rejects the query, which is not treated as an error. Failing to
+    /// respond is an error.
     async fn state(&self) -> AdminResult<Option<SidecarStateReport>> {
         match self.queries.sidecar_state().await {
             Ok(state) => Ok(Some(state)),

@@ -13,7 +13,8 @@ use super::keys::{Kek, KeyError};
 use crate::system::NODES;
 
 const KEK: &str = "kek";
-/// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first one is never created.
+/// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first file in the list is never
+/// created.
 const KEKS: [(KekFile, &str); 5] = [
     (KekFile::Missing, "kek-missing"),
     (KekFile::Own, KEK),

@@ -1,7 +1,7 @@
 //! Manual requests to the leader, as made by `keyquake admin`.
 //!
-//! A store may accept a request that none of its replicas can apply, and then halt. Therefore, any request that the
-//! leader's report shows to be invalid is rejected here before it is sent.
+//! A store may accept a request that none of its replicas can apply, and then halt. Requests are therefore validated
+//! against the state that the leader reports, and invalid ones are never sent.
 
 use elastickv_wire::{
     BootstrapEncryptionRequest, RaftAdminMember, RaftAdminStatusResponse,
@@ -156,7 +156,7 @@ impl Leader {
         }
     }
 
-    /// Fails if any two of the members and the joining node would share nonces.
+    /// Fails if any two nodes would share nonces, counting both the members and the joining node.
     fn check_collisions(&self, joining_node: Option<&str>) -> Result<(), ComposeError> {
         let members = self.members.iter().map(|member| member.id.as_str());
         match collisions(members.chain(joining_node)).first() {

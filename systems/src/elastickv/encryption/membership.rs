@@ -139,7 +139,7 @@ impl Membership {
                 _ => {}
             }
             if Instant::now() >= until {
-                // Regardless of the response to the request, the node is not the leader.
+                // The node has not become the leader, so the transfer failed even if the response was indeterminate.
                 let outcome = match outcome_of(&last) {
                     Outcome::Indeterminate => Outcome::Failed,
                     outcome => outcome,

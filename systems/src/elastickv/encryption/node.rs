@@ -20,7 +20,8 @@ pub(super) const MAX_QUERY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for a mutating call. It is long because a cutover drains writes first.
 const ADMIN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the node's name in its Raft group. It differs from the node's own name if its ID is meant to collide.
+/// Returns the node's name in its Raft group. This differs from the node name if the node was set up to have a
+/// colliding ID.
 pub fn raft_id(node: &NodeSpec) -> &str {
     let mut args = node.launch.args.iter();
     let id = args.find_map(|arg| arg.strip_prefix("--raftId="));
@@ -77,8 +78,8 @@ pub(super) async fn leading(nodes: &[Node]) -> Option<&Node> {
     nodes.get(leader)
 }
 
-/// Returns the node with the highest term. On a busy host all nodes may be slow, so they are queried again until a
-/// leader is known, and late responses count too.
+/// Returns the node with the highest term. On a busy host all nodes may be slow, so the query is repeated until a
+/// leader is known. Late responses from earlier rounds are also accepted.
 async fn latest<A: Future<Output = Option<u64>>>(
     nodes: usize,
     query: impl Fn(usize) -> A,

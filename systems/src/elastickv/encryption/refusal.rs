@@ -1,7 +1,7 @@
 //! Classifies the error responses of admin calls by status code and message.
 //!
-//! A rejection is definite: either nothing was proposed or the proposal had no effect. After a response that is not
-//! in the table, the change may have been committed.
+//! A rejection is definite: either nothing was proposed or the proposal had no effect. If a response is not in the
+//! table, the change may have been committed.
 
 use thiserror::Error;
 use tonic::{Code, Status};
@@ -25,7 +25,7 @@ refusals! {
     /// The node is missing the flag, the KEK or the sidecar path, or its release cannot propose.
     ProposerNotConfigured = "proposer-not-configured",
     NotLeader = "not-leader",
-    /// The node is the leader, but no majority confirmed it.
+    /// The node is the leader, but a majority did not confirm its leadership.
     LeaderNotVerified = "leader-not-verified",
     NotBootstrapped = "not-bootstrapped",
     /// The node has no sidecar file yet.
@@ -169,7 +169,8 @@ pub const ROWS: &[RefusalRow] = &[
     refused(PRECONDITION, "cutover barrier controller is not wired", Refusal::CutoverNotWired),
     refused(PRECONDITION, "latest-applied-index callback is not wired", Refusal::CutoverNotWired),
     refused(PRECONDITION, "cutover semaphore is not configured", Refusal::CutoverNotWired),
-    // The reference store detects these before it proposes, but elastickv only when it applies.
+    // The reference store detects these errors before it proposes the entry, but elastickv detects them only when it
+    // applies it.
     refused(PRECONDITION, "cluster already bootstrapped", Refusal::AlreadyBootstrapped),
     refused(PRECONDITION, "ErrKEKMismatch", Refusal::KekMismatch),
     refused(PRECONDITION, "already loaded with different key material", Refusal::KeyIdUsed),

@@ -39,7 +39,7 @@ pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> An
     }
 }
 
-/// Combines the results of a step with two requests into the strongest effect that either may have had.
+/// Combines the results of a step's two requests. The outcome is the strongest effect that either request may have had.
 pub(super) fn combined_result(first: Answer, second: Answer) -> Answer {
     let evidence = format!("first: {}; second: {}", first.evidence, second.evidence);
     let is = |outcome: &Outcome| first.outcome == *outcome || second.outcome == *outcome;

@@ -17,7 +17,7 @@ const SPLIT_TIMEOUT: Duration = Duration::from_secs(15);
 const SPLIT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Splits the range that contains `key`, and waits until the catalog has a range that starts at it.
+/// Splits the range that contains `key`, and waits until the catalog has a range that starts at `key`.
 pub(super) async fn split(nodes: &[NodeSpec], key: &str) -> Result<String, String> {
     let until = Instant::now() + SPLIT_TIMEOUT;
     let mut was_sent = false;

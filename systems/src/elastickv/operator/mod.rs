@@ -27,7 +27,7 @@ use members::MembershipChanges;
 
 /// The timeout for nodes to apply an entry that the leader has accepted.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for the last lines of a process that just exited to reach its log.
+/// How long to wait after a process exits for its last lines to appear in the log.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -1,4 +1,4 @@
-//! The queries that triggers and evidence poll nodes with: keys, capability, leader and log progress.
+//! The queries that poll nodes for triggers and evidence: keys, capability, leader and log progress.
 
 use std::fmt::Display;
 use std::time::Duration;

@@ -70,7 +70,7 @@ fn retries_only_definite_failures() {
     ] {
         assert!(!again(&last));
     }
-    // An epoch that the plan chose, or that is part of a resent request, stays wrong on retry.
+    // Retrying cannot fix an epoch that was chosen by the plan or is part of a resent request.
     let stale_epoch = refused(Refusal::EpochBehindRegistry);
     let register = CallRequest {
         epoch: Some(0.into()),
