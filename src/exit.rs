@@ -53,7 +53,7 @@ pub fn exit_code(outcome: Result<Done, Failure>) -> ExitCode {
     };
     if let Some(reason) = terminal::lost_output() {
         eprintln!("keyquake: failed to write all output to stdout: {reason}");
-        // The lost output was the only copy, unless the verdict is stored.
+        // Losing the output is a failure, unless the verdict is also stored in a run directory.
         if code == 0 && !matches!(outcome, Ok(Done::Stored(_))) {
             code = 4;
         }

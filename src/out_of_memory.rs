@@ -13,7 +13,8 @@ pub fn exit_with_4() {
     debug_assert!(installed.is_ok(), "SIGABRT can always be handled");
 }
 
-/// `abort` runs this on the thread whose `malloc` set `errno`. If it returns, the process aborts as usual.
+/// `abort` runs this handler on the thread whose failed `malloc` set `errno`. If the handler returns, the process
+/// aborts as usual.
 extern "C" fn on_abort(_: libc::c_int) {
     const MESSAGE: &str =
         "keyquake: out of memory; raise the memory limit, or check a shorter history\n";

@@ -59,7 +59,8 @@ impl RunProgress {
         }
     }
 
-    /// Warns once if steps are still running after the workloads have ended, because those steps test much less.
+    /// Warns once if steps are still running after the workloads have ended, because steps test much less without
+    /// client load.
     fn warn_if_late(&self, state: &RunState) {
         let is_late = self.steps.is_some() && state.elapsed > self.total && state.fault.is_some();
         if is_late && !self.has_warned.swap(true, Ordering::Relaxed) {

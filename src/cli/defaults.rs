@@ -13,7 +13,8 @@ use serde::Deserialize;
 
 use super::ownership;
 
-/// The configuration file. It is searched for from the working directory upward, and the first match is used.
+/// The configuration file's path. The search starts in the working directory and moves up through its ancestors, and
+/// the first match is used.
 const FILE: &str = ".config/keyquake.toml";
 
 /// The contents of the file, read on first use.
@@ -67,7 +68,8 @@ impl Defaults {
     fn find(here: &Path) -> anyhow::Result<Defaults> {
         for dir in here.ancestors() {
             let path = dir.join(FILE);
-            // Another user's `.config` is often not searchable, whether or not it contains the file.
+            // Treat a permission error as a missing file. Another user's `.config` directory is often inaccessible,
+            // whether or not it contains the file.
             let absent = [
                 ErrorKind::NotFound,
                 ErrorKind::NotADirectory,

@@ -73,7 +73,7 @@ mod tests {
         assert_eq!(grouped, visible);
     }
 
-    /// Clap does not wrap the literal text of a template.
+    /// Clap does not wrap the literal text of a help template, so the lines must fit as written.
     #[test]
     fn help_lists_every_command_within_80_columns() {
         let mut command = with_grouped_help(Cli::command());

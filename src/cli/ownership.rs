@@ -1,6 +1,7 @@
 //! Rejects a configuration file that another user controls, as git does with repositories.
 //!
-//! The file names a binary that `keyquake run` starts, often as root, and every parent directory is searched for it.
+//! This matters because the file names a binary that `keyquake run` executes, often as root, and keyquake searches
+//! every parent directory for the file.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -44,7 +45,8 @@ fn foreign_owner<'a>(file: &'a Path, trusted: &[u32]) -> io::Result<Option<(&'a 
     Ok(None)
 }
 
-/// Whether git's `safe.directory` lists the directory. A repository's own configuration does not count.
+/// Returns whether git's `safe.directory` setting lists the directory. The repository's own git configuration is
+/// ignored.
 fn is_safe_directory(directory: &Path) -> bool {
     let mut listed = String::new();
     for scope in ["--system", "--global"] {

@@ -207,8 +207,8 @@ fn open_setup(
     Ok(setup)
 }
 
-/// Runs trials until the time is up. Returns the summary, and an inner error if some of this shard's results did not
-/// reach the share.
+/// Runs trials until the time is up. Returns the summary, along with a separate error if some of this shard's results
+/// could not be uploaded to the share.
 fn run_trials(
     mut nightly: CampaignQueue<'_>,
     side_by_side: Option<u32>,
@@ -264,8 +264,8 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     argv.join(" ")
 }
 
-/// Returns whether a random trial may use disks that this process must mount. Disks of containers do not count,
-/// because they are mounted where the container engine can see them.
+/// Returns whether a random trial may use disks that this process must mount. Container disks are excluded, because
+/// they are mounted where the container engine can see them.
 fn may_mount(combine: &Combine, power: bool) -> bool {
     // If the file names no faults, trials only use those that the host supports.
     let is_possible = power || !combine.faults.is_empty();

@@ -96,7 +96,7 @@ fn needs_of_random_trials(combine: &Combine) -> Vec<Needs> {
     needs
 }
 
-/// Returns the coverage: all possible combinations, and those that the trials on the campaign's store have tried.
+/// Returns the coverage, which consists of all possible combinations and those already tried on the campaign's store.
 /// Each trial is counted once.
 pub fn surveyed<'a>(
     mut coverage: Coverage,

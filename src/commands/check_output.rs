@@ -83,8 +83,7 @@ fn render_svg(
 }
 
 /// Prints a verdict. JSON output includes the fields in `more`, and text output includes `lines` below the findings.
-/// `keys` has the key of each finding as EDN, because [`Finding`](keyquake_judge::Finding) can hold only numeric
-/// keys.
+/// `keys` gives each finding's key as EDN, because [`Finding`](keyquake_judge::Finding) can hold only numeric keys.
 pub fn print_verdict(
     verdict: &InvariantVerdict,
     keys: &[Option<String>],
@@ -121,7 +120,7 @@ pub fn print_verdict(
         }
     }
     output.extend_from_slice(&written.without);
-    // A single write matters when there are many short histories.
+    // Print everything in a single write, which is noticeably faster when checking many short histories.
     println!("{}\n{}", output.join("\n"), verdict.verdict);
     Ok(Done::Judged(verdict.verdict))
 }

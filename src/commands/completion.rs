@@ -1,5 +1,4 @@
-//! Shell completion for the names of bugs, faults and workloads, for stored runs and findings, and for files where a
-//! file is accepted.
+//! Shell completion for bug, fault and workload names, for stored runs and findings, and for file arguments.
 
 use std::ffi::OsStr;
 use std::fs::File;

@@ -126,7 +126,7 @@ fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
     Ok(report.live)
 }
 
-/// Maps each run that has the shortest plan of a finding to the ID of that finding.
+/// Finds the run with the shortest plan for each finding, and maps that run to the finding's ID.
 fn repeated(results: &Path) -> anyhow::Result<BTreeMap<String, String>> {
     let trials = store::read(results)?;
     let findings = findings(trials.iter()).into_iter();

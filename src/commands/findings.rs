@@ -87,7 +87,7 @@ fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
     };
     let trials = counted(finding.trials.len() as u64, "trial");
     let rate = finding.rate * 100.0;
-    // Scripts search this output for the IDs of earlier versions.
+    // Include the IDs that earlier versions assigned, because scripts search this output for them.
     let former = Vec::from_iter(finding.former.iter().map(Signature::id)).join(", ");
     let former = if former.is_empty() {
         former

@@ -178,7 +178,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         });
         share.end(is_done)
     });
-    // The results of finished trials are uploaded even after an error.
+    // Propagate the error only now, so that the results of finished trials are still uploaded.
     ran?;
     setup.work_dir.end();
     let untried = if shard.is_unsharded() {

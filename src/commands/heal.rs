@@ -5,7 +5,7 @@ use anyhow::anyhow;
 use crate::cli::HealArgs;
 use crate::exit::{Done, Failure};
 
-/// Undoes the leftovers of dead runs, and prints each action.
+/// Cleans up whatever dead runs left behind, and prints each action.
 pub fn heal(args: HealArgs) -> Result<Done, Failure> {
     let report = keyquake_runner::heal(&args.results.root)?;
     if args.json {

@@ -17,7 +17,7 @@ use crate::cli::HistoryArgs;
 use crate::cli::model_names::{canonical, unknown_model};
 use crate::exit::{Done, Failure, input};
 
-/// The value of `--model`. It is parsed once for all histories, because each failed attempt computes suggestions.
+/// The value of `--model`. It is parsed once for all histories, because every failed name lookup computes suggestions.
 pub struct ModelArg<'a> {
     name: &'a str,
     family: Family,
@@ -104,7 +104,7 @@ fn check_linear(
         ..Options::new(model)
     };
     let reader = open(path, format, args)?;
-    // Minimizing the counterexample is only worthwhile for these two files, which are the only ones that show it.
+    // Minimize the counterexample only if a certificate or diagram was requested, because no other output shows it.
     let wants_proof = args.certificate.is_some() || args.picture.is_some();
     let counterexample = if wants_proof {
         Counterexample::Minimal

@@ -42,7 +42,7 @@ pub fn merged_job(
         let error = anyhow!("unknown job {job} in {}", args.place);
         return Err(input(unknown(error, job, &names)));
     }
-    // Prefer the campaigns, because a replay is a one-off and the share is mainly used for them.
+    // Prefer campaigns over a replay, because a replay is a one-off and the share is mainly used for campaigns.
     if *kind == JobKind::Replay && has_campaigns {
         return Ok(campaigns);
     }
@@ -58,7 +58,8 @@ fn own_or_latest(share: &str, jobs: &[String], has_campaigns: bool) -> anyhow::R
         "{share} contains results of both gates and campaigns; choose a job with --job (the latest gate is \
          {latest})"
     );
-    // Under a scheduler, use only its current job, so that the gate of another build cannot pass this one.
+    // Under a job scheduler, consider only the scheduler's current job, so that this build cannot pass on the results
+    // of another build's gate.
     let file = "gate";
     match SharedJob::new(share, None, None, Path::new(file)) {
         Ok(own) if own.is_resumable => {

@@ -24,7 +24,8 @@ pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Se
     )?)
 }
 
-/// Selects the binaries from the options, or else those of the run, or the repository's defaults for a saved plan.
+/// Selects the binaries given in the options. Falls back to the run's binaries or, for a saved plan, to the
+/// repository's defaults.
 pub fn select_binaries(session: &mut Session, args: &RepeatArgs) -> Result<(), Failure> {
     let cluster = &session.subject.plan.cluster;
     let of_run = if args.programs.is_empty() {

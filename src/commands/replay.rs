@@ -159,7 +159,7 @@ fn with_advice(failure: Failure, args: &ReplayArgs) -> Failure {
     }
 }
 
-/// Explains the number of trials.
+/// Returns a message that states the plan's known reproduction rate, and the chance that `times` trials miss the bug.
 fn before(id: &str, known: Frequency, times: u32, is_given: bool) -> String {
     let missed = 100.0 * missed(known, times);
     let most = match is_given {

@@ -132,13 +132,13 @@ fn given_plan(args: &RunArgs) -> anyhow::Result<Option<StoredPlan>> {
     let mut stored = StoredPlan::read(&args.results.root, name)?;
     if args.is_system_given && args.shape.system != stored.plan.cluster.system {
         stored.plan.cluster.system = args.shape.system;
-        // The binaries of the earlier run belong to another store.
+        // Don't reuse the earlier run's binaries, because they belong to a different store.
         stored.run = None;
     }
     Ok(Some(stored))
 }
 
-/// Reports all releases without a build in one error.
+/// Fails with a single error that lists all releases without a build.
 fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow::Result<()> {
     let unnamed = plan.unnamed_releases(binaries);
     let has_fallback = binaries.all().any(|(release, _)| release.is_none());

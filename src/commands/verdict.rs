@@ -13,12 +13,14 @@ use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
 use crate::cli::results_root;
 use crate::exit::Done;
 
-/// The maximum number of causes, and of inconclusive invariants with a reason, in the short form.
+/// The maximum number of causes in the short form, and the maximum number of inconclusive invariants that it gives a
+/// reason for.
 const SHOWN: usize = 3;
 /// The maximum number of characters of an explanation in the short form.
 const TEXT: usize = 230;
 
-/// The main invariants that the summary of a scenario spells out, and what it means that each one holds.
+/// The main invariants that a scenario's summary spells out, each with a description of what it guarantees when it
+/// holds.
 const MAIN_CHECKS: [(Invariant, &str); 10] = [
     (Invariant::Lin, "registers are linearizable"),
     (Invariant::Sser, "transactions are strictly serializable"),

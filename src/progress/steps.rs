@@ -69,7 +69,8 @@ impl StepLines {
                 Some(format!("{} had no effect: {reason}", step.title()))
             }
             StepChange::Healed if self.kills.remove(&event.step) => {
-                // A node that halts on startup also counts as healed. Its outcome says what happened.
+                // A node that halts on startup is also reported as healed, so check its outcome to see whether it
+                // actually restarted.
                 let outcomes = self.outcomes.get(&event.step);
                 let has_stopped = outcomes.is_some_and(|all| all.iter().any(Observed::has_stopped));
                 let verb = if has_stopped {
@@ -168,7 +169,7 @@ fn names(nodes: &[u16]) -> String {
     names.join(", ")
 }
 
-/// Returns how far into a call a fault was injected, with a leading space.
+/// Describes how long after the start of a call a fault was injected. The text has a leading space.
 fn timing(step: &PlannedFault, after_trigger: Option<Duration>) -> Option<String> {
     let Trigger::During(call) = &step.when.as_ref()?.trigger else {
         return None;

@@ -14,9 +14,10 @@ use keyquake_trials::needs::HostLimits;
 use super::file::{Combine, DEFAULT_VARIANT};
 use super::named::{Named, NamedKind, by_kind};
 
-/// The cluster sizes: without replication, with the smallest majority, and with room for two failures.
+/// The cluster sizes: a single node, the smallest cluster that tolerates one failure, and the smallest that tolerates
+/// two.
 const NODES: [u16; 3] = [1, 3, 5];
-/// The numbers of Raft groups, for a store that can have several.
+/// The Raft group counts to test, for stores that support multiple groups.
 const GROUPS: [u16; 2] = [1, 3];
 
 /// The values that are available for a store on this host. A list is empty if the store has no such setting.
@@ -27,7 +28,7 @@ pub struct Available {
     pub variants: Vec<String>,
     pub faults: Vec<&'static FaultKind>,
     pub has_operator: bool,
-    /// The faults that are not available, by reason.
+    /// The unavailable faults, grouped by the reason they are excluded.
     pub excluded: BTreeMap<String, Vec<&'static str>>,
 }
 
@@ -37,7 +38,7 @@ impl Available {
         Available::new(system, |kind| host.prevent(kind))
     }
 
-    /// `host_limit` returns why the host cannot inject a fault.
+    /// `host_limit` returns the reason the host cannot inject a given fault, or `None` if it can.
     pub fn new(system: SystemName, host_limit: impl Fn(&FaultKind) -> Option<String>) -> Available {
         let store = keyquake_systems::system(system);
         let unpromised = unpromised(system, None);
@@ -75,7 +76,8 @@ impl Available {
         }
     }
 
-    /// Returns the values for `faults`. The partitions share one name, so that they don't dominate the trials.
+    /// Returns the values for the `faults` key. All partition faults share one name, so that they don't dominate the
+    /// trials.
     pub fn fault_names(&self) -> Vec<&'static str> {
         let family = |name: &'static str| {
             let kinds = CATALOGUE.family("partition").unwrap_or_default();

@@ -11,7 +11,7 @@ use super::page::minute;
 use crate::findings::evidence::{evidence, observed};
 use crate::findings::tracked::TrackedFinding;
 
-/// The number of log lines to show before the quoted line. Of several lines with the same template, only the last is
+/// The number of log lines to show before the quoted line. If several lines share a template, only the last one is
 /// shown.
 const BEFORE: usize = 12;
 /// The number of stack trace lines to show after a crash.
@@ -66,8 +66,7 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
     without_paths(&text, run.id())
 }
 
-/// Removes host-specific paths. A file of the run gets its path within the run directory, and any other file only its
-/// name.
+/// Removes host-specific paths. Files in the run directory are shown relative to it, and all other files by name only.
 fn without_paths(text: &str, run: &str) -> String {
     let is_between = |ch: char| ch.is_whitespace() || "\"'`=(),;<>[]".contains(ch);
     let mut short = String::with_capacity(text.len());
@@ -88,7 +87,8 @@ fn without_paths(text: &str, run: &str) -> String {
     short
 }
 
-/// Returns the log excerpt that leads up to the line `message`, or `None` if no log has that line with any context.
+/// Returns the log excerpt that leads up to the line `message`, or `None` if no log contains that line along with some
+/// context.
 fn log(run: &RunDir, message: &str) -> Option<String> {
     let logs = fs::read_dir(run.logs()).into_iter().flatten().flatten();
     let mut found = logs.filter_map(|entry| lines_before(&entry.path(), message));

@@ -45,12 +45,12 @@ pub struct Chooser<'a> {
     shard: Shard,
     /// A counter over the trials of all shards, which selects the seeded bugs round-robin.
     turn: usize,
-    /// The values of the file that are in the plans chosen so far.
+    /// The campaign file values that appear in the plans chosen so far.
     planned: BTreeSet<Named>,
 }
 
 impl<'a> Chooser<'a> {
-    /// Creates a chooser. A seed always generates the same plans, and different plans for each shard.
+    /// Creates a chooser. A given seed always generates the same plans, but each shard gets different ones.
     pub fn new(
         file: &'a CampaignFile,
         binaries: &'a Programs,
@@ -121,7 +121,7 @@ impl<'a> Chooser<'a> {
                 Ok(plan) => {
                     let features = features(&plan);
                     let is_free = !avoids || features.is_disjoint(avoid);
-                    // The verdict is inconclusive until every value was tried, so new values come first.
+                    // The verdict is inconclusive until every value has been tried, so prefer untried values.
                     let new = choice.named.difference(&self.planned);
                     let new = new.filter(|named| named.was_tried(&features));
                     let worth = (is_free, new.count(), coverage.worth(&features));
@@ -172,7 +172,7 @@ impl<'a> Chooser<'a> {
         let faults = promised(self.file, selected.as_deref()).into_iter();
         let (operator, others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
         let mut faults = some(&mut self.rng, &others, 3);
-        // Operator steps expect every node to serve.
+        // Operator steps expect every node to serve requests, so they can't be combined with file damage.
         let allows_steps = !faults.iter().any(|name| name == FILE_DAMAGE.name);
         let operates = !operator.is_empty() && allows_steps && (operates || others.is_empty());
         faults.extend(operator.into_iter().filter(|_| operates));
@@ -233,10 +233,12 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// Returns the file's faults, except those that only this variant of the store does not promise to survive.
+/// Returns the faults in the campaign file, minus those that the store promises to survive by default but not in this
+/// variant.
 fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
     let mut excluded = unpromised(file.system, variant);
-    // The user has named the other faults deliberately.
+    // Keep the faults that even the default variant does not promise to survive, because the user listed them
+    // deliberately.
     for name in unpromised(file.system, None).keys() {
         excluded.remove(name);
     }

@@ -43,7 +43,7 @@ pub struct PlannedTrial {
     pub time_s: u64,
     /// A summary of the trial's faults.
     pub what: String,
-    /// The trial runs once every this many trials.
+    /// The interval, in trials, at which this trial recurs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<usize>,
 }
@@ -51,9 +51,9 @@ pub struct PlannedTrial {
 /// Disk usage in bytes.
 #[derive(Debug, Serialize)]
 pub struct DiskUse {
-    /// The mean size of the stored trials on the same store, or `None` if there are none.
+    /// The mean size of the stored trials that tested the same store, or `None` if there are none.
     pub of_trial: Option<u64>,
-    /// The storage limit. Data above it is deleted.
+    /// The storage limit. Data in excess of the limit is deleted.
     pub keep: u64,
     pub free: Option<u64>,
 }

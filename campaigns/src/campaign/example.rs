@@ -1,4 +1,4 @@
-//! Generates the example files of campaigns and gates, which combine everything that is available.
+//! Generates example campaign and gate files that combine all available values.
 
 use std::fmt::Write;
 
@@ -10,9 +10,9 @@ use super::available::Available;
 /// The maximum length of a line in an example.
 const WIDTH: usize = 120;
 
-/// The texts of an example file, with the placeholders `{system}`, `{combine}` and `{random}`.
+/// The templates for an example file, with the placeholders `{system}`, `{combine}` and `{random}`.
 pub struct Templates {
-    /// The text for stores that support a rollout of releases and keys.
+    /// The template for stores that support a rollout of releases and keys.
     pub rollout: &'static str,
     pub other: &'static str,
 }
@@ -30,7 +30,7 @@ impl Templates {
         } else {
             self.other
         };
-        // Trials prefer values that no earlier trial had, so this many cover every fault.
+        // Trials prefer values that have not been tried yet, so one trial per fault is enough to cover them all.
         let random = available.fault_names().len();
         template
             .replacen("{random}", &random.to_string(), 1)

@@ -39,8 +39,8 @@ pub struct CampaignFile {
     pub known: Option<PathBuf>,
     /// A shell command that a campaign runs in this file's directory for each new finding.
     pub on_new: Option<String>,
-    /// The share to which shards upload their results, in the syntax of `--share`. A path is relative to this file's
-    /// directory.
+    /// The share (a directory or bucket) to which shards upload their results, in the syntax of `--share`. Paths are
+    /// relative to this file's directory.
     pub share: Option<String>,
     /// The directory that contains this file.
     #[serde(skip)]
@@ -63,13 +63,13 @@ pub struct GateRules {
     /// The time limit. Trials that would not finish within it are not started.
     #[serde(deserialize_with = "duration")]
     pub limit: Duration,
-    /// The file with the performance of the last release, relative to this file's directory.
+    /// The file that records the performance of the last release, relative to this file's directory.
     pub baseline: Option<PathBuf>,
     /// A build fails the gate if it is slower than the baseline by this factor.
     pub slower: f64,
     /// The plans that are allowed to be inconclusive. The name `random` refers to the random trials.
     pub inconclusive: Vec<PathBuf>,
-    /// The previous release, in the form of `binary` and `image`.
+    /// The previous release, in the same syntax as `binary` and `image`.
     pub previous_binary: Vec<String>,
     pub previous_image: Vec<String>,
     /// Whether findings that also occur in the previous release block the gate, unless they are accepted.
@@ -149,7 +149,7 @@ impl Combine {
 pub struct FixedPlan {
     /// The plan's path, relative to the campaign file's directory.
     pub file: PathBuf,
-    /// The plan runs once every this many trials.
+    /// The interval, in trials, at which the plan runs.
     #[serde(default = "default_interval")]
     pub every: usize,
 }

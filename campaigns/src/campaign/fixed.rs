@@ -50,8 +50,8 @@ pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
 impl FixedTrials {
     /// Returns the fixed plan for the next trial, if one is due. Call this once per trial.
     ///
-    /// Shards take turns without communicating. Each shard computes the schedule for all shards, and takes a slot
-    /// that changes from round to round.
+    /// Shards take turns without communicating. Each shard computes the combined schedule of all shards, and takes its
+    /// own slot in each round. The slot changes from round to round.
     pub fn due(&mut self) -> Option<&FixedTrial> {
         let shards = self.shard.total();
         let shift = stable_hash(&self.started.to_le_bytes()) % u64::from(shards);

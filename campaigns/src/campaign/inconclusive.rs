@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::named::Untried;
 
-/// A campaign is inconclusive if at least one in this many trials failed to run.
+/// A campaign is inconclusive if at least one in `FAILED` trials failed to run.
 const FAILED: usize = 10;
 /// The maximum length of a reason, in characters.
 const REASON: usize = 300;
@@ -18,7 +18,7 @@ const REASON: usize = 300;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CampaignNotes {
-    /// Messages about the results that a sharded job is missing.
+    /// Messages that describe which results are missing from a sharded job.
     #[serde(skip)]
     pub missing: Vec<String>,
     /// The errors of trials that have neither a verdict nor a run directory.
@@ -33,7 +33,7 @@ pub struct CampaignNotes {
     pub unused: BTreeMap<String, Vec<String>>,
 }
 
-/// Deduplicates trials. A repetition replaces the original trial, unless the original counts.
+/// Deduplicates repeated trials. Keeps the original trial if its verdict counts, and the repetition otherwise.
 pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     let repeats = trials.iter().filter_map(|one| one.note.repeats.as_deref());
     let repeated: BTreeSet<&str> = repeats.collect();
@@ -72,7 +72,8 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
         let text = format!("{} of {all} trials failed to run", failed.len());
         gaps.push(text + &most(&failed));
     }
-    // A single trial of either of the following two kinds makes the campaign inconclusive.
+    // One trial is enough to make the campaign inconclusive if it is violated and either still awaits its repetition or
+    // has no finding.
     let is_waiting = |trial: &TrialRecord| notes.waiting.contains(&trial.id);
     let violated = trials
         .iter()

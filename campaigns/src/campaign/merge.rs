@@ -27,7 +27,7 @@ const LISTED: usize = 1000;
 /// Copies the records of all hosts into the local ledger.
 pub fn join_records(found: &CampaignResults, store: &mut TrialStore) -> anyhow::Result<()> {
     let new = found.trials.values().filter(|trial| !store.has(&trial.id));
-    // The data is on the host that ran the trial.
+    // The trial's data stays on the host that ran it, so it uses no local disk space.
     let new = new.map(|trial| TrialRecord {
         data_bytes: None,
         ..trial.clone()
@@ -82,8 +82,8 @@ pub fn free_space(share_store: &ShareStore, found: &CampaignResults) -> anyhow::
         .try_for_each(|id| share_store.remove(&RunPart::Data.object(id)))
 }
 
-/// Returns a summary of each job, oldest first. A summary includes only trials that started before the job finished,
-/// so later trials do not change it.
+/// Returns a summary of each job, oldest first. A summary includes only trials that started before the job finished, so
+/// later trials do not change the summary.
 pub fn summaries(
     found: &CampaignResults,
     known: &KnownFindings,

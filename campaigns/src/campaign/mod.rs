@@ -1,7 +1,8 @@
 //! `keyquake campaign`: runs random trials until a deadline, and summarizes their findings.
 //!
-//! [`nightly`] is the trial queue, [`chooser`] generates each plan so that it increases coverage, and [`summary`] holds
-//! the result. With several shards, [`shared`] connects each [`session`] to the share, and [`merge`] combines them.
+//! [`nightly`] is the trial queue, [`chooser`] generates plans that increase coverage, and [`summary`] holds the
+//! result. In a sharded campaign, [`shared`] connects each [`session`] to the share, and [`merge`] combines the
+//! sessions.
 
 pub mod available;
 pub mod backoff;

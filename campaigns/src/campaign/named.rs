@@ -54,8 +54,8 @@ impl Named {
         values.map(move |name| Named::new(kind, name))
     }
 
-    /// Returns whether a trial that was generated with this value covered it. `tried` contains the features that took
-    /// effect.
+    /// Returns whether a trial generated with this value actually covered the value. `tried` contains the features that
+    /// took effect.
     pub(super) fn was_tried(&self, tried: &Features) -> bool {
         let is_fault = |feature: &str| {
             let fault = feature.strip_prefix("fault ");
@@ -123,14 +123,14 @@ impl Untried {
         untried
     }
 
-    /// Removes the values that a trial was generated with and has covered.
+    /// Removes the values in `named` that the trial actually covered.
     pub fn note(&mut self, named: &BTreeSet<Named>, tried: &Features) {
         let is_done = |one: &Named| named.contains(one) && one.was_tried(tried);
         self.0.retain(|one| !is_done(one));
     }
 
-    /// Returns the values that no host has covered. Each host is a pair of all values in its file and the values that
-    /// it has not covered.
+    /// Returns the values that no host has covered. Each item of `hosts` is a pair: all values in that host's campaign
+    /// file, and those that the host has not covered.
     pub fn of_all<'a>(hosts: impl Iterator<Item = (&'a Untried, &'a Untried)> + Clone) -> Untried {
         let tried: BTreeSet<&Named> = hosts
             .clone()

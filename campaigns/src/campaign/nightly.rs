@@ -73,7 +73,7 @@ pub struct CampaignQueue<'a> {
     pub has_found: bool,
     /// The number of findings that are not accepted.
     pub open: usize,
-    /// Plan features that accepted findings have never occurred without.
+    /// The plan features that accepted findings appear to require: the findings have never occurred without them.
     pub avoid: Features,
     /// The command line that started the campaign.
     pub command: String,
@@ -92,7 +92,7 @@ impl CampaignQueue<'_> {
         self.until.saturating_duration_since(clock::now())
     }
 
-    /// Returns the results so far, using the current content of the file of known findings.
+    /// Returns the results so far, using the current contents of the known-findings file.
     pub fn summary(&mut self) -> CampaignSummary {
         let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
         let tonight: Vec<&TrialRecord> = trials

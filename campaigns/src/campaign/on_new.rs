@@ -1,5 +1,5 @@
-//! Runs the campaign file's `on-new` command for each new finding. It runs on a separate thread, so that trials do
-//! not wait for it.
+//! Runs the campaign file's `on-new` command for each new finding. The command runs on a separate thread, so that it
+//! does not delay trials.
 
 use std::fs::{self, File};
 use std::io;

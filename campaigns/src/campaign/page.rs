@@ -23,7 +23,7 @@ const SHOWN: usize = 240;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// Returns all tables except those of findings and trials.
+/// Returns all tables except the findings and trials tables.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
@@ -59,7 +59,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     ]
 }
 
-/// Returns the name under which a phase of the JSON summary is shown.
+/// Returns the display name for a phase in the JSON summary.
 fn phase_label(phase: &str) -> &str {
     match phase {
         "main" => "workloads",

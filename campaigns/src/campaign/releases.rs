@@ -8,13 +8,14 @@ use keyquake_trials::progress::warn;
 
 use super::file::CampaignFile;
 
-/// Removes the releases that have no binary from the values for random trials, and returns them. A binary without a
-/// release name counts as the newest release that has no binary of its own.
+/// Removes the releases that have no binary from the values for random trials, and returns them. A binary given without
+/// a release name is assigned to the newest release that has no binary of its own.
 pub fn drop_missing_releases(
     file: &mut CampaignFile,
     binaries: &Programs,
 ) -> anyhow::Result<Vec<String>> {
-    // A built-in store has all its releases. For another store without any binary, the first trial reports the error.
+    // A built-in store needs no binaries, because all its releases are included. For any other store, the first trial
+    // reports that the binary is missing.
     if binaries.all().next().is_none() {
         return Ok(Vec::new());
     }
@@ -26,7 +27,7 @@ pub fn drop_missing_releases(
     let all: Vec<String> = values.flat_map(|value| releases_of(value)).collect();
     let unnamed = all.iter().filter(|release| !binaries.names(release));
     let Ok(newest) = newest(unnamed.map(String::as_str)) else {
-        // If the release names have no order, the release of the unnamed binary cannot be determined.
+        // The release names can't be ordered, so there is no newest release to assign the unnamed binary to.
         return Ok(Vec::new());
     };
     let has_binary = |release: &String| {

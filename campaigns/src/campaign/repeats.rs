@@ -12,11 +12,11 @@ use keyquake_trials::engine::Trial;
 use super::nightly::{CampaignQueue, TrialReason};
 use crate::findings::tracked::ConfirmedFindings;
 
-/// The number of repetitions that must miss a finding before it is attributed to host load.
+/// The number of repetitions that must fail to reproduce a finding before it is attributed to host load.
 const REPEATS: usize = 2;
 
 impl CampaignQueue<'_> {
-    /// Schedules the repetitions that an earlier campaign had no time for.
+    /// Schedules the repetitions that an earlier campaign did not have time to run.
     pub fn resume_repeats(&mut self) -> anyhow::Result<()> {
         // A run whose directory was deleted cannot be repeated.
         let may_need = |trial: &&TrialRecord| {
@@ -61,8 +61,8 @@ impl CampaignQueue<'_> {
             && trial.sightings.iter().all(is_doubtful)
     }
 
-    /// Returns whether a trial must be repeated in isolation. That is the case if it was inconclusive, or if it has a
-    /// finding that host load could explain and fewer than [`REPEATS`] trials with that finding were repeated.
+    /// Returns whether a trial must be repeated in isolation. An inconclusive trial must be. So must a trial with a
+    /// finding that host load could explain, unless [`REPEATS`] trials with that finding have already been repeated.
     pub(super) fn needs_repeat(&self, trial: &TrialRecord) -> bool {
         if trial.verdict == Some(Verdict::Valid) || trial.note.side_by_side == 1 {
             return false;
@@ -85,7 +85,7 @@ impl CampaignQueue<'_> {
         trial.sightings.is_empty() || trial.sightings.iter().any(is_open)
     }
 
-    /// Returns whether a trial repeats another trial that already counts.
+    /// Returns whether a trial is a repetition of a trial whose verdict already counts.
     pub(super) fn is_counted(&self, trial: &TrialRecord) -> bool {
         let original = trial.note.repeats.as_ref();
         let mut trials = self.store.trials();

@@ -1,4 +1,5 @@
-//! The data that a campaign's shard stores in its session, and its aggregation over all sessions of a job.
+//! The data that each campaign shard stores in its session, and functions that aggregate this data over all sessions of
+//! a job.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +33,7 @@ pub struct CampaignWork {
     pub trials: usize,
     /// The storage limit for the data of all trials in the share, in bytes.
     pub keep: u64,
-    /// All values in the campaign file. `notes` lists those that were not covered.
+    /// All values in the campaign file. `notes` lists the ones that were not covered.
     #[serde(default)]
     pub words: Untried,
     #[serde(default)]
@@ -58,7 +59,7 @@ pub fn shards(job: &CampaignJob<'_>, now: Timestamp) -> Vec<ListedShard> {
     shards.collect()
 }
 
-/// Combines the notes of all sessions, and adds the results that are missing from the share.
+/// Combines the notes of all sessions, and records which results are missing from the share.
 pub fn notes(
     job: &CampaignJob<'_>,
     shards: &[ListedShard],
@@ -119,7 +120,7 @@ fn missing(
     missing
 }
 
-/// Adds the number of possible combinations, as the job's shards estimated it, to the coverage of the trials.
+/// Completes the trials' coverage summary with the number of possible combinations, as estimated by the job's shards.
 pub fn coverage(job: &CampaignJob<'_>, tried: CoverageSummary) -> CoverageSummary {
     let known = || job.sessions.iter().map(|session| &session.work.coverage);
     let pairs = known().map(|coverage| coverage.pairs_possible).max();

@@ -32,8 +32,8 @@ pub struct OpenShare<'a> {
 }
 
 impl<'a> OpenShare<'a> {
-    /// Opens and reads the share, and adds its trials on `system` to `coverage`. Starts threads. If the share is
-    /// currently unreachable, this only prints a warning, and results are uploaded later.
+    /// Opens and reads the share, and adds the share's trials of `system` to `coverage`. Spawns threads. If the share
+    /// is unreachable, this only prints a warning, and results are uploaded later.
     ///
     /// # Errors
     /// If the share cannot be used at all.
@@ -73,7 +73,8 @@ impl<'a> OpenShare<'a> {
         })
     }
 
-    /// Returns `time` minus the time that this shard has used in earlier sessions since its last completed one.
+    /// Returns how much of `time` remains after subtracting the time this shard has spent since its last completed
+    /// session.
     pub fn time_left(&self, time: Duration) -> Duration {
         let is_own =
             |session: &&ShardSession<_>| self.job.is_resumable && session.part == self.job.part;
@@ -123,7 +124,7 @@ impl<'a> OpenShare<'a> {
             ..CampaignWork::default()
         };
         let session = ShardSession::new(self.job.part.clone(), work);
-        // If listing fails, the share appears to have more free space than it does.
+        // If listing fails, assume that the share holds no data, which overestimates its free space.
         let mut data = data_sizes(&self.share_store).unwrap_or_default();
         data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());

@@ -13,12 +13,12 @@ use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
 
-/// A finding counts as gone if its rate predicts at least this many occurrences and there were none.
+/// A finding is considered gone if it did not occur even though its rate predicts at least this many occurrences.
 const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CampaignSummary {
-    /// Violated if there is a finding that is not accepted. If it is inconclusive, `lacks` has the reasons.
+    /// Violated if any finding is not accepted. If the verdict is inconclusive, `lacks` gives the reasons.
     pub verdict: Verdict,
     /// The gaps that make the campaign inconclusive, most serious first.
     pub lacks: Vec<String>,
@@ -42,7 +42,7 @@ pub struct CampaignSummary {
     /// The values that the store and the host support, but that the campaign file does not use, by kind.
     #[serde(default)]
     pub unused: BTreeMap<String, Vec<String>>,
-    /// The trials whose repetition in isolation was valid.
+    /// The trials that were valid when repeated in isolation.
     pub flaky: Vec<String>,
     /// The number of inconclusive and failed trials, by reason.
     pub inconclusive: BTreeMap<String, usize>,
@@ -50,7 +50,7 @@ pub struct CampaignSummary {
     pub phases: Vec<(String, f64)>,
     /// All trials, latest first.
     pub all_trials: Vec<ListedTrial>,
-    /// The number of trials of a sharded job that `all_trials` omits.
+    /// The number of trials omitted from `all_trials` in the summary of a sharded job.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more_trials: usize,
     /// The job and shard, if this is the summary of a single shard.
@@ -117,7 +117,7 @@ pub struct TrialCounts {
     pub side_by_side: u32,
 }
 
-/// A finding with its entry in the file of known findings.
+/// A finding with its entry in the known-findings file.
 #[derive(Debug, Serialize)]
 pub struct ListedFinding {
     #[serde(flatten)]

@@ -12,7 +12,7 @@ use toml::Value;
 
 use super::kinds::{ClusterOperation, CrashKind};
 
-/// A step number that no operation reaches, so that the crash trigger never fires while the steps are listed.
+/// A step number that no operation reaches. It keeps the crash trigger from firing during the run that lists the steps.
 const NEVER: u32 = 1_000_000;
 
 /// An operation with a plan that prepares the cluster for it.
@@ -27,7 +27,7 @@ pub struct CrashedOperation {
 }
 
 impl CrashedOperation {
-    /// Prepares an operation. It uses the cluster of the plan file `cluster` if one is given, and otherwise three
+    /// Prepares an operation. Uses the cluster defined in the plan file `cluster` if one is given, and otherwise three
     /// nodes of `system`.
     pub fn new(
         operation: ClusterOperation,
@@ -55,7 +55,7 @@ impl CrashedOperation {
         }
         check_known(&operation, plan.cluster.system)?;
         if operation == ClusterOperation::RotateKey && cluster.is_none() {
-            // Use a single node, because its peers would restore any data that it loses.
+            // Use a single node, because peers would otherwise restore any data that the node loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
         }
         operation.prepare(&mut plan.cluster);

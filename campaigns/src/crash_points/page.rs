@@ -48,7 +48,7 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
     text
 }
 
-/// Returns the overall verdict, which is valid only if every crash hit its step and is valid.
+/// Returns the overall verdict. It is valid only if every crash hit its target step and produced a valid run.
 pub fn verdict(points: &[CrashPoint], all: usize) -> Verdict {
     let has = |verdict| points.iter().any(|point| point.verdict == Some(verdict));
     if has(Verdict::Violated) {

@@ -33,7 +33,7 @@ impl ClusterOperation {
             (ClusterOperation::EnableRaftEnvelope, _) => Encryption::Storage,
             (ClusterOperation::RotateStorage, Encryption::Off) => Encryption::Storage,
             (_, Encryption::Off) => Encryption::Raft,
-            // Not every release of a store supports all encryption levels.
+            // Keep the plan's encryption level, because not every release of a store supports all levels.
             (_, of_the_plan) => of_the_plan,
         };
         match self {
@@ -43,7 +43,7 @@ impl ClusterOperation {
         }
     }
 
-    /// Returns how long the crash may wait for its step, measured from the start of the operation's entry.
+    /// Returns how long the crash trigger waits for its step, measured from the start of the operation's plan entry.
     pub(super) fn within(&self) -> &'static str {
         match self {
             // The node is down for some time before it installs the snapshot.

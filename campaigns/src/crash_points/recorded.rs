@@ -14,7 +14,7 @@ use keyquake_trials::work_dir::remove;
 use super::operation::CrashedOperation;
 use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
 
-/// The maximum number of attempts to list the steps. An attempt is repeated if clients wrote during the operation.
+/// The maximum number of attempts to list the steps. Listing is retried if clients wrote during the operation.
 const LISTINGS: u32 = 3;
 /// The time that followers may need to finish the operation after the leader has responded.
 const FOLLOWERS_NS: u64 = 500_000_000;

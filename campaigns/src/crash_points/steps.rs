@@ -18,7 +18,7 @@ pub struct ListedStep {
     pub number: u32,
     /// The pattern. Its `number` distinguishes otherwise identical steps.
     pub pattern: StepPattern,
-    /// Whether the node also takes this step for client requests.
+    /// Whether the node also performs this step when serving client requests.
     pub is_usual: bool,
     step: DiskStep,
 }
@@ -29,7 +29,7 @@ impl fmt::Display for ListedStep {
     }
 }
 
-/// Returns the operation's steps, which are those of `steps` up to the time `response_ns`.
+/// Returns the operation's steps: the elements of `steps` up to the time `response_ns`.
 pub fn listed(steps: &[TimedStep], response_ns: u64) -> Vec<ListedStep> {
     let (of_operation, later): (Vec<_>, Vec<_>) = steps
         .iter()
@@ -82,8 +82,9 @@ fn is_random(name: &str) -> bool {
     name.len() >= RANDOM_MIN && small.zip(large).is_some_and(|(small, large)| small < large)
 }
 
-/// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. All
-/// matching steps must belong to the operation, and the node must have taken no other step before it went down.
+/// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. This
+/// requires that all matching steps belong to the operation, and that `wanted` was the node's last step before it went
+/// down.
 pub fn is_hit(
     wanted: &ListedStep,
     steps: &[TimedStep],

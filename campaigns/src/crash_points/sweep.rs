@@ -1,4 +1,5 @@
-//! Runs a trial for each step and kind of crash that has no stored result. Runs that are not valid are kept.
+//! Runs a trial for each combination of step and crash kind that has no stored result. Runs are kept unless they are
+//! valid.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +20,7 @@ use super::point::CrashPoint;
 use super::recorded::CrashRecording;
 use super::steps::ListedStep;
 
-/// The maximum number of times that a crash that missed its step is retried in isolation.
+/// The maximum number of retries, in isolation, for a crash that missed its step.
 const ALONE: u32 = 2;
 
 /// Runs the trials that have no stored result, and returns all results in step order.
@@ -130,7 +131,7 @@ impl TrialQueue for Sweep<'_> {
             .filter(|one| one.verdict == Verdict::Violated);
         point.broken = broken.map(|one| one.id.clone()).collect();
         let anomalies = check_result.causes.iter().map(|cause| &*cause.anomaly);
-        // A node that is starved of CPU does not serve in time.
+        // A node that is starved of CPU may be late to start serving requests.
         let is_late =
             !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
         let is_load_induced = is_late || may_be_load_induced(point.verdict, anomalies);

@@ -1,16 +1,17 @@
-//! Finds the plan features that all occurrences of a finding have, and that are unlikely to be a coincidence.
+//! Finds the plan features that are common to all occurrences of a finding and unlikely to be a coincidence.
 
 use std::collections::HashSet;
 
 use keyquake_trials::{TrialRecord, is_outcome};
 
-/// The plans of one or two occurrences share dozens of features by chance.
+/// The minimum number of occurrences. With only one or two, their plans have dozens of features in common by chance.
 pub(super) const OCCURRENCES_MIN: usize = 3;
-/// A feature is listed if equally many random trials would all have it with at most this probability.
+/// The significance threshold. A feature is listed only if the probability that the same number of random trials would
+/// all have it is at most this value.
 const CHANCE_MAX: f64 = 0.01;
 const LISTED: usize = 4;
 
-/// Returns the features of the trials with these IDs, the rarest among all trials first.
+/// Returns the features common to the trials with these IDs, sorted by frequency among all trials, rarest first.
 pub(super) fn common_features<'a>(
     ids: &[String],
     trials: impl Iterator<Item = &'a TrialRecord>,

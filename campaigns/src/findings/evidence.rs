@@ -13,7 +13,7 @@ use keyquake_results::{Collected, RunDir, node_name};
 const OPERATIONS: usize = 12;
 const POWER_LOSS: &str = "power-loss";
 
-/// Returns the finding in a verdict that represents an occurrence.
+/// Returns the verdict's finding that corresponds to an occurrence.
 pub fn finding_of<'a>(
     check_result: &'a Judgement,
     occurrence: &FindingOccurrence,
@@ -26,7 +26,7 @@ pub fn finding_of<'a>(
         .find(|one| one.anomaly == occurrence.anomaly && one.explanation.starts_with(start))
 }
 
-/// Returns the complete explanation of an occurrence, or the shortened one if the run has no verdict any longer.
+/// Returns the complete explanation of an occurrence, or the shortened one if the run's verdict is no longer available.
 pub fn observed(run: &RunDir, occurrence: &FindingOccurrence) -> String {
     let check_result = run.read_verdict().ok();
     let finding = check_result
@@ -37,15 +37,15 @@ pub fn observed(run: &RunDir, occurrence: &FindingOccurrence) -> String {
         .clone()
 }
 
-/// Returns one line for each operation of the counterexample, or else its location on disk. Returns nothing if the
-/// run's data was deleted.
+/// Returns one line for each operation in the counterexample, or else the counterexample's location on disk. Returns
+/// nothing if the run's data was deleted.
 pub fn evidence(run: &RunDir, occurrence: &FindingOccurrence) -> Vec<String> {
     let mut lines = read(run, occurrence).unwrap_or_default();
     lines.extend(power_loss(run));
     lines
 }
 
-/// Describes the files that the last power loss of a run changed.
+/// Describes the files changed by the last power loss in a run.
 pub fn power_loss(run: &RunDir) -> Option<String> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     plan.faults

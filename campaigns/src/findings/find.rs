@@ -10,7 +10,7 @@ use keyquake_trials::TrialRecord;
 use super::store;
 use super::tracked::{TrackedFinding, findings};
 
-/// Returns the finding with this ID in the stored runs. This also finds consequences of other findings.
+/// Returns the finding with this ID in the stored runs. The ID may also refer to a consequence of another finding.
 pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
     Ok(find_all(results, id)?.swap_remove(0))
 }

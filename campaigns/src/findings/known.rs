@@ -1,5 +1,5 @@
-//! The findings that a team has accepted, stored in a file in its own repository. Campaigns ignore them until they
-//! expire.
+//! The findings that a team has accepted, stored in a file in the team's own repository. Campaigns ignore these
+//! findings until their entries expire.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use super::tracked::{TrackedFinding, by_store, findings_among};
 
 const FORMAT: u32 = 1;
 
-/// The content of the file of known findings.
+/// The contents of the known-findings file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownFindings {
@@ -29,7 +29,7 @@ pub struct KnownFindings {
     pub findings: Vec<KnownFinding>,
 }
 
-/// The file of known findings. It is reread on every access, because users edit it while a campaign runs.
+/// The known-findings file. It is reread on every access, because users edit it while a campaign runs.
 #[derive(Default)]
 pub struct KnownFile {
     path: Option<PathBuf>,
@@ -47,8 +47,8 @@ pub struct KnownFinding {
     /// The finding's signature, for people who read the file.
     #[serde(default)]
     pub what: String,
-    /// The circumstances in which the finding is accepted. Entries from earlier versions have none, and accept it in
-    /// all circumstances.
+    /// The circumstances in which the finding is accepted. Entries written by earlier versions omit this field, and
+    /// accept the finding in all circumstances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
     /// The IDs of the finding's consequences. They are accepted only in a trial that also shows the finding itself.
@@ -92,7 +92,7 @@ impl KnownFile {
 }
 
 impl KnownFinding {
-    /// Returns the entries that accept a finding in the circumstances in which it was seen.
+    /// Returns the entries needed to accept a finding in each set of circumstances in which it was seen.
     pub fn of(finding: &TrackedFinding, because: &str, until: Option<Date>) -> Vec<KnownFinding> {
         let entry = |circumstances| KnownFinding {
             id: finding.id.clone(),
@@ -103,20 +103,21 @@ impl KnownFinding {
             until,
         };
         match finding.circumstances.as_slice() {
-            // An earlier version recorded it, and the runs were deleted since.
+            // The circumstances are unknown: an earlier version recorded the finding, and its runs have since been
+            // deleted.
             [] => vec![entry(None)],
             all => all.iter().cloned().map(Some).map(entry).collect(),
         }
     }
 
-    /// Returns whether the entry refers to a signature. Two signatures may share a short ID, so `what` must match too
-    /// if it hashes to the entry's ID.
+    /// Returns whether the entry refers to a signature. Two signatures may share a short ID, so if `what` hashes to the
+    /// entry's ID, `what` must match the signature too.
     fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
         self.id == signature.id() && (own.id() != self.id || own == *signature)
     }
 
-    /// Whether the entry accepts one of the defects of a trial.
+    /// Returns whether the entry accepts `occurrence`, which is one of the defects in `trial`.
     fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
         let shows_cause = || {
@@ -128,7 +129,7 @@ impl KnownFinding {
             && (self.is_cause(occurrence) || !self.names(&occurrence.signature) && shows_cause())
     }
 
-    /// Whether a defect is the entry's finding in the entry's circumstances.
+    /// Returns whether a defect matches both the entry's finding and its circumstances.
     fn is_cause(&self, occurrence: &FindingOccurrence) -> bool {
         let circumstances = self.circumstances.as_ref().zip(occurrence.circumstances());
         occurrence.names().any(|name| self.names(name))
@@ -161,8 +162,8 @@ impl KnownFinding {
     }
 }
 
-/// Returns whether `is_wanted` holds for a defect's signature, for its signature in the last release, or for every
-/// signature that older versions gave to its findings.
+/// Returns whether `is_wanted` holds for any of the following: the defect's current signature, its signature in the
+/// last release, or all the signatures that older versions assigned to its findings.
 fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = occurrence.former.as_deref().unwrap_or_default();
     is_wanted(&occurrence.signature)
@@ -239,7 +240,8 @@ impl KnownFindings {
                 .all(|one| one.is_timing_related() || is_accepted(one))
     }
 
-    /// Returns the entry that accepts a finding until the latest date, preferably as itself and not as a consequence.
+    /// Returns the index of the accepting entry that expires last. On a tie, prefers an entry that accepts the finding
+    /// directly over one that accepts it as a consequence.
     fn entry(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
         let accepting = entries.filter(|(_, known)| known.accepts(occurrence, trial));
@@ -260,8 +262,8 @@ impl KnownFindings {
         self.findings.iter().position(is_alike)
     }
 
-    /// Returns the occurrences in a trial that `entry` accepts. For `None`, returns those that no entry accepts,
-    /// including unaccepted consequences of accepted findings.
+    /// Returns the occurrences in a trial that `entry` accepts. If `entry` is `None`, returns the occurrences that no
+    /// entry accepts, including unaccepted consequences of accepted findings.
     fn part(
         &self,
         occurrences: &[FindingOccurrence],
@@ -436,7 +438,7 @@ mod tests {
         assert!(open(&known, &leak(&[NodeWithoutKeys, NodeJoined])).is_empty());
         assert_eq!(open(&known, &leak(&[NodeJoined])), ["leak in 1"]);
         assert_eq!(open(&known, &leak(&[])), ["leak in 1"]);
-        // An entry of an earlier version.
+        // Simulate an entry written by an earlier version.
         known.findings[0].circumstances = None;
         assert!(open(&known, &leak(&[])).is_empty());
     }

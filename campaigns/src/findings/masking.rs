@@ -1,5 +1,5 @@
-//! Finds the plan feature that an accepted finding depends on. A finding that ends many trials early masks other
-//! bugs, and omitting the feature exposes them.
+//! Finds the plan feature that an accepted finding depends on. A finding that ends many trials early masks other bugs,
+//! and omitting the feature exposes those bugs.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -9,14 +9,15 @@ use keyquake_trials::{TrialRecord, is_outcome};
 use super::common::OCCURRENCES_MIN;
 use super::tracked::TrackedFinding;
 
-/// A feature qualifies if the trials without it would have shown the finding with at least this probability.
+/// The confidence threshold. A feature qualifies only if, were it irrelevant, the trials without it would have shown
+/// the finding with at least this probability.
 const SURE: f64 = 0.95;
-/// The upper limit for the estimated rate of a finding, because a small sample is unreliable.
+/// A cap on the estimated rate of a finding, because estimates from small samples are unreliable.
 const MOST_OFTEN: f64 = 0.9;
 /// A snapshot interval, in entries, that is large enough to disable snapshots.
 const NO_SNAPSHOTS: u64 = 100_000;
 
-/// A plan feature that a finding has never occurred without.
+/// A plan feature that was present in every occurrence of a finding.
 pub struct RequiredFeature {
     pub feature: String,
     /// The number of trials with the feature, and how many of them show the finding.
@@ -60,8 +61,8 @@ pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Re
 }
 
 impl RequiredFeature {
-    /// Returns the probability that all trials without the feature miss the finding, if its rate did not depend on
-    /// the feature.
+    /// Returns the probability that all trials without the feature would miss the finding if the feature had no effect
+    /// on the finding's rate.
     fn chance(&self) -> f64 {
         let (with, shown) = self.with;
         let rate = (shown as f64 / with.max(1) as f64).min(MOST_OFTEN);

@@ -1,4 +1,5 @@
-//! The ledger of a results directory. It has a record of every stored run, whether or not a campaign started it.
+//! The ledger of a results directory. It has a record of every stored run, including runs that were not part of a
+//! campaign.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
 
-/// The disk must have free space for this many trials of the largest size.
+/// The disk must have enough free space for this many trials, each as large as the largest one.
 const FREE_TRIALS: u64 = 2;
 /// The work directory of campaigns.
 pub const WORK_DIR: &str = ".campaign";
@@ -29,7 +30,7 @@ pub struct TrialStore {
 }
 
 impl TrialStore {
-    /// Opens the ledger, and adds the stored runs that it does not have yet.
+    /// Opens the ledger, and adds any stored runs that are missing from it.
     pub fn open(results: &Path, work_dir: &WorkDir) -> anyhow::Result<TrialStore> {
         let ledger = Ledger::open(&work_dir.ledger())?;
         let mut store = TrialStore {
@@ -52,8 +53,8 @@ impl TrialStore {
         self.trials.contains_key(id)
     }
 
-    /// Adds trials from other hosts, in memory only. They have no local data, and no features because their coverage
-    /// was already counted.
+    /// Adds trials from other hosts, in memory only. These trials have no local data. They also have no features,
+    /// because their coverage has already been counted.
     pub fn add_others(&mut self, trials: BTreeMap<String, TrialRecord>) {
         for (id, trial) in trials {
             self.trials.entry(id).or_insert(trial);
@@ -161,8 +162,8 @@ pub fn of_system<'a>(
     trials.filter(move |trial| trial.system == system)
 }
 
-/// Reads the runs with a verdict that are not in `known`, or whose record is from an earlier version without
-/// circumstances.
+/// Reads the runs that have a verdict and are either missing from `known` or were recorded by an earlier version that
+/// did not store circumstances.
 fn read_new_runs(
     results: &Path,
     known: &BTreeMap<String, TrialRecord>,

@@ -1,4 +1,4 @@
-//! Aggregates findings over many trials. There is one finding per defect, which includes its consequences.
+//! Aggregates findings over many trials. Each defect, together with its consequences, forms one finding.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,8 @@ pub struct TrackedFinding {
     pub signature: Signature,
     pub title: String,
     pub severity: Severity,
-    /// The minimal sets of circumstances among its occurrences. A superset of another set is omitted.
+    /// The minimal sets of circumstances in which the finding occurred. A set is omitted if it is a superset of
+    /// another.
     pub circumstances: Vec<Circumstances>,
     /// The signatures that earlier versions gave to the finding and its consequences.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -28,7 +29,8 @@ pub struct TrackedFinding {
     /// The titles of its consequences, in the order of `symptoms`.
     #[serde(skip)]
     pub symptom_titles: Vec<String>,
-    /// The plan features that set its occurrences apart; empty until [`TrackedFinding::with_common`] is called.
+    /// The plan features that distinguish the finding's trials from other trials. Empty until
+    /// [`TrackedFinding::with_common`] is called.
     #[serde(skip)]
     pub common: Vec<&'static str>,
     /// The occurrence in the shortest trial.
@@ -51,7 +53,7 @@ impl TrackedFinding {
         (self.severity, Reverse(self.trials.len()), self.id.clone())
     }
 
-    /// Describes the circumstances that all its occurrences had, if there are any.
+    /// Describes the circumstances common to all occurrences of the finding, if there are any.
     pub fn only_seen(&self) -> Option<String> {
         let alternatives = self
             .circumstances
@@ -60,7 +62,7 @@ impl TrackedFinding {
         Some(Vec::from_iter(alternatives).join(", or ")).filter(|text| !text.is_empty())
     }
 
-    /// Determines what its occurrences have in common, and most other `trials` don't.
+    /// Fills in the features that all occurrences of the finding share and most other `trials` lack.
     #[must_use]
     pub fn with_common<'a>(self, trials: impl Iterator<Item = &'a TrialRecord>) -> TrackedFinding {
         let common = common_features(&self.trials, trials);
@@ -111,7 +113,7 @@ impl<'a> ConfirmedFindings<'a> {
     }
 }
 
-/// The number of trials that count, by store.
+/// The number of trials whose verdict counts, by store.
 pub type TrialsByStore = BTreeMap<String, usize>;
 
 pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsByStore {
@@ -125,7 +127,7 @@ pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsBySt
     all
 }
 
-/// Returns the findings of all trials that count, most severe first.
+/// Returns the findings of all trials whose verdict counts, most severe first.
 pub fn findings<'a>(trials: impl Iterator<Item = &'a TrialRecord> + Clone) -> Vec<TrackedFinding> {
     findings_among(trials.clone(), &by_store(trials))
 }

@@ -19,7 +19,7 @@ pub struct ComparedFinding {
     pub result: ComparisonResult,
     pub is_accepted: bool,
     pub plan: String,
-    /// A run of the candidate that shows it.
+    /// A run of the candidate that shows the finding.
     pub run: String,
     pub candidate: Occurrences,
     pub previous: Occurrences,
@@ -31,7 +31,8 @@ pub struct ComparedFinding {
 /// Returns the compared findings: regressions first, and then by severity.
 pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFinding> {
     let today = clock::local().date();
-    // As in a gate without a comparison, a timing-related finding needs more than a few trials on a busy host.
+    // A few trials on a busy host are not enough to report a timing-related finding. Gates without a comparison apply
+    // the same rule.
     let counts = |one: &Decision<'_>| one.result != ComparisonResult::Undecided || !one.may_be_load;
     let finding = |one: Decision<'_>| ComparedFinding {
         id: one.sighting.signature.id(),
@@ -53,7 +54,8 @@ pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFin
         .map(finding)
         .collect();
     all.sort_by_key(|one| (std::cmp::Reverse(one.result), one.severity, one.is_accepted));
-    // An accepted line must not hide an occurrence that is not accepted.
+    // Deduplicate accepted and unaccepted occurrences separately, so that an accepted one never hides an unaccepted
+    // one.
     let mut seen = std::collections::BTreeSet::new();
     all.retain(|one| seen.insert((one.id.clone(), one.is_accepted)));
     all
@@ -66,12 +68,12 @@ impl ComparedFinding {
         format!("{}{}", self.title, String::from_iter(circumstances))
     }
 
-    /// Whether the previous release has shown it only under another plan.
+    /// Returns whether the previous release has shown the finding only under a different plan.
     pub fn is_known_from_another_plan(&self) -> bool {
         self.previous.shown == 0 && self.result == ComparisonResult::PreExisting
     }
 
-    /// Returns the evidence for its result as a sentence.
+    /// Returns a sentence that states the evidence for the comparison's result.
     pub fn evidence(&self) -> String {
         let (candidate, previous) = (self.candidate, self.previous);
         let mut text = format!(

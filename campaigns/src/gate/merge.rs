@@ -46,7 +46,8 @@ pub fn merge(
     Ok(report)
 }
 
-/// Returns the report for the sessions of one job, oldest first. The latest session defines the gate.
+/// Returns the report for one job, given its sessions, oldest first. The gate's definition is taken from the latest
+/// session.
 fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
     let PlannedShards {
         job,
@@ -63,7 +64,7 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
             done.push(result.clone());
         }
     }
-    // The trials that an interrupted session did not reach are reported as a problem of the shard, not of the plans.
+    // Trials that an interrupted session never reached are reported as a problem with the shard, not with their plans.
     let completed = last.iter().filter(|one| one.is_done);
     let missing: Vec<(String, String)> =
         completed.flat_map(|one| one.work.missing.clone()).collect();

@@ -1,9 +1,9 @@
 //! `keyquake gate`: decides whether a build can be released.
 //!
 //! [`queue`] runs the required plans and some random trials, [`speed`] measures their performance, and [`baseline`]
-//! stores the numbers of the last release. [`report`] lists the problems that block a release, and [`page`] renders
-//! them for people and CI. [`previous`] runs violated plans on the previous release, and [`compared`] lists the
-//! results.
+//! stores the measurements of the last release. [`report`] lists the problems that block a release, and [`page`]
+//! renders them for people and CI. If a plan finds a violation, [`previous`] reruns it on the previous release, and
+//! [`compared`] lists the results.
 //!
 //! A gate can be sharded across hosts. [`parts`] assigns trials to shards, each shard uploads a [`session`] to a
 //! share, and [`merge`] computes the overall verdict.
@@ -22,7 +22,7 @@ pub mod speed;
 
 use crate::campaign::example::Templates;
 
-/// The texts of `keyquake gate --example`.
+/// The templates for `keyquake gate --example`.
 pub const TEMPLATES: Templates = Templates {
     rollout: include_str!("example.toml"),
     other: include_str!("store-example.toml"),

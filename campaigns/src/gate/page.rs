@@ -199,7 +199,7 @@ pub fn junit(report: &GateReport) -> String {
     }
     for problem in &report.problems {
         if problem.kind.is_finding() || problem.run.is_none() {
-            // The problems of a finding are sorted, worst first.
+            // A finding's problems are sorted worst first, so keep the first one.
             let case = (Some(to_entry(problem)), Duration::ZERO);
             cases
                 .entry(problem.name.clone())

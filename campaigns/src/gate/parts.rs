@@ -11,8 +11,8 @@ use super::queue::GateTrial;
 use super::result::{GateResult, RANDOM, digest};
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 
-/// Returns the trials that are assigned to a shard. Every random trial is assumed to take the time `random`, because
-/// hosts may generate different plans but must compute the same assignment.
+/// Returns the trials that are assigned to a shard. Every random trial is assumed to have the duration `random`,
+/// because hosts may generate different plans but must compute the same assignment.
 pub fn of_shard(
     trials: Vec<Trial<GateTrial>>,
     shard: Shard,
@@ -45,8 +45,8 @@ fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
     owners
 }
 
-/// Removes the trials that earlier sessions of this shard have completed, and returns their results. Trials that were
-/// inconclusive or slow run again.
+/// Removes the trials that earlier sessions of this shard have completed, and returns their results. Inconclusive and
+/// slow trials are left in place to run again.
 pub fn take_settled(
     trials: &mut Vec<Trial<GateTrial>>,
     earlier: Vec<GateResult>,

@@ -40,7 +40,7 @@ pub struct GateTrial {
     pub part: Option<JobShard>,
     /// The result of the first attempt, if this trial is a repetition in isolation.
     first: Option<GateResult>,
-    /// The random trials that replace this one, in turn, if it is incomplete.
+    /// Replacement plans, which are tried one at a time if this random trial is incomplete.
     pub spares: Vec<GeneratedPlan>,
 }
 
@@ -86,7 +86,7 @@ pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateT
     plans.chain(guards).collect()
 }
 
-/// Random trials rarely trigger a particular guard, so a release could lose one unnoticed.
+/// Random trials rarely trigger any given startup guard, so without this plan a broken guard could go unnoticed.
 fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     ensure!(
         keyquake_systems::system(file.system).has_rollout(),
@@ -97,7 +97,7 @@ fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     if let Some(runtime) = file.combine.runtime.first() {
         plan.cluster.runtime = *runtime;
     }
-    // A mix of releases names each node: `n1=…,n2=…`.
+    // Skip mixed-release values, which assign a release to each node: `n1=…,n2=…`.
     if let Some(release) = file
         .combine
         .release
@@ -126,8 +126,8 @@ pub fn trial(name: String, GeneratedPlan { plan, named }: GeneratedPlan) -> Tria
 }
 
 impl GateQueue<'_> {
-    /// Records `why` as the reason for every trial that has not run. The first result of a trial that is waiting for
-    /// its repetition does not count.
+    /// Records `why` as the reason for every trial that has not run. If a trial is waiting to be repeated, its first
+    /// result is discarded.
     pub fn give_up(&mut self, why: &str) {
         let trials = self.trials.drain();
         let missing = trials.map(|trial| (trial.about.name, why.to_owned()));
@@ -233,7 +233,7 @@ impl TrialQueue for GateQueue<'_> {
         let verdict = verdict.map_or("has no verdict".to_owned(), |verdict| {
             format!("is {verdict}")
         });
-        // All random trials have one name.
+        // All random trials share one name.
         let name = match trial.name.as_str() {
             RANDOM => format!("{RANDOM} trial {}", result.trial.id),
             name => name.to_owned(),

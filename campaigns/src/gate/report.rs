@@ -37,7 +37,7 @@ pub struct GateReport {
     pub accepted: Vec<String>,
     /// The entries that accept those findings.
     pub accepted_because: Vec<AcceptedFinding>,
-    /// The findings in comparison with the previous release, if the gate has one.
+    /// How each finding compares with the previous release, if one was given.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<ComparedFinding>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -121,7 +121,7 @@ impl Problem {
 }
 
 impl ProblemKind {
-    /// Returns whether a finding ID, rather than the name of a plan, identifies a problem of this kind.
+    /// Returns whether problems of this kind are identified by a finding ID rather than a plan name.
     pub fn is_finding(self) -> bool {
         matches!(self, Self::Finding | Self::Regression | Self::Undecided)
     }
@@ -184,7 +184,7 @@ impl GateReport {
                     .filter_map(|finding| compared_problem(finding, rules, one.advice)),
             ),
         };
-        // The comparison stops at a regression, so the others are undecided by design.
+        // Comparisons stop at the first regression, so the remaining ones are expected to be undecided.
         if problems
             .iter()
             .any(|one| one.kind == ProblemKind::Regression)
@@ -192,7 +192,7 @@ impl GateReport {
             problems.retain(|one| one.kind != ProblemKind::Undecided);
         }
         problems.extend(findings.unexplained(done));
-        // A violation that blocks needs no second problem for the trial that it cut short.
+        // If a violation already blocks the release, don't report the trial that it cut short as a second problem.
         let is_blocked = problems
             .iter()
             .any(|one| one.kind.verdict() == Verdict::Violated);
@@ -322,7 +322,7 @@ struct GateFindings {
     open: BTreeSet<String>,
     /// The findings that are not accepted.
     problems: Vec<Problem>,
-    /// The IDs of entries that accepted a finding without naming circumstances.
+    /// The IDs of the entries that accepted a finding without restricting its circumstances.
     broad: BTreeSet<String>,
 }
 

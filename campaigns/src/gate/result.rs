@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::speed::Speed;
 
-/// The name of random trials.
+/// The name shared by all random trials.
 pub const RANDOM: &str = "random";
 
 /// The result of a trial.

@@ -23,7 +23,7 @@ pub struct GateWork {
     pub missing: Vec<(String, String)>,
     /// The values in the gate file that none of this shard's random trials has covered.
     pub untried: Untried,
-    /// The comparisons of its violated plans with the previous release.
+    /// The comparisons with the previous release, for the plans that found violations in this shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<PlanSamples>,
 }

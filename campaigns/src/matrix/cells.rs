@@ -70,7 +70,7 @@ impl fmt::Display for Cell {
 
 /// The part of the table to run.
 pub struct RowSelection<'a> {
-    /// The table's file. Its plans are relative to that directory.
+    /// The path of the table file. Plan paths in the table are relative to the file's directory.
     pub table: &'a Path,
     /// The bugs to run. An empty list selects all bugs.
     pub bugs: &'a [String],

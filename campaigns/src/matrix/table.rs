@@ -27,7 +27,7 @@ pub struct Entry {
     pub plans: Vec<PathBuf>,
     /// The reason why no plan can trigger the bug.
     pub unreachable: Option<String>,
-    /// Another seeded bug that is the same defect.
+    /// Another seeded bug that represents the same defect.
     pub same_as: Option<String>,
 }
 

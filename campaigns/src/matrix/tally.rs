@@ -16,7 +16,7 @@ pub struct Matrix {
     pub verdict: Verdict,
     /// The median over all bugs of each bug's median time to detection, in seconds.
     pub median_s: Option<f64>,
-    /// The longest of the bugs' medians, in seconds.
+    /// The longest median time to detection of any bug, in seconds.
     pub slowest_s: Option<f64>,
     /// One row for each bug and plan, in the catalogue's order.
     pub bugs: Vec<BugRow>,

@@ -1,8 +1,8 @@
 //! Determines when the evidence for a finding first existed, on the history's clock.
 //!
-//! An anomaly in operations exists once the last of them completes, an unexpected step outcome once it is recorded,
-//! and a node's exit once the node exits. Lost writes become visible after all keys are read back. Findings on disks
-//! and outages have no such time, so the duration of the entire run is used for them.
+//! An anomaly involving operations exists once the last of those operations completes. An unexpected step outcome
+//! exists once it is recorded, and an exit once the node exits. Lost writes become visible after all keys are read
+//! back. Disk findings and outages have no such timestamp, so they use the duration of the entire run.
 
 use elle_rs::history::FaultStep;
 use keyquake_findings::FindingContext;
@@ -18,7 +18,7 @@ pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f6
         file.is_some_and(|file| !file.ends_with(".jsonl"))
     };
     let complete = |finding: &Finding| context.operations(finding).map(|one| one.last_ns()).max();
-    // The operations that an outage refers to are not evidence for it.
+    // Skip outages, because the operations that they refer to are not evidence of the outage.
     let present = broken
         .findings
         .iter()
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(found("LIN", "stale-read", &[1]), Some(2.0));
         assert_eq!(found("ROL-GATE", "unexpected-outcome", &[]), Some(4.0));
         assert_eq!(found("DUR", "lost-append", &[1]), Some(8.0));
-        // Findings on disks and missing responses have no time in the history.
+        // Disk findings and missing responses have no timestamp in the history.
         assert_eq!(found("ENC-OPEN", "moved", &[]), None);
         assert_eq!(found("AVAIL", "unavailable", &[1]), None);
         assert_eq!(found("ROL-HALT", "unexpected-outcome", &[]), None);

@@ -8,20 +8,21 @@ use super::rate::{LIKELY_RATES, Tally};
 
 /// The search stops when one result reaches this probability.
 pub const SURE: f64 = 0.95;
-/// The assumed rate of the finding in builds without the bug, because another bug may look the same.
+/// The assumed rate of the finding in builds without the bug. It is nonzero because a different bug may produce the
+/// same finding.
 const BY_CHANCE: f64 = 0.01;
 
 /// The probability of each build being the first with the bug.
 pub struct Bisection {
-    /// The joint probabilities of the first build with the bug and the rate of the finding. The last element
-    /// represents no build having the bug. With so few trials, assuming a single rate would make the result
+    /// The joint distribution over the first build with the bug and the rate of the finding. The last element
+    /// represents the case where no build has the bug. With so few trials, assuming a single rate would make the result
     /// overconfident.
     probabilities: Vec<[f64; LIKELY_RATES.len()]>,
 }
 
 impl Bisection {
-    /// Returns the prior probabilities. A search starts only if the last build shows the finding within its `first`
-    /// trials, so the prior is weighted to keep that from counting as evidence of a high rate.
+    /// Returns the prior distribution. A search starts only if the last build shows the finding within `first` trials,
+    /// which favors high rates. The prior is weighted to cancel this selection bias.
     pub fn among(builds: usize, first: u32) -> Bisection {
         let weights = LIKELY_RATES.map(|rate| 1.0 / (1.0 - (1.0 - rate).powi(first as i32)));
         let all = weights.iter().sum::<f64>() * (builds + 1) as f64;
@@ -61,8 +62,7 @@ impl Bisection {
         (is_build.then_some(at), probability)
     }
 
-    /// Returns the most informative build to test next, which is the one whose probability of having the bug is
-    /// closest to 50 %.
+    /// Returns the most informative build to test next: the one whose probability of having the bug is closest to 50 %.
     pub fn next(&self) -> usize {
         let builds = self.probabilities.len() - 1;
         let has_bug = |build: usize| self.firsts().take(build + 1).sum::<f64>();

@@ -11,7 +11,7 @@ const AFTERWARDS: Duration = Duration::from_secs(4);
 /// The minimum duration of a shrunk plan, and the minimum duration of a fault in it.
 const SHORTEST: Duration = Duration::from_secs(6);
 const SHORTEST_HOLD: Duration = Duration::from_secs(1);
-/// Details are cut only from schedules with at most this many entries.
+/// Individual fault options are removed only from schedules with at most this many entries.
 const FEW: usize = 4;
 /// The first fault is not moved before this time, so that clients are already running.
 const FIRST: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ pub enum Cut {
     Entry(usize),
     /// Removes an option of a fault or step. The fields are the indexes of the entry and the option.
     Detail(usize, usize),
-    /// Merges the entry at this index with the next one, which does the same to other nodes.
+    /// Merges the entry at this index with the next one, which performs the same action on other nodes.
     Next(usize),
     /// Removes the workload at this index.
     Workload(usize),
@@ -65,8 +65,8 @@ pub fn cuts(plan: &Plan) -> Vec<Cut> {
     all.filter(|cut| without(plan, &[*cut]).is_some()).collect()
 }
 
-/// Splits a long schedule into quarters, and returns a group of cuts that removes each. Returns nothing for a short
-/// schedule.
+/// Splits a long schedule into quarters, and returns one group of cuts per quarter that removes it. Returns nothing for
+/// a short schedule.
 pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     let entries: Vec<_> = (0..plan.faults.len()).map(Cut::Entry).collect();
     if entries.len() <= FEW {
@@ -202,7 +202,7 @@ fn trim_duration(before: &Plan, mut next: Plan) -> Option<Plan> {
         let end = keyquake_nemesis::validate(&next.faults, nodes.0, nodes.1).ok()?;
         next.time = next.time.min((end + AFTERWARDS).max(SHORTEST));
     }
-    // Saving less than a tenth is not worth the trials.
+    // A reduction of less than 10 % is not worth the extra trials.
     (next.time * 10 <= before.time * 9 && next.check().is_ok()).then_some(next)
 }
 

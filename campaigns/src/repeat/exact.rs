@@ -1,4 +1,4 @@
-//! Reproduces a finding in an exact run, whose seed then shows the finding every time.
+//! Reproduces a finding in an exact (deterministic) run, whose seed then reproduces the finding every time.
 
 use std::path::PathBuf;
 use std::sync::Arc;

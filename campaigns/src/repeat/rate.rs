@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// The probability of each of the two kinds of error in a test.
 pub const ERROR: f64 = 0.05;
-/// Fractions of the original rate that the test treats as still useful and as useless.
+/// The test's two hypotheses, as fractions of the original rate: a rate that is still useful, and one that is useless.
 const USEFUL: f64 = 0.8;
 const USELESS: f64 = 0.2;
 /// The z-score of a 95 % confidence interval.
@@ -31,8 +31,8 @@ pub const LIKELY_RATES: [f64; 28] = {
     rates
 };
 
-/// Returns the probability that a store with the bug does not show it in `trials` trials, given the frequency
-/// observed `before`.
+/// Returns the probability that `trials` trials all miss a bug that is present, given the previously observed frequency
+/// `before`.
 pub fn missed(before: Frequency, trials: u32) -> f64 {
     let once = |rate: f64| {
         let others = before.trials() - before.shown();
@@ -43,7 +43,8 @@ pub fn missed(before: Frequency, trials: u32) -> f64 {
     none.iter().sum::<f64>() / all
 }
 
-/// Returns the smallest number of trials that miss such a bug less than 5 % of the time, up to [`MOST`].
+/// Returns the smallest number of trials that has less than a 5 % chance of missing a bug with the frequency `before`,
+/// capped at [`MOST`].
 pub fn enough(before: Frequency) -> u32 {
     let is_enough = |trials: &u32| missed(before, *trials) < ERROR;
     (1..MOST).find(is_enough).unwrap_or(MOST)
@@ -141,7 +142,8 @@ impl UsefulRate {
 #[derive(Clone, Copy, Debug)]
 pub enum StillShown {
     Often(UsefulRate),
-    /// One of this many exact runs must show the finding. Its seed then reproduces the finding every time.
+    /// At least one of the given number of exact runs must show the finding. That run's seed then reproduces the
+    /// finding every time.
     Once(u32),
 }
 
@@ -205,8 +207,8 @@ mod tests {
         }
     }
 
-    /// Measures a plan, and then replays it the recommended number of times. Few replays may miss the bug, however
-    /// rare it is and however lucky the measurement was.
+    /// Measures a plan's rate, and then replays it the recommended number of times. The replays must rarely miss the
+    /// bug, no matter how rare the bug is or how lucky the measurement was.
     #[test]
     fn replays_miss_a_known_bug_less_than_5_percent_of_the_time() {
         let mut rng = SeededRng::new(*b"keyquake test of missed findings", 1);

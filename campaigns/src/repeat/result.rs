@@ -28,7 +28,7 @@ pub struct ReplayResult {
     pub until_found: bool,
     /// The run that was kept.
     pub run: Option<PathBuf>,
-    /// Messages about the results that a sharded job is missing.
+    /// Messages that describe which results are missing from a sharded job.
     pub missing: Vec<String>,
 }
 
@@ -131,9 +131,9 @@ impl ReplayResult {
     }
 }
 
-/// Returns a message and a verdict on whether the trials met the plan's expectation. Without an expectation, there is
-/// no verdict. If the finding did not occur, the result is inconclusive when that many trials often miss a bug with
-/// the `known` rate.
+/// Checks the trials against the plan's expectation, and returns a message and a verdict. Without an expectation, there
+/// is no verdict. If the finding did not occur, and there were too few trials to reliably catch a bug with the `known`
+/// rate, the verdict is inconclusive.
 fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, Option<Verdict>) {
     let (must, does, is_satisfied) = match expected {
         Expected::Anything => return (String::new(), None),
@@ -149,7 +149,7 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     };
     let not = if is_satisfied { "" } else { " not" };
     let text = format!("{must}, and {does}{not}");
-    // If the finding did not occur, a store with the bug may have missed it by chance.
+    // If the finding did not occur, the store may still have the bug, and the trials may have missed it by chance.
     let is_open = is_satisfied == (expected == Expected::Valid);
     let missing = known.filter(|known| is_open && missed(*known, tally.trials) >= ERROR);
     match missing.map(enough) {
@@ -164,8 +164,8 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     }
 }
 
-/// Returns the verdict while some trials are missing. Further trials cannot undo a violation in a plan that must be
-/// valid.
+/// Returns the verdict while some trials are missing. It is inconclusive, unless a plan that must be valid has a
+/// violation, which further trials cannot undo.
 fn so_far(expected: Expected, verdict: Option<Verdict>) -> Verdict {
     match (expected, verdict) {
         (Expected::Valid, Some(Verdict::Violated)) => Verdict::Violated,

@@ -53,7 +53,7 @@ impl Session {
             mounts_disks,
             "stopping early and reporting the results so far",
         )?;
-        // Host load can also cause a timing-related finding, so its trials run one at a time.
+        // Host load can also cause timing-related findings, so run the trials for such a finding one at a time.
         let alone = (subject.is_timing_related && !exact).then_some(1);
         // An emulated VM needs a full CPU.
         let cpus = thread::available_parallelism().map_or(1, |all| all.get() as u32);
@@ -83,7 +83,8 @@ impl Session {
         })
     }
 
-    /// Stores how often a plan showed the finding on the store that has the bug. A failure is only a warning.
+    /// Records how often a plan showed the finding on the store that has the bug. If this fails, it only prints a
+    /// warning.
     pub fn remember(&self, plan: &Plan, tally: Tally) {
         let Some(frequency) = tally.frequency() else {
             return;

@@ -14,7 +14,7 @@ pub struct ReplayWork {
     pub outline: ReplayOutline,
     /// The name of the run, finding or plan on this host.
     pub subject: String,
-    /// The number of concurrent trials in the original run of the finding, including that run.
+    /// The number of trials that were running when the finding originally occurred, including the one that found it.
     pub subject_side_by_side: u32,
     /// The number of concurrent trials on this host.
     pub side_by_side: u32,

@@ -24,10 +24,11 @@ pub struct Shrinking<'a> {
     pub trials: &'a mut dyn PlanRunner,
     /// The smallest plan so far.
     pub plan: Plan,
-    /// The trials that selected the plan. Their rate is biased upward, because luck played a part in the selection.
+    /// The tally of the trials that selected the plan. Its rate is biased upward, because plans that got lucky are more
+    /// likely to be selected.
     pub tally: Tally,
     pub seen_at: Option<Duration>,
-    /// Whether the trials are exact runs, which a seed reproduces.
+    /// Whether the trials are exact runs, which can be reproduced from a seed.
     pub is_exact: bool,
     /// Called with each smaller plan.
     pub on_shrunk: &'a dyn Fn(&Plan),
@@ -76,7 +77,7 @@ impl Shrinking<'_> {
         Ok(true)
     }
 
-    /// Selects the short plan if it shows the finding often, and otherwise the original plan.
+    /// Selects the short plan if it shows the finding in at least half of its trials, and otherwise the original plan.
     fn find_rate(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         if let Some(short) = short {
             self.plan = short;
@@ -90,7 +91,7 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Selects the short plan if some seed shows the finding in it, and otherwise the original plan.
+    /// Selects the short plan if it shows the finding with at least one seed, and otherwise the original plan.
     fn find_seed(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         let short = short.map(|plan| (plan, SEEDS));
         for (plan, most) in short.into_iter().chain([(original, FIRST_SEEDS)]) {

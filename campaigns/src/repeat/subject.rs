@@ -1,5 +1,4 @@
-//! The subject of replay, shrink and bisect: a finding, the plan that shows it, and the binaries that it occurred
-//! with.
+//! The subject of replay, shrink and bisect: a finding, the plan that shows it, and the binaries on which it occurred.
 
 use std::path::Path;
 use std::time::Duration;
@@ -28,7 +27,7 @@ pub struct Subject {
     pub is_timing_related: bool,
     /// The nodes' builds, as release and digest.
     pub builds: Vec<String>,
-    /// The number of concurrent trials in the original run, including that run.
+    /// The number of trials that were running during the original run, including that run itself.
     pub side_by_side: u32,
     /// `None` for a plan without a run.
     run: Option<RunInfo>,
@@ -38,8 +37,8 @@ impl Subject {
     /// Resolves `name`, which is a run (ID, ID prefix, `latest` or directory), a finding (`F-3k9q`), or a plan with
     /// `[must]`.
     ///
-    /// For a run, `finding` selects one of its findings, and the default is the first. For a finding, the shortest
-    /// run is used, unless `exact` is set and an exact run exists.
+    /// If `name` is a run, `finding` selects one of its findings, and defaults to the first. If `name` is a finding,
+    /// its shortest run is used, unless `exact` is set and an exact run exists.
     pub fn read(
         results: &Path,
         name: &str,
@@ -72,7 +71,7 @@ impl Subject {
                 name
             )
         })?;
-        // `what` starts with two keys: `LIN stale-read: …`.
+        // `what` starts with the invariant and the anomaly, as in `LIN stale-read: …`.
         let anomaly = must.what.split([' ', ':']).nth(1).unwrap_or_default();
         Ok(Subject {
             name,

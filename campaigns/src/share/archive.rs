@@ -49,7 +49,7 @@ pub fn pack(run: &RunDir, part: RunPart, to: &Path) -> anyhow::Result<()> {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.retain(|name| part.has(name));
-        // Add the history last, so that a run with a history is known to have the rest of its data too.
+        // Add the history last, so that its presence implies that the rest of the run's data is there too.
         names.sort_by_key(|name| (name == HISTORY, name.clone()));
         for name in names {
             add(&mut archive, run.path(), Path::new(&name))?;

@@ -1,6 +1,6 @@
 //! Determines where the credentials of a bucket come from, before any request is sent.
 
-/// The sets of variables with which object_store does not query the instance metadata service.
+/// The sets of environment variables that keep `object_store` from querying the instance metadata service.
 const EXPLICIT: [&[&str]; 4] = [
     &["AWS_ACCESS_KEY_ID"],
     &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
@@ -18,7 +18,7 @@ pub enum CredentialSource {
     Instance {
         ignores_profile: bool,
     },
-    /// The environment has no credentials, and forbids the instance metadata service.
+    /// The environment provides no credentials, and disables the instance metadata service.
     Missing,
 }
 

@@ -28,15 +28,15 @@ impl<V: Fn(&str) -> Option<String>> SchedulerVariables<V> {
         self.value(name).map(parse).transpose()
     }
 
-    /// Returns the shard and the variable that specifies it. Returns `None` if there is no scheduler, or if it runs
-    /// only this process.
+    /// Returns the shard and the variable that specifies it. Returns `None` if there is no scheduler, or if this
+    /// process is the only one in its job.
     pub fn shard(&self) -> anyhow::Result<Option<(Shard, &'static str)>> {
         let slurm = "SLURM_ARRAY_TASK_ID";
         if let Some(index) = self.number(slurm)? {
             let total = self.number("SLURM_ARRAY_TASK_COUNT")?.unwrap_or(1);
             let first = self.number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
             let step = self.number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(1).max(1);
-            // An array that starts at 0 has a shard 0, which is treated as the last shard.
+            // A zero-based job array has a shard 0, which is treated as the last shard.
             let number = index.saturating_sub(first) / step + first.min(1);
             return named(slurm, number, total);
         }

@@ -141,7 +141,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_https_request_is_tunneled_through_the_proxy() {
-        // One listener is both the proxy and the bucket, so that no other address is contacted in any case.
+        // The same listener acts as both the proxy and the bucket, so that the test can never contact any other
+        // address.
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let first_line = thread::spawn(move || {

@@ -65,8 +65,8 @@ impl SharedJob {
         })
     }
 
-    /// Rejects a job name that a job of another kind already uses, because `keyquake merge` could not distinguish
-    /// them.
+    /// Rejects a job name that is already used by a job of another kind, because `keyquake merge` could not tell the
+    /// two jobs apart.
     pub fn check_name(&self, share_store: &ShareStore, own: JobKind) -> anyhow::Result<()> {
         let job = &self.part.job;
         let mut others = JobKind::ALL.into_iter().filter(|kind| *kind != own);

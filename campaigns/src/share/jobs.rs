@@ -75,8 +75,8 @@ pub enum ShardState {
 }
 
 impl ShardState {
-    /// Returns the state of a shard with these sessions, oldest first. A session that died is superseded by one that
-    /// started after its last heartbeat.
+    /// Returns the state of a shard, given its sessions, oldest first. A dead session is superseded by any session that
+    /// started after the dead session's last heartbeat.
     pub fn of<W: ShardWork>(sessions: &[&ShardSession<W>], now: Timestamp) -> ShardState {
         let unfinished = sessions.iter().enumerate().filter(|(at, session)| {
             let mut later = sessions[at + 1..].iter();

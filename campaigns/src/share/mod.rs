@@ -1,4 +1,5 @@
-//! Sharding for campaigns, gates and replays. Shards do not communicate: they upload their results to a share.
+//! Sharding for campaigns, gates and replays. Shards do not communicate directly. Instead, they upload their results to
+//! a share, which is a directory or an S3 bucket.
 //!
 //! [`job`] determines the shard of this process, from its options or from the job scheduler's variables ([`engine`]).
 //! Each process is a [`session`], which [`uploads`] writes to a [`place`] while the trials run. [`results`] reads the

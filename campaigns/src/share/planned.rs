@@ -1,4 +1,5 @@
-//! Jobs with a fixed set of trials, which are gates and replays: resumes a shard, and determines what a job is missing.
+//! Support for gates and replays, which are jobs with a fixed set of trials. Resumes a shard, and determines which
+//! results a job is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +17,8 @@ use super::session::{ShardSession, ShardWork};
 use super::store::ShareStore;
 use super::uploads::{Uploader, Uploads};
 
-/// Starts a session. Also returns the work of the shard's earlier sessions, oldest first, which need not be repeated.
+/// Starts a session. Also returns the work done by the shard's earlier sessions, oldest first, so that it need not be
+/// repeated.
 ///
 /// # Errors
 /// If the share is unreachable. Without it, the job cannot reach a verdict.
@@ -86,14 +88,15 @@ pub fn read_job<W: ShardWork>(
 pub struct PlannedShards<'a, W> {
     /// The sessions that are compatible with the latest session.
     pub job: Job<'a, W>,
-    /// The most advanced session of each shard that started. It includes the results of the shard's earlier sessions.
+    /// For each shard that started, the session that made the most progress. It includes the results of the shard's
+    /// earlier sessions.
     pub last: Vec<&'a ShardSession<W>>,
     /// Messages about unfinished shards. The list is empty if the job is complete.
     pub missing: Vec<String>,
 }
 
 impl<'a, W: ShardWork> PlannedShards<'a, W> {
-    /// Selects from the sessions of one job, oldest first.
+    /// Selects the sessions that count, given all sessions of one job, oldest first.
     ///
     /// # Panics
     /// If `all` is empty.
@@ -144,8 +147,8 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
     }
 }
 
-/// Returns each release that had more than one binary within a job, with a message. Such a job has no verdict on any
-/// single build.
+/// Returns each release that was tested with more than one binary within a job, along with a message. The verdict of
+/// such a job does not apply to any single build.
 ///
 /// A build consists of releases joined by `+`, a space, and the digest of their binary.
 pub fn mixed_builds<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {

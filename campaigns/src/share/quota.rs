@@ -1,5 +1,5 @@
-//! Enforces the storage limit for run data in a share. Each shard enforces its part of the limit, and a merge
-//! enforces the total.
+//! Enforces the storage limit for run data in a share. Each shard enforces its portion of the limit, and `keyquake
+//! merge` enforces the total.
 
 use std::collections::BTreeMap;
 
@@ -46,8 +46,8 @@ impl ShareQuota {
         }
     }
 
-    /// Returns whether a trial's data is worth uploading: either there is space, or it is the shortest trial of a
-    /// finding. Any other data would soon be deleted again.
+    /// Returns whether a trial's data is worth uploading, which it is if there is space or if the trial is the shortest
+    /// one for a finding. Any other data would soon be evicted.
     pub fn wants(&self, trial: &TrialRecord) -> bool {
         let largest = self.data.values().max().copied().unwrap_or_default();
         if self.bytes() + largest <= self.keep {

@@ -12,7 +12,7 @@ use super::kind::JobKind;
 use super::session::{ShardSession, ShardWork, is_segment};
 use super::store::ShareStore;
 
-/// The number of objects per batch, so that not all complete records have to be in memory together.
+/// The number of objects to read per batch. Batching avoids holding all the full records in memory at once.
 const BATCH: usize = 64;
 
 /// The content of a share. Only campaigns store trial records outside their sessions.
@@ -32,7 +32,7 @@ pub struct SharedResults<W> {
 pub struct DamagedObject {
     pub name: String,
     pub why: String,
-    /// Whether the name matches keyquake's objects, which means that results are missing.
+    /// Whether the name follows keyquake's naming scheme for objects. If it does, some results are missing.
     pub is_ours: bool,
 }
 
@@ -68,7 +68,7 @@ impl<W> Default for SharedResults<W> {
 
 impl<W: ShardWork> SharedResults<W> {
     /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` receives the records of each object, and
-    /// returns those that stay in memory.
+    /// returns the ones to keep in memory.
     pub fn read(
         share_store: &ShareStore,
         job: Option<&str>,

@@ -1,4 +1,5 @@
-//! The archives of runs that wait for their upload. An archive that the share rejects never blocks another one.
+//! The queue of run archives that are waiting to be uploaded. An archive that the share rejects never blocks the
+//! others.
 
 use std::collections::VecDeque;
 
@@ -6,7 +7,8 @@ use keyquake_trials::TrialRecord;
 
 use super::archive::RunPart;
 
-/// An archive is set aside after this many failures. The share accepts the session between any two of them.
+/// An archive is set aside after this many failed uploads. The session must upload successfully between attempts, so an
+/// outage of the whole share counts only once.
 const FAILURES: u32 = 3;
 
 pub struct PendingArchive {
@@ -30,14 +32,15 @@ impl RunQueue {
         });
     }
 
-    /// Removes the next archive: one that has not failed yet, and small results before large data.
+    /// Removes and returns the next archive. Archives that have not failed yet come first, and small result archives
+    /// come before large data archives.
     pub fn pop(&mut self) -> Option<PendingArchive> {
         let (position, _) = (self.pending.iter().enumerate())
             .min_by_key(|(_, one)| (one.failures, one.part == RunPart::Data))?;
         self.pending.remove(position)
     }
 
-    /// Returns an archive whose upload failed to the queue, or sets it aside.
+    /// Requeues an archive whose upload failed, or sets it aside.
     pub fn failed(&mut self, mut archive: PendingArchive) {
         archive.failures += 1;
         if archive.failures < FAILURES {
@@ -52,7 +55,7 @@ impl RunQueue {
         self.pending.extend(self.rejected.drain(..));
     }
 
-    /// Returns the number of runs that are not completely uploaded yet, without those that were set aside.
+    /// Returns the number of runs that are not completely uploaded yet, excluding those that were set aside.
     pub fn len(&self) -> usize {
         self.pending.len()
     }

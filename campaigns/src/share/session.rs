@@ -34,7 +34,7 @@ pub trait ShardWork: Clone + Send + Serialize + DeserializeOwned + 'static {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ShardSession<W> {
     pub format: u32,
-    /// A random suffix of the session's run IDs, which makes them unique across hosts.
+    /// A random suffix that is appended to the session's run IDs to make them unique across hosts.
     pub mark: String,
     #[serde(flatten)]
     pub part: JobShard,
@@ -76,7 +76,7 @@ impl<W: ShardWork> ShardSession<W> {
         self.prefix() + W::KIND.session_suffix()
     }
 
-    /// Returns the name of the session's nth object of trial records.
+    /// Returns the name of the session's nth segment, which is an object that holds trial records.
     pub fn segment(&self, number: usize) -> String {
         format!("{}/trials-{number:04}.json.zst", self.prefix())
     }
@@ -84,13 +84,14 @@ impl<W: ShardWork> ShardSession<W> {
     /// Returns the name of the object that stores a part of a run.
     pub fn run_object(&self, part: RunPart, run: &str) -> String {
         match W::KIND {
-            // All campaigns in a share have one set of findings and one storage limit.
+            // Campaign runs are not stored per job, because all campaigns in a share have a common set of findings and
+            // a common storage limit.
             JobKind::Campaign => part.object(run),
             kind => format!("{}/{}/{}", kind.folder(), self.part.job, part.object(run)),
         }
     }
 
-    /// Returns whether both sessions split the same trials of one job into the same number of shards.
+    /// Returns whether both sessions belong to the same job, define the same trials, and use the same number of shards.
     pub fn is_compatible(&self, other: &Self) -> bool {
         let definition = |session: &Self| {
             let outline = serde_json::to_vec(session.work.outline()).unwrap_or_default();
@@ -111,7 +112,7 @@ impl<W: ShardWork> ShardSession<W> {
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",
             session.format
         );
-        // A run ID becomes the name of a local directory.
+        // Run IDs are used as local directory names, so they must not contain slashes.
         ensure!(
             !session.work.runs().any(|id| id.contains('/')),
             "the session is corrupt"

@@ -23,9 +23,10 @@ use tokio::time::timeout;
 use super::credentials::CredentialSource;
 use super::https::BucketConnector;
 
-/// The timeout for one small object. A session counts as dead only after a longer silence.
+/// The timeout for one small object. It is shorter than the heartbeat timeout after which a session is considered dead.
 const OBJECT_TIMEOUT: Duration = Duration::from_secs(120);
-/// An upload gets one more second for this many bytes, because a retry starts from the first byte.
+/// An upload's timeout is extended by one second per this many bytes, because a retry has to start over from the first
+/// byte.
 const BYTES_PER_SECOND: u64 = 250_000;
 /// The number of objects that are read concurrently.
 const SIDE_BY_SIDE: usize = 16;
@@ -111,7 +112,8 @@ impl ShareStore {
 
     /// Returns the contents of several objects in order, with a separate error for each unreadable object.
     pub fn get_all(&self, names: &[String]) -> Vec<anyhow::Result<Bytes>> {
-        // Otherwise an unresponsive server would cost one timeout for each batch of objects.
+        // Fail fast after the first timeout. Otherwise, an unresponsive server would cost one timeout for each batch of
+        // objects.
         let is_unresponsive = Cell::new(false);
         let contents = names.iter().map(|name| async {
             ensure!(!is_unresponsive.get(), "the share stopped responding");
@@ -203,7 +205,7 @@ fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
             .with_context(|| format!("failed to create the share directory {}", path.display()))?,
         _ => {}
     }
-    // Records are replaced after each trial. A crash must not keep the rename and lose the data.
+    // Records are replaced after each trial. Use fsync, so that a crash cannot persist the rename but lose the data.
     Ok(Arc::new(
         LocalFileSystem::new_with_prefix(path)?.with_fsync(true),
     ))
@@ -278,7 +280,7 @@ mod tests {
 
     #[test]
     fn reads_time_out_if_the_server_does_not_respond() {
-        // The kernel accepts connections, and nothing reads from them.
+        // The kernel accepts connections on this listener, but nothing ever reads from them.
         let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let store = AmazonS3Builder::new()
             .with_bucket_name("bucket")

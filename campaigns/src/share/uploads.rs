@@ -1,4 +1,5 @@
-//! Uploads a session and its runs in the background. Results that cannot be uploaded remain in the local results.
+//! Uploads a session and its runs in the background. Results that cannot be uploaded remain in the local results
+//! directory.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -62,7 +63,8 @@ pub struct Uploader<W> {
 
 /// The trial records of a campaign's session, and the storage limit for its runs.
 struct SharedLedger {
-    /// The segments that may differ from the share. New records go into the last segment, which always exists.
+    /// The segments that may differ from their copies in the share. New records go into the last segment, which always
+    /// exists.
     segments: VecDeque<Segment>,
     /// The number of the first segment in `segments`.
     first: usize,
@@ -70,7 +72,8 @@ struct SharedLedger {
 }
 
 impl<W: ShardWork> Uploads<W> {
-    /// Changes the session and schedules its upload, followed by the run of `trial` from the local results.
+    /// Updates the session and schedules its upload. If `trial` is given, its run is then uploaded from the local
+    /// results directory.
     pub fn update(&mut self, trial: Option<&TrialRecord>, change: impl FnOnce(&mut W)) {
         change(&mut self.work);
         let trial = trial.cloned().map(Box::new);
@@ -110,7 +113,7 @@ impl<W: ShardWork> Uploader<W> {
         }
     }
 
-    /// Also uploads the record of each trial, and limits the data of runs to `quota`.
+    /// Makes the uploader also upload each trial's record, and limit run data to `quota`.
     pub fn with_ledger(mut self, quota: ShareQuota) -> Self {
         self.ledger = Some(SharedLedger {
             segments: [Segment::default()].into(),
@@ -136,7 +139,8 @@ impl<W: ShardWork> Uploader<W> {
         let is_done = loop {
             let has_work = self.has_work();
             let timeout = match self.retry_at {
-                // A deadline, because a timeout would restart with every message and might never expire.
+                // Wait until a fixed deadline, because a relative timeout would restart with every message and might
+                // never expire.
                 Some(retry_at) => retry_at.saturating_duration_since(Instant::now()),
                 None if has_work => Duration::ZERO,
                 None => HEARTBEAT.unsigned_abs(),
@@ -167,7 +171,8 @@ impl<W: ShardWork> Uploader<W> {
             ));
         }
         self.flush()?;
-        // The verdict needs only the records, and running the shard again would not help.
+        // Rejected archives only cause a warning: the verdict needs only the records, and rerunning the shard would not
+        // help.
         for archive in self.runs.rejected() {
             print_timestamped(format_args!(
                 "warning: the share {} keeps rejecting {}; the run remains in {}",
@@ -176,7 +181,8 @@ impl<W: ShardWork> Uploader<W> {
                 self.results.display()
             ));
         }
-        // This flag is uploaded last. A campaign that is rerun after a finished session gets its full time again.
+        // Upload the `is_done` flag last. Once a session is marked as done, rerunning the campaign gives it its full
+        // time budget again.
         (self.session.is_done, self.is_changed) = (is_done, true);
         self.flush()
     }
@@ -278,7 +284,8 @@ impl<W: ShardWork> Uploader<W> {
         let uploaded = self.upload_archive(&archive.trial, archive.part);
         if uploaded.is_err() {
             self.runs.failed(archive);
-            // The session goes next, so an outage of the whole share costs an archive only one attempt.
+            // Upload the session before retrying, so that an outage of the whole share costs each archive only one
+            // attempt.
             self.is_changed = true;
         }
         uploaded
@@ -388,7 +395,7 @@ mod tests {
                 objects.push(dir.path().join("share").join(object));
             }
         }
-        // A directory at the path of the first run's data rejects every attempt.
+        // A directory at the path of the first run's data archive makes every attempt to upload it fail.
         let rejected = objects.remove(1);
         fs::create_dir_all(rejected.join("obstacle")).unwrap();
 
@@ -413,7 +420,7 @@ mod tests {
         let (mut uploader, job, _work_dir) = uploader(dir.path());
         let object = share.join(uploader.session.object());
 
-        // A file at the path of the directory makes the first upload fail.
+        // A regular file in place of the directory makes the first upload fail.
         let obstacle = share.join(Work::KIND.folder());
         fs::write(&obstacle, "").unwrap();
         assert!(uploader.step().is_err());

@@ -5,8 +5,8 @@ use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
 
-/// Splits `RELEASE=WHAT`. An argument without a release is returned as `WHAT`. An `=` after a `/` belongs to the path
-/// or image.
+/// Splits `RELEASE=WHAT` into its parts. An argument without a release is returned as `WHAT`. An `=` that follows a `/`
+/// is part of the path or image name.
 pub fn split_release(spec: &str) -> (Option<&str>, &str) {
     let named = spec
         .split_once('=')

@@ -24,8 +24,8 @@ pub trait Clock: Send + Sync {
     /// Returns after `duration` has passed.
     fn sleep(&self, duration: Duration);
 
-    /// Reports that the trial engine is about to block until one of `running` trials ends. A simulated clock can then
-    /// advance to the earliest end, because no other trial starts before it.
+    /// Reports that the trial engine is about to block until one of the `running` trials ends. No other trial can start
+    /// before then, so a simulated clock can skip ahead to the earliest end time.
     fn engine_idle(&self, _running: usize) {}
 }
 

@@ -20,7 +20,7 @@ type FeatureIndex = usize;
 
 /// The combinations of features that trials have covered.
 pub struct Coverage {
-    /// The shard, which determines the combinations that trials are preferably chosen for.
+    /// The shard, which determines which combinations to prefer when choosing trials.
     shard: Shard,
     /// The number of plans that were sampled to find the possible combinations.
     sampled: u32,
@@ -77,7 +77,7 @@ pub struct CoverageSummary {
     pub pairs_possible: usize,
     pub triples: usize,
     pub triples_possible: usize,
-    /// A pair that was never covered, or else the least recently covered pair.
+    /// A pair that has never been covered, or else the least recently covered pair.
     pub oldest_gap: Option<Gap>,
 }
 
@@ -95,8 +95,8 @@ impl Default for Coverage {
 }
 
 impl Coverage {
-    /// Returns an empty coverage for a shard. The other shards cover the remaining combinations concurrently, without
-    /// any communication.
+    /// Returns an empty coverage tracker for a shard. The other shards cover the remaining combinations concurrently,
+    /// without any communication.
     pub fn of_shard(shard: Shard) -> Coverage {
         Coverage {
             shard,
@@ -189,8 +189,9 @@ impl Coverage {
     /// Returns the score of a candidate trial with these features.
     ///
     /// New pairs and triples raise the score, as do features that were rarely tested or produced findings. Features
-    /// with recent inconclusive trials lower it until the rest is covered. A pair that is assigned to another shard
-    /// has less weight. Other shards are assumed to have tested each feature as often as it occurs in random plans.
+    /// whose recent trials were inconclusive lower the score, so they are chosen only once everything else is covered.
+    /// A pair that is assigned to another shard has less weight. Other shards are assumed to have tested each feature
+    /// as often as it occurs in random plans.
     pub fn worth(&mut self, features: &Features) -> f64 {
         const RARE: f64 = 400.0;
         const TRIPLE: f64 = 0.01;

@@ -16,7 +16,7 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// How often the engine polls for trials with a long-running check while all slots are in use.
+/// How often the engine checks, while all slots are in use, whether a trial has entered a long-running check.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A plan to run, with the metadata that its command needs.
@@ -31,7 +31,7 @@ pub enum NextTrial<T> {
     Concurrent(Trial<T>),
     /// A trial that must run in isolation.
     Alone(Trial<T>),
-    /// There is no trial, unless the results of running trials add more.
+    /// No trial is available, although the results of running trials may add more.
     Nothing,
 }
 
@@ -61,10 +61,10 @@ pub trait TrialQueue {
     /// Returns the next trial. This is called again whenever a trial finishes.
     fn next(&mut self) -> anyhow::Result<NextTrial<Self::About>>;
 
-    /// Takes back a trial that was waiting to run in isolation when the engine stopped.
+    /// Requeues a trial that was still waiting to run in isolation when the engine stopped.
     fn take_back(&mut self, _trial: Trial<Self::About>) {}
 
-    /// Returns the binaries or images of a trial, if they are not those of the command.
+    /// Returns the binaries or images of a trial, if they differ from the command's.
     fn binaries(_trial: &Trial<Self::About>) -> Option<&Programs> {
         None
     }
@@ -183,8 +183,9 @@ pub fn run_all<Q: TrialQueue>(
     })
 }
 
-/// Returns whether another trial may start. `checking` is the number of running trials with a long-running check. While
-/// a trial is waiting to run in isolation, others may start only if all running trials are in such a check.
+/// Returns whether another trial may start. `checking` is the number of running trials that are in a long-running
+/// check. While a trial is waiting to run in isolation, others may start only if all running trials are in such a
+/// check.
 fn has_capacity(width: usize, running: usize, checking: usize, is_one_waiting: bool) -> bool {
     let are_all_checking = checking > 0 && running <= checking;
     (!is_one_waiting || are_all_checking) && running < width + checking.min(width)

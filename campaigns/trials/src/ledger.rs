@@ -24,7 +24,8 @@ use crate::TrialRecord;
 const ENTRIES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("entries 1");
 /// The number of entries per batch. Each batch is parsed in parallel.
 const BATCH: usize = 10_000;
-/// The number of attempts to copy a ledger. A copy may be torn if the owner is writing concurrently.
+/// The maximum number of attempts to copy a ledger. A copy may be torn if the process that owns the ledger is writing
+/// to it.
 const COPIES: usize = 3;
 
 /// A value that can be stored in a ledger.

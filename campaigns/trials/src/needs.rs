@@ -83,7 +83,7 @@ impl MissingNeed {
     }
 }
 
-/// For each capability that this host does not have, the reason.
+/// The reason each missing capability is unavailable on this host.
 pub struct HostLimits {
     links: Option<String>,
     switch: Option<String>,

@@ -90,7 +90,7 @@ impl OwnCgroups {
         quotas.collect()
     }
 
-    /// Returns the lowest free memory among the cgroups, as a fraction and in bytes. Returns `None` if there is no
+    /// Returns the minimum free memory across the cgroups, as a fraction and in bytes. Returns `None` if there is no
     /// limit.
     pub fn free_memory(&self) -> Option<(f64, u64)> {
         let free = self.memory.iter().filter_map(|dir| {

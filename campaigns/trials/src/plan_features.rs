@@ -1,6 +1,6 @@
-//! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind
-//! of event that the plan causes. Labels for expected step outcomes contain a colon, because there are too many to
-//! combine with all other features.
+//! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind of
+//! event that the plan causes. Labels for expected step outcomes are marked with a colon, because there are too many of
+//! them to combine with all other features.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,12 @@ use keyquake_workloads::Load;
 
 use crate::Features;
 
-/// The expected event counts from which a plan is labeled as causing some or many events of a kind.
+/// The thresholds on the expected number of events of one kind, at which a plan is labeled as causing "some" or "many"
+/// of them.
 const SOME: f64 = 0.5;
 const MANY: f64 = 3.0;
 
-/// Returns the features of a plan. Seeded bugs are not features, because a campaign has to find them.
+/// Returns the features of a plan. Seeded bugs are not features, because a campaign must find them on its own.
 pub fn features(plan: &Plan) -> Features {
     let cluster = &plan.cluster;
     let mut all = BTreeSet::new();

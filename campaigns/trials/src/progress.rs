@@ -1,5 +1,5 @@
 //! Displays the running trials on stderr. On a terminal, a single line is updated in place. Otherwise, a timestamped
-//! line is printed for each event, and after each minute without one.
+//! line is printed for each event, and after every minute without an event.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
@@ -15,9 +15,9 @@ use keyquake_terminal::{self as terminal, visible};
 
 /// How often the status line on a terminal is redrawn.
 const EVERY: Duration = Duration::from_secs(1);
-/// The delay before the first status line in a log.
+/// The delay before the first status line when stderr is not a terminal.
 const FIRST: Duration = Duration::from_secs(2);
-/// A log gets a status line after this long without output.
+/// When stderr is not a terminal, a status line is printed after this long without output.
 const SILENT: Duration = Duration::from_secs(60);
 /// A trial whose check takes longer than this no longer blocks other trials.
 const LONG: Duration = Duration::from_secs(20);
@@ -164,7 +164,7 @@ impl Shown {
             return false;
         }
         match &self.bar {
-            // Clear the line between trials, because commands that build a store write to the terminal then.
+            // Clear the line between trials, because that is when commands that build a store write to the terminal.
             Some(bar) if self.running.is_empty() => bar.set_message(""),
             Some(bar) => {
                 let passed = passed(self.started);

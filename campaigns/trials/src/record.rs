@@ -87,8 +87,8 @@ pub struct TrialRecord {
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
     pub lacks: Option<String>,
-    /// Whether the trial ended early, completed too few operations, or had a fault without effect. Its findings
-    /// count, but the absence of others proves nothing.
+    /// Whether the trial ended early, completed too few operations, or injected a fault that had no effect. The
+    /// findings of such a trial count, but the absence of other findings proves nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
     /// The features of the plan.
@@ -102,7 +102,7 @@ pub struct TrialRecord {
     pub entries: usize,
     /// The duration of each phase in milliseconds.
     pub phases: BTreeMap<String, u64>,
-    /// The kind of host that ran the trial, if known. Timings are compared only within one kind.
+    /// The kind of host that ran the trial, if known. Timings are compared only between hosts of the same kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
     /// The size on disk in bytes, or `None` once the data was deleted.
@@ -175,7 +175,8 @@ impl TrialRecord {
         matches!(self.verdict, Some(Verdict::Valid | Verdict::Violated))
     }
 
-    /// Returns the features that the trial covered, or `None` unless it is valid or violated and counts.
+    /// Returns the features that the trial covered. Returns `None` unless the trial's verdict counts and is either
+    /// valid or violated.
     pub fn tried(&self) -> Option<&Features> {
         let tried = self.tried.as_ref().unwrap_or(&self.features);
         (self.is_decided() && self.note.counts).then_some(tried)

@@ -1,4 +1,4 @@
-//! The number of concurrent trials, which is either fixed or adapts to the host's load.
+//! The width, which is the number of concurrent trials. It is either fixed or adapts to the host's load.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -11,7 +11,8 @@ use super::own_limits::{CpuQuota, OwnCgroups};
 const MOST: usize = 16;
 /// The default number of trials per CPU for a fixed width. Clusters spend most of their time waiting.
 const TRIALS_PER_CPU: usize = 3;
-/// Above this CPU utilization, repeating delayed trials costs more than an additional trial gains.
+/// Above this CPU utilization, the cost of repeating trials that were slowed by load outweighs the benefit of one more
+/// concurrent trial.
 const TOO_BUSY: f64 = 0.97;
 /// Below this CPU utilization, the width grows by one.
 const NOT_BUSY: f64 = 0.88;
@@ -37,7 +38,7 @@ struct Load {
     quotas: Vec<CpuQuota>,
 }
 
-/// The ticks since boot of the CPUs that this process may use.
+/// The ticks since boot, for the CPUs that this process may use.
 #[derive(Clone, Copy, Default)]
 struct CpuTimes {
     busy: u64,

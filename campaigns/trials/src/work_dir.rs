@@ -83,7 +83,7 @@ pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunDir> {
     stored.with_context(|| format!("failed to store a run in {}", results.display()))
 }
 
-/// Heals what dead runs in this results directory left behind, and prints a report.
+/// Heals any faults left behind by dead runs in this results directory, and prints a report.
 pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
     let report = keyquake_runner::heal(results)?;
     if !report.is_empty() {

@@ -94,7 +94,8 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
         let setting = format!("the variant `{variant}`");
         try_configuration(varied, binaries, &plain, &setting).await?;
     }
-    // The stores with a rollout are not defined by a file, and need key files that only a run creates.
+    // Skip stores that support a rollout. They are not defined by a store file, and they need key files that only a run
+    // creates.
     if store.has_encryption() && !store.has_rollout() {
         let encrypted = SystemOptions {
             encryption: true,
@@ -126,7 +127,7 @@ async fn try_configuration(
     Ok(())
 }
 
-/// Checks that a node's key can be rotated, which an encrypted run does by default.
+/// Checks that a node's key can be rotated, because encrypted runs rotate keys by default.
 fn check_key(three: &TestCluster) -> anyhow::Result<()> {
     let maintenance = three.system.maintenance(&three.specs);
     ensure!(

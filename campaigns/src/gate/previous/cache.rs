@@ -1,4 +1,4 @@
-//! Stores the samples of a build by its digest, so that a later gate continues where this one stopped.
+//! Caches the samples of a build under the build's digest, so that a later gate can resume where this one stopped.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -32,14 +32,14 @@ impl SampleCache {
             return Ok(None);
         }
         digests.sort();
-        // Another version of keyquake may find other violations.
+        // Include keyquake's version, because a different version may find different violations.
         digests.push(env!("CARGO_PKG_VERSION").to_owned());
         let key = stable_hash(digests.join("\n").as_bytes());
         let directory = results.join(DIRECTORY).join(format!("{key:016x}"));
         Ok(Some(SampleCache { directory }))
     }
 
-    /// Returns the samples of a plan. An unreadable file only costs time, so it is a warning.
+    /// Returns the samples of a plan. An unreadable file only causes a warning, because the trials can be rerun.
     pub fn read(&self, plan: &str) -> Vec<BuildSample> {
         let path = self.path(plan);
         let samples = match fs::read(&path) {
@@ -56,7 +56,7 @@ impl SampleCache {
         })
     }
 
-    /// Returns samples of any plan that together show every violation that the build has shown.
+    /// Returns a set of samples, drawn from all plans, that covers every violation seen in this build.
     pub fn examples(&self) -> Vec<BuildSample> {
         let files = fs::read_dir(&self.directory)
             .into_iter()

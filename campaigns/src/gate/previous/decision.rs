@@ -1,8 +1,8 @@
 //! Decides whether a violation is a regression.
 //!
-//! Both builds run a plan equally often. If they have the same bug, each occurrence is equally likely to be on either.
-//! Wald's sequential test checks whether the previous release has its half of them. This needs no estimate of the
-//! bug's rate, which a few trials can't provide.
+//! Both builds run a plan the same number of times. If they have the same bug, each occurrence is equally likely to
+//! come from either build. Wald's sequential test checks whether the previous release accounts for half of the
+//! occurrences. This avoids estimating the bug's rate, which takes more than a few trials.
 
 use keyquake_findings::{FindingOccurrence, Violation};
 use serde::Serialize;
@@ -10,13 +10,16 @@ use serde::Serialize;
 use super::samples::{BuildSample, PlanSamples};
 use crate::repeat::rate::{Tally, UsefulRate};
 
-/// A rare bug needs many trials for the test. After this many, it is enough that the previous release has it too.
+/// The test needs many trials to decide on a rare bug. After this many trials, it is enough that the previous release
+/// has also shown the bug.
 const TRIALS_FOR_RARE: usize = 8;
-/// Without a result of the test, the candidate counts as no worse with twice the occurrences and this many more.
+/// While the test is undecided, the candidate is considered no worse as long as it has at most twice as many
+/// occurrences as the previous release, plus this margin.
 const TOLERATED_LEAD: usize = 2;
 /// A violation is more widespread if its median extent has grown by this factor.
 const WIDER_FACTOR: u64 = 3;
-/// The occurrences per build that prove this. By chance, 5 extents all exceed 5 others in 1 of 252 cases.
+/// The number of occurrences that each build needs before a violation is considered more widespread. The chance that 5
+/// extents all exceed 5 others by coincidence is 1 in 252.
 const WIDER_OCCURRENCES: usize = 5;
 
 /// The result of a comparison, best first.
@@ -28,7 +31,7 @@ pub enum ComparisonResult {
     Regression,
 }
 
-/// How one build showed a violation under one plan.
+/// The occurrences of a violation in one build under one plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Occurrences {
     pub shown: usize,
@@ -39,15 +42,15 @@ pub struct Occurrences {
 /// The comparison of one violation under one plan.
 pub struct Decision<'a> {
     pub plan: &'a PlanSamples,
-    /// The first trial of the candidate that showed it.
+    /// The candidate's first trial that showed the violation.
     pub sample: &'a BuildSample,
     pub sighting: &'a FindingOccurrence,
     pub violation: &'a Violation,
     pub result: ComparisonResult,
-    /// Whether more trials are needed. `result` applies if there is no time for them.
+    /// Whether more trials are needed. If there is no time to run them, `result` stands.
     pub is_open: bool,
-    /// Whether it looks like a regression so far: frequent on the candidate, and rare or smaller on the previous
-    /// release.
+    /// Whether the violation looks like a regression so far: it is frequent on the candidate, and rare or less
+    /// widespread on the previous release.
     pub is_suspect: bool,
     /// Whether a busy host may explain every occurrence.
     pub may_be_load: bool,
@@ -108,7 +111,7 @@ fn decide<'a>(
             .all(|one| one.was_concurrent);
 
     let pairs = plan.candidate.len().min(plan.previous.len());
-    // The first occurrence is why this violation is compared at all, so it is no evidence.
+    // Exclude the first occurrence. It is what triggered this comparison, so counting it would bias the test.
     let repeats = extents(&plan.candidate[..pairs]).len().saturating_sub(1);
     let on_previous = extents(&plan.previous[..pairs]).len();
     let tally = |shown: usize, trials: usize| Tally {
@@ -130,10 +133,10 @@ fn decide<'a>(
         _ if plan.is_same_build => (PreExisting, false),
         _ if is_wider => (Regression, false),
         Some(false) => (Regression, false),
-        // One occurrence on the candidate may be large by chance.
+        // A single occurrence on the candidate may have a large extent by chance, so require at least two.
         _ if seems_wider && candidate.len() > 1 => (Undecided, true),
         Some(true) => (PreExisting, false),
-        // Too few trials must not let a bug pass that has become much worse.
+        // A bug that has become much worse must not pass just because there were too few trials.
         None if is_suspect => (Undecided, true),
         None if is_on_previous && !seems_more_frequent => (PreExisting, !is_rare),
         None => (Undecided, !(is_rare && may_be_load)),
@@ -203,7 +206,7 @@ mod tests {
     fn a_violation_of_the_candidate_alone_is_a_regression() {
         assert_eq!(result(&[plan(&[1; 8], &[0; 8])]), (Undecided, true));
         assert_eq!(result(&[plan(&[1; 9], &[0; 9])]), (Regression, false));
-        // Trials that the previous release has not run are no evidence.
+        // Candidate trials without a matching trial on the previous release do not count as evidence.
         assert_eq!(result(&[plan(&[1; 20], &[0])]), (Undecided, true));
     }
 

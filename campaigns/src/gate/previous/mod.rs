@@ -1,7 +1,7 @@
 //! Compares the candidate with the previous release.
 //!
-//! [`queue`] runs each violated plan on both builds, and stores the results as [`samples`]. [`decision`] derives from
-//! these whether a violation is a regression. The [`cache`] keeps samples for later gates.
+//! When a plan finds a violation, [`queue`] runs it on both builds, and stores the results as [`samples`]. [`decision`]
+//! uses the samples to decide whether a violation is a regression. The [`cache`] keeps samples for later gates.
 
 pub mod cache;
 pub mod decision;

@@ -1,4 +1,5 @@
-//! Runs violated plans on both builds until every comparison is decided or the deadline is reached.
+//! Takes the plans that found violations, and reruns them on both builds until every comparison is decided or the
+//! deadline is reached.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -41,7 +42,7 @@ impl ComparedBuilds {
         &self.previous
     }
 
-    /// Whether running the gate again continues its comparisons.
+    /// Returns whether rerunning the gate would resume its comparisons.
     pub fn can_continue(&self) -> bool {
         self.caches.iter().all(Option::is_some)
     }
@@ -68,13 +69,14 @@ enum Side {
     Previous,
 }
 
-/// The order in which comparisons get trials. Each variant has the number of trials per build so far.
+/// The order in which comparisons are scheduled. Each variant holds the number of trials that each build has run so
+/// far.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Priority {
-    /// One regression decides the gate, so the suspect that is closest to being confirmed goes first.
+    /// A single regression fails the gate, so the suspected regression that is closest to being confirmed goes first.
     Suspect(Reverse<usize>),
     Undecided(usize),
-    /// It does not block, but more trials may show that it has become worse.
+    /// The violation does not block the release, but more trials may show that it has become worse.
     Other(usize),
 }
 
@@ -110,12 +112,13 @@ pub struct ComparisonQueue<'a> {
     results: &'a Path,
     until: Instant,
     plans: Vec<ComparedPlan>,
-    /// In the order of `plans`. One more entry may follow, with cached samples of the previous release only.
+    /// The samples, in the same order as `plans`. There may be one extra entry at the end, which holds only cached
+    /// samples of the previous release.
     pub samples: Vec<PlanSamples>,
 }
 
 impl<'a> ComparisonQueue<'a> {
-    /// Selects those of the gate's plans that the candidate has violated, in this gate or in an earlier one.
+    /// Selects the gate's plans under which the candidate has shown a violation, in this gate or in an earlier one.
     pub fn new(
         builds: &'a ComparedBuilds,
         plans: Vec<(String, Plan)>,
@@ -186,7 +189,8 @@ impl TrialQueue for ComparisonQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<ComparisonTrial>> {
         let decisions = decisions(&self.samples);
-        // The verdict is certain, and the author needs it sooner than the other comparisons.
+        // A regression settles the verdict. Stop here, because the author needs the verdict more urgently than the
+        // remaining comparisons.
         if decisions
             .iter()
             .any(|one| one.result == ComparisonResult::Regression)
@@ -242,7 +246,7 @@ impl TrialQueue for ComparisonQueue<'_> {
             "candidate"
         };
         let ComparisonTrial { position, name, .. } = &trial.about;
-        // All random trials have one name.
+        // All random trials share one name, so add a number to tell them apart.
         let number = if name == RANDOM {
             format!(" plan {}", position + 1)
         } else {
@@ -272,7 +276,7 @@ impl TrialQueue for ComparisonQueue<'_> {
             Ok(None) => return Ok(()),
             Err(reason) => Err(reason),
             Ok(Some((record, directory))) => {
-                // Runs of the previous release would appear among the candidate's findings.
+                // Don't keep runs of the previous release, because they would appear among the candidate's findings.
                 if side == Side::Candidate && !record.sightings.is_empty() {
                     keep(&directory, self.results)?;
                 } else {

@@ -23,7 +23,8 @@ impl BuildSample {
         })
     }
 
-    /// Returns all violations, including consequences: accepting or explaining a cause must not hide a new effect.
+    /// Returns all violations, including consequences, so that accepting or explaining a cause cannot hide a new
+    /// effect.
     pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &Violation)> {
         let all = self
             .sightings
@@ -37,7 +38,7 @@ impl BuildSample {
         })
     }
 
-    /// Returns the extent to which this trial shows a violation, or 0.
+    /// Returns the extent of a violation in this trial, or 0 if the violation did not occur.
     pub fn extent(&self, violation: &Violation) -> u64 {
         let all = self.violations().map(|(_, one)| one);
         all.filter(|one| one.covers(violation))

@@ -133,7 +133,7 @@ fn inconclusive_gate_does_not_pass() {
         Verdict::Inconclusive
     );
     assert_eq!(verdict(&[]), Verdict::Inconclusive);
-    // An allowed plan may be inconclusive, but it has to run.
+    // A plan that is allowed to be inconclusive must still run.
     let mut failed = unproven;
     failed.trial.verdict = None;
     assert_eq!(verdict(&[fine.clone(), failed]), Verdict::Inconclusive);
