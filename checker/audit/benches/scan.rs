@@ -68,7 +68,7 @@ fn scan(criterion: &mut Criterion) {
         group.bench_function(format!("{name}, mapped"), |bencher| {
             bencher.iter(|| {
                 let open = File::open(file.path()).expect("open the benchmark file");
-                // SAFETY: no other process knows this file.
+                // SAFETY: no other process knows about this file.
                 let map = unsafe { Mmap::map(&open) }.expect("map the benchmark file");
                 let mut hits = 0_u64;
                 needles.each_in(&map, |_, _| hits += 1);

@@ -90,7 +90,7 @@ fn batch_of(
             let mut nonce = [0; 12];
             nonce[..4].copy_from_slice(&[0xd4, node as u8, 0, 3]);
             nonce[4..].copy_from_slice(&count.to_be_bytes());
-            // Derive the tag from the pair, so that a repeated pair is not a reuse.
+            // Derive the tag from the pair, so that a repeated pair does not count as nonce reuse.
             let mut tag = [0; 16];
             let mixed =
                 (count ^ (node << 60) ^ ((number / 8) << 50)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -1,4 +1,5 @@
-//! Tracks the canaries that a run wrote, where each may appear in plaintext, and whether it must be on disk.
+//! Tracks the canaries that a run wrote. For each one, records where it may appear in plaintext and whether it must be
+//! on disk.
 
 use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value};
 use keyquake_formats::canary::{CANARY_BYTES, Canary, EMPTY_VALUE};
@@ -45,7 +46,8 @@ pub struct Canaries {
     places: FxHashMap<(Key, Value), usize>,
     /// Whether the history has reached the final reads, which show the store's final state.
     reading_back: bool,
-    /// Whether to skip values that may be in plaintext anywhere, unless a final read returns them.
+    /// Whether to skip values that are allowed in plaintext anywhere. Values that a final read returns are never
+    /// skipped.
     only_restricted: bool,
 }
 
@@ -61,8 +63,8 @@ impl Canaries {
         }
     }
 
-    /// Like [`Canaries::new`], but skips values that may be in plaintext anywhere and need not be on disk. Such
-    /// values cannot reveal a violation, and a long run writes more of them than fit in memory.
+    /// Like [`Canaries::new`], but skips values that are allowed in plaintext anywhere and are not required to be on
+    /// disk. Such values cannot reveal a violation, and a long run writes too many of them to fit in memory.
     pub fn only_restricted(canary: Canary) -> Canaries {
         Canaries {
             only_restricted: true,

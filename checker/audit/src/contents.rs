@@ -45,8 +45,8 @@ impl Contents {
         Self::without_leftovers(disk::read(data_dir))
     }
 
-    /// Omits the files of an interrupted compaction or snapshot. They hold nothing that the node needs, and any start
-    /// may delete them.
+    /// Omits files left over from an interrupted compaction or snapshot. The node does not need them, and may delete
+    /// them on any start.
     fn without_leftovers(found: DiskContents) -> Result<Self, DiskError> {
         let DiskContents {
             mut tables,
@@ -64,7 +64,7 @@ impl Contents {
         snapshots.retain(|snapshot| !is_temporary(&snapshot.table.path));
         let complete = logs.into_iter().filter(|log| !is_temporary(&log.path));
         let mut items = BTreeMap::new();
-        // A generation of the log replaces all earlier ones.
+        // Each generation of the log supersedes all earlier ones.
         if let Some(log) = complete.max_by(|one, other| one.path.cmp(&other.path)) {
             let generation = name(&log.path);
             for entry in log.entries {

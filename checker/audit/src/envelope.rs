@@ -30,7 +30,7 @@ impl Nonce {
         u16::from_be_bytes([self.0[0], self.0[1]])
     }
 
-    /// Returns the epoch, which counts how often that node has started.
+    /// Returns the epoch, which counts how many times that node has started.
     pub(crate) fn epoch(self) -> u16 {
         u16::from_be_bytes([self.0[2], self.0[3]])
     }

@@ -6,9 +6,9 @@ use std::fmt;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location};
 
-/// The number of findings of each kind that are kept. The rest are only counted.
+/// The maximum number of findings to keep for each kind. The rest are only counted.
 const KEPT_MAX: usize = 20;
-/// The number of additional locations that are kept for each cause. The rest are only counted.
+/// The maximum number of additional locations to keep for each cause. The rest are only counted.
 const MAX_KEPT_LOCATIONS: usize = 4;
 
 /// The findings of an audit, up to a limit for each invariant and anomaly.

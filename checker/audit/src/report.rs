@@ -48,7 +48,7 @@ pub struct NodeAudit {
     pub places: BTreeMap<Place, EnvelopeCounts>,
 }
 
-/// The number of canaries by where they were found, across all nodes.
+/// Canary counts across all nodes, broken down by where the canaries were found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CanaryCounts {
     /// Values that the run wrote, or may have written.
@@ -92,11 +92,11 @@ pub struct EvidenceCounts {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Audit {
-    /// The worst verdict of any invariant, in the order violated, inconclusive, valid.
+    /// The worst verdict of any invariant. From worst to best, the order is violated, inconclusive, valid.
     pub verdict: Verdict,
     /// A verdict for each invariant that applies to these disks.
     pub invariants: Vec<InvariantVerdict>,
-    /// The total number of findings of each invariant. Its verdict keeps only the first few.
+    /// The total number of findings for each invariant. An invariant's verdict keeps only the first few.
     pub findings_total: BTreeMap<&'static str, u64>,
     pub nodes: Vec<NodeAudit>,
     /// Where the canaries were found, or `None` if the written values are unknown.
@@ -112,15 +112,15 @@ pub struct Audit {
     pub gaps: Vec<String>,
     /// How much evidence from the run was inspected, or `None` if there was none.
     pub evidence: Option<EvidenceCounts>,
-    /// The planted values of which no disk has any version. It is `None` if the store does not retain versions or if
-    /// some disk was unreadable.
+    /// The planted values that do not appear in any row version on any disk. `None` if the store does not retain old
+    /// versions or if some disk was unreadable.
     pub never_stored: Option<NeverStored>,
     /// The values that reappeared after being overwritten. Available only for stores that retain versions.
     pub written_twice: Vec<WrittenTwice>,
 }
 
-/// Values that would have a version on disk if they had been written. The history shows whether their writes were
-/// acknowledged.
+/// Values that are absent from the disks, although they would have a version there if they had been written. The
+/// history shows whether their writes were acknowledged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeverStored {
     /// The time since which all versions are retained, in Unix milliseconds.

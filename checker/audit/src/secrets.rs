@@ -56,12 +56,12 @@ fn inside(engine: &impl Engine, key: &[u8], before: usize) -> Vec<u8> {
     text[first..end].to_vec()
 }
 
-/// The options in which JSON encoders differ.
+/// The ways in which JSON encoders differ.
 #[derive(Clone, Copy)]
 struct JsonStyle {
     /// Whether escapes use uppercase hex digits.
     upper: bool,
-    /// The characters that are escaped as `\u00XX` in addition to control characters.
+    /// The characters to escape as `\u00XX`, in addition to control characters.
     escaped: Escaped,
     /// Whether backspace and form feed are written as `\b` and `\f`.
     short: bool,

@@ -132,7 +132,7 @@ mod tests {
             describe(&causes),
             [
                 "key-missing-here 2976 [n4]: exit 1",
-                // Plaintext is never listed as a consequence.
+                // A plaintext leak is never listed as a consequence of another defect.
                 "clear-value 7000 [n4]: ",
                 "G0 1 []: G1c 1"
             ]

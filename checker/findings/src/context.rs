@@ -23,11 +23,11 @@ pub struct FindingContext {
     pub(crate) without_keys: Vec<u16>,
     /// The faults, sorted by start time.
     pub(crate) faults: Vec<ActiveFault>,
-    /// The operations, keyed by the name of their object history and the index of their invocation.
+    /// The operations, keyed by (object history name, invocation index).
     operations: BTreeMap<(Option<String>, u64), RecordedOperation>,
 }
 
-/// A fault that is held for some time.
+/// A fault that stays active for a period of time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveFault {
     pub kind: String,
@@ -61,7 +61,7 @@ impl FindingContext {
                     operations.insert((history.clone(), operation.index), operation);
                 }
             });
-            // Without an object history, only the findings in it lose their circumstances.
+            // If an object history is unreadable, only its own findings lose their context, so continue without it.
             if read.is_err() && history.is_none() {
                 return None;
             }
@@ -85,7 +85,7 @@ impl FindingContext {
             .filter_map(move |index| self.operations.get(&(history.clone(), index)))
     }
 
-    /// Returns the first allowed outcome of the step that violated an invariant at this time.
+    /// If a step violated an invariant at the given time, returns its first allowed outcome.
     pub(crate) fn expected_at(&self, time_ns: u64) -> Option<&Outcome> {
         self.violated_step(time_ns)?.expected.as_ref()?.first()
     }
@@ -93,7 +93,7 @@ impl FindingContext {
     /// Describes the allowed outcomes of the step that a finding refers to.
     pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
         let step = &self.violated_step(finding.time_ns?)?.event;
-        // The first outcomes are those that the step is about. The rest depend on timing.
+        // List only the first outcomes, which are the purpose of the step. The rest depend on timing.
         let outcomes = match &step.expected[..] {
             [first, second, others @ ..] if others.len() > 1 => {
                 format!("{first}, {second} or one of {} others", others.len())
@@ -108,7 +108,8 @@ impl FindingContext {
         outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())
     }
 
-    /// Returns the time of the first membership step on a node. Only a node that joined can have findings afterwards.
+    /// Returns the time of the first membership step on a node. If the node has findings after that time, the step must
+    /// have added it.
     pub(crate) fn joined_at(&self, node: u16) -> Option<u64> {
         let steps = self.timeline.faults.values();
         let steps =
@@ -116,7 +117,7 @@ impl FindingContext {
         steps.map(FaultInterval::start_ns).min()
     }
 
-    /// Returns the node whose membership was changed by the step that violated an invariant at this time.
+    /// If a membership change violated an invariant at the given time, returns the affected node.
     pub(crate) fn member_at(&self, time_ns: u64) -> Option<u16> {
         let step = self
             .timeline
@@ -135,14 +136,15 @@ impl FindingContext {
         self.faults.iter().rfind(is_active)
     }
 
-    /// Returns the first fault that started after a time.
+    /// Returns the first fault that started after `after_ns`.
     pub(crate) fn next(&self, after_ns: u64) -> Option<&ActiveFault> {
         self.faults.iter().find(|fault| fault.from_ns > after_ns)
     }
 }
 
 impl ActiveFault {
-    /// Returns `None` for an operator step. Released versions also skipped faults with options, and IDs depend on that.
+    /// Returns `None` for an operator step or a fault with options. Released versions skipped such faults, and finding
+    /// IDs depend on that.
     fn of(fault: &FaultInterval) -> Option<ActiveFault> {
         let is_fault = FAULTS.iter().any(|kind| kind.name == fault.facts.kind);
         (is_fault && !fault.facts.has_options).then(|| ActiveFault {
@@ -153,9 +155,9 @@ impl ActiveFault {
     }
 }
 
-/// Returns the object history with a finding's operations, or `None` for `history.kqh`.
+/// Returns the name of the object history that contains a finding's operations, or `None` for `history.kqh`.
 fn history_of(finding: &Finding) -> Option<String> {
-    // Verdicts of earlier versions name it by the file only.
+    // Verdicts written by earlier versions identify the history by file name only.
     let file = finding.history.as_ref().or(finding.location.file.as_ref());
     file.filter(|file| file.ends_with(".jsonl")).cloned()
 }

@@ -1,6 +1,6 @@
 //! Finds the first frame of the store's own code in the stack trace of a crash.
 //!
-//! The message of a panic rarely identifies it: every nil pointer dereference has the same one.
+//! A panic message alone rarely identifies the bug. For example, every nil pointer dereference has the same message.
 
 use std::fs;
 use std::path::Path;
@@ -8,13 +8,13 @@ use std::path::Path;
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Judgement;
 
-/// The number of lines that are searched after the message.
+/// The number of lines to search after the crash message.
 const TRACE_LINES: usize = 200;
-/// An exit is recorded at most this long after the log has it.
+/// The maximum delay between an exit appearing in the node's log and the run recording it.
 const NOTICED_WITHIN_S: f64 = 2.0;
-/// Lowercase parts of the first line of a crash.
+/// Lowercase substrings that identify the first line of a crash.
 const CRASHES: [&str; 3] = ["panic", "fatal error", "exception"];
-/// Packages that only report a failure of their caller.
+/// Packages that merely report failures on behalf of their callers.
 const LOGGERS: [&str; 4] = [
     "go.uber.org/zap",
     "sirupsen/logrus",
@@ -23,9 +23,10 @@ const LOGGERS: [&str; 4] = [
 ];
 const JAVA_RUNTIME: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "scala."];
 
-/// Sets the `mechanism` of each finding that quotes a crash to its frame. `logs` is the directory of the nodes' logs.
+/// For each finding that quotes a crash, sets `mechanism` to the crash's stack frame. `logs` is the directory of the
+/// nodes' logs.
 ///
-/// An exit that the run recorded without a reason gets the last line of its process.
+/// If the run recorded an exit without a reason, the last line that the process logged is used as the reason.
 pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
     let findings = judgement
         .invariants
@@ -35,7 +36,7 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
         let Some(node) = &finding.location.node else {
             continue;
         };
-        // Without the log, the finding is identified by what it already has.
+        // If the log is unreadable, the finding is identified by its existing fields.
         let log = || {
             String::from_utf8_lossy(&fs::read(logs.join(format!("{node}.log"))).unwrap_or_default())
                 .into_owned()
@@ -57,7 +58,7 @@ pub fn is_crash(line: &str) -> bool {
     CRASHES.iter().any(|part| line.contains(part))
 }
 
-/// Returns the last line of the process that exited with a code shortly before this time.
+/// If a process exited with an exit code shortly before `time_ns`, returns the last line that it logged.
 fn line_before_exit(log: &str, time_ns: u64) -> Option<String> {
     let lines = Vec::from_iter(log.lines());
     let is_exit = |line: &str| {
@@ -80,14 +81,14 @@ fn frame(log: &str, message: &str) -> Option<String> {
         .or_else(|| java_frame(&trace))
 }
 
-/// Returns a line without the time and the stream, or `None` for keyquake's own note that the process exited.
+/// Strips the timestamp and stream name from a line. Returns `None` for keyquake's own note that the process exited.
 fn output(line: &str) -> Option<&str> {
     let (_time, rest) = line.trim_start().split_once(' ')?;
     let (stream, text) = rest.split_once(' ').unwrap_or((rest, ""));
     (stream != "---").then_some(text.trim())
 }
 
-/// `thread 'main' panicked at src/log.rs:12:5:`
+/// Parses a line such as `thread 'main' panicked at src/log.rs:12:5:`.
 fn rust_frame(line: &str) -> Option<String> {
     let (_, location) = line.split_once(" panicked at ")?;
     let (file, _line) = location.split_once(".rs:")?;
@@ -95,7 +96,7 @@ fn rust_frame(line: &str) -> Option<String> {
     Some(format!("{}.rs", &file[start..]))
 }
 
-/// Each frame is a line with the function and its arguments, and a line with the file.
+/// Each frame takes two lines: the function with its arguments, and then the source file.
 fn go_frame(trace: &[&str]) -> Option<String> {
     let mut frames = trace
         .windows(2)
@@ -117,7 +118,8 @@ fn go_frame(trace: &[&str]) -> Option<String> {
     function.rsplit('/').next().map(str::to_owned)
 }
 
-/// `at org.apache.zookeeper.Learner.sync(Learner.java:12)`. The last "Caused by" is the root cause.
+/// Parses frames such as `at org.apache.zookeeper.Learner.sync(Learner.java:12)`. The last "Caused by" is the root
+/// cause.
 fn java_frame(trace: &[&str]) -> Option<String> {
     let is_of_trace = |line: &&&str| {
         ["at ", "Caused by: ", "... "]

@@ -1,5 +1,5 @@
-//! Derives defects from the findings of a run. Each defect is named after its cause, as far as the evidence
-//! identifies it, so that a bug has the same name in every run. Its consequences are listed under it.
+//! Derives defects from the findings of a run. Each defect is named after its cause, as far as the evidence identifies
+//! it, so that a bug has the same name in every run. A defect's consequences are listed under it.
 
 mod broken_nodes;
 mod clients;
@@ -24,8 +24,8 @@ use crate::violation::Circumstances;
 use clients::Symptom;
 use follows::Link;
 
-/// The layer in which a defect appears. A defect can only be a consequence of a defect of the same or an earlier
-/// kind.
+/// The layer in which a defect appears. A defect can only be caused by one of the same kind or of a kind declared
+/// earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     /// An operator step had an outcome that is not allowed.
@@ -54,18 +54,18 @@ enum Kind {
     Service,
 }
 
-/// A finding with the name of the defect that it shows.
+/// A finding, together with the name of the defect that it reveals.
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
     kind: Kind,
     name: String,
-    /// The name in the earlier release, which did not identify crashes by their full error or merge the findings of
-    /// broken nodes.
+    /// The defect's name in the earlier release, which neither identified crashes by their full error nor merged the
+    /// findings of broken nodes.
     released_name: String,
-    /// Whether it has the name of another defect, of which it shows only an effect.
+    /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
     links: BTreeSet<Link>,
-    /// The node that responded to its last read, and when.
+    /// The node that responded to the finding's last read, and the time of the response.
     reader: Option<(u16, u64)>,
     pub invariant: &'a str,
     pub finding: &'a Finding,
@@ -116,8 +116,8 @@ impl<'a> Defect<'a> {
         Severity::of(self.invariant, &self.finding.anomaly)
     }
 
-    /// Whether the defect is an incorrect response. The state of the node that a client happened to contact does not
-    /// explain those.
+    /// Whether the defect is an incorrect response. Such defects are not explained by the state of whichever node the
+    /// client happened to contact.
     fn is_of_clients(&self) -> bool {
         matches!(
             self.kind,
@@ -134,7 +134,7 @@ impl<'a> Defect<'a> {
         self.finding.time_ns.unwrap_or(u64::MAX)
     }
 
-    /// Returns the key that distinguishes it from other findings of the same anomaly.
+    /// Returns the key that distinguishes this finding from others with the same anomaly.
     pub fn about(&self) -> Option<String> {
         let file = self.finding.location.file.as_deref();
         let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
@@ -173,7 +173,8 @@ impl Group<'_> {
     }
 
     fn follows_from(&self, other: &Group<'_>) -> bool {
-        // Lost data and exposed secrets are findings of their own, unless the other group reports the same harm.
+        // Data loss and exposed secrets are reported as separate findings, unless the other group has the same
+        // severity.
         let severity = self.first.severity();
         if severity.is_critical() && severity != other.first.severity() {
             return false;
@@ -191,7 +192,8 @@ impl Group<'_> {
         former.dedup();
         let mut renamed: Vec<Signature> = Vec::new();
         if self.all().any(|one| one.released_name != one.name) {
-            // The cause comes first, even if it kept its name: accepting one of its effects must not accept it.
+            // List the cause first, even if its name is unchanged. Accepting one of its effects must not accept the
+            // cause too.
             for name in self.all().map(|one| Signature::new(&*one.released_name)) {
                 if !renamed.contains(&name) {
                     renamed.push(name);
@@ -220,7 +222,7 @@ pub(crate) struct Cause<'a> {
     pub consequences: Vec<Group<'a>>,
 }
 
-/// Returns the defects of a run, starting with the first cause.
+/// Returns the defects of a run, starting with the first root cause.
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
     let occurrence = |cause: &Cause<'_>| FindingOccurrence {
         behind: cause
@@ -279,7 +281,7 @@ pub(crate) fn causes<'a>(
         let mut path = vec![at];
         while let Some(cause) = cause_of[path[path.len() - 1]] {
             if path.contains(&cause) {
-                // The findings follow from each other in a cycle, so choose the earliest as the root cause.
+                // The causal links form a cycle, so choose the earliest finding as the root cause.
                 path.push(path.iter().copied().min().unwrap_or(at));
                 break;
             }

@@ -1,8 +1,8 @@
 //! Groups the findings of a run by cause, and gives each cause an ID that is the same in every run.
 //!
-//! An ID is the hash of a [`Signature`]. Signatures are keys: they are built from invariants, anomalies and facts, never
-//! from explanations. Users store IDs in files, so the strings that `defects` and `former_name` put into signatures are
-//! frozen, even where they read like sentences.
+//! An ID is the hash of a [`Signature`]. Signatures are stable identifiers built from invariants, anomalies and facts,
+//! never from explanations. Users store IDs in files, so the strings that `defects` and `former_name` put into
+//! signatures must never change, even those that read like prose.
 
 mod causes;
 mod context;

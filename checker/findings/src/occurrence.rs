@@ -31,23 +31,24 @@ pub fn is_timing_related(anomaly: &str) -> bool {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FindingOccurrence {
     pub signature: Signature,
-    /// The signatures that earlier versions gave to its findings. `None` in records that those versions wrote.
+    /// The signatures that earlier versions gave to this defect's findings. `None` in records written by those
+    /// versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
-    /// The signatures that the last release gave to its findings, if any has changed. The first is the signature of
-    /// its cause.
+    /// The signatures that the last release gave to this defect's findings, if any of them has changed since. The
+    /// cause's signature comes first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
-    /// Empty in records of earlier versions; read it with [`FindingOccurrence::title`].
+    /// Empty in records written by earlier versions, so read it through [`FindingOccurrence::title`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// `None` in records of earlier versions; read it with [`FindingOccurrence::severity`].
+    /// `None` in records written by earlier versions, so read it through [`FindingOccurrence::severity`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
     /// The allowed outcomes, if the defect concerns an operator step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
-    /// Empty in records of earlier versions.
+    /// Empty in records written by earlier versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<Violation>,
     pub invariant: String,
@@ -78,7 +79,7 @@ impl FindingOccurrence {
         }
     }
 
-    /// Returns one line that could head a bug report.
+    /// Returns a one-line title suitable for a bug report.
     pub fn title(&self) -> String {
         if self.title.is_empty() {
             format!("{} {}", self.invariant, self.anomaly)
@@ -102,13 +103,14 @@ impl FindingOccurrence {
         )
     }
 
-    /// Returns the circumstances that all its violations share, or `None` if an earlier version recorded it.
+    /// Returns the circumstances shared by all of the defect's violations, or `None` if an earlier version recorded the
+    /// defect.
     pub fn circumstances(&self) -> Option<Circumstances> {
         let all = self.violations.iter().map(|one| one.circumstances.clone());
         all.reduce(|common, other| &common & &other)
     }
 
-    /// Returns this defect and those that follow from it.
+    /// Returns this defect and its consequences.
     pub fn with_consequences(&self) -> impl Iterator<Item = &FindingOccurrence> {
         std::iter::once(self).chain(&self.behind)
     }
@@ -122,7 +124,7 @@ impl FindingOccurrence {
         self.names().any(|name| name.id().eq_ignore_ascii_case(id))
     }
 
-    /// Returns its signature, and then those of earlier versions.
+    /// Returns the defect's current signature, followed by its signatures in earlier versions.
     pub fn names(&self) -> impl Iterator<Item = &Signature> {
         let earlier = self.renamed.iter().chain(self.former.iter().flatten());
         std::iter::once(&self.signature).chain(earlier.filter(|name| **name != self.signature))

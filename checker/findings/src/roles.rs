@@ -5,9 +5,9 @@ use keyquake_record::{FindingFacts, ReaderRole, RecordedOperation};
 
 use crate::context::FindingContext;
 
-/// keyquake may observe a new leader this long after its election.
+/// The maximum delay between a leader's election and keyquake observing it.
 const LEADER_LAG_NS: u64 = 1_000_000_000;
-/// Nodes may need this long to reconnect after a fault.
+/// The time that nodes may need to reconnect after a fault.
 const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
 
 /// The role of a node when it returned an incorrect response.
@@ -23,8 +23,7 @@ pub enum Role {
 pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role> {
     if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
         return Some(match role {
-            // A replica lag indicates a connected follower, because an isolated node would keep falling further
-            // behind.
+            // Replica lag indicates a connected follower, because an isolated node would keep falling further behind.
             ReaderRole::Follower if finding.mechanism.as_deref() == Some(REPLICA_LAG) => {
                 Role::Follower
             }

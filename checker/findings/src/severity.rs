@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// Acknowledged data, or a key that it needs, is gone.
+    /// Acknowledged data, or a key needed to decrypt it, is lost.
     DataLoss,
     /// Plaintext or keys can be recovered from a disk.
     Exposure,
@@ -17,7 +17,7 @@ pub enum Severity {
     Consistency,
     /// A node or the cluster stops serving.
     Availability,
-    /// The store breaks a rule of its design, without harm that the run observed.
+    /// The store breaks a rule of its own design, but the run observed no resulting harm.
     Conformance,
 }
 
@@ -33,7 +33,7 @@ const EXPOSURE: [Anomaly; 6] = [
     Anomaly::ClearValue,
     Anomaly::ClearAboveCutover,
     Anomaly::KeyInTheClear,
-    // AES-GCM reveals the XOR of both plaintexts, and its authentication key.
+    // Reusing an AES-GCM nonce reveals the XOR of the two plaintexts and the authentication key.
     Anomaly::NonceReused,
 ];
 const AVAILABILITY: [Anomaly; 6] = [
@@ -69,7 +69,7 @@ impl Severity {
                 | I::GroupOrder
                 | I::Conv,
             ) => Severity::Consistency,
-            // These invariants report client findings a second time.
+            // These invariants repeat findings that clients observed.
             Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {
                 Severity::Consistency
             }
@@ -77,7 +77,7 @@ impl Severity {
         }
     }
 
-    /// Whether such a finding is never listed as the consequence of a less severe one.
+    /// Whether findings of this severity must never be listed as consequences of less severe ones.
     pub fn is_critical(self) -> bool {
         self <= Severity::Exposure
     }

@@ -9,7 +9,7 @@ use crate::stable_hash::stable_hash;
 /// The alphabet of IDs, which omits characters that are easily confused.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
-/// The key of a bug, from which its ID is derived: `clients: old answers of followers`.
+/// The string that identifies a bug and from which its ID is derived, such as `clients: old answers of followers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Signature(String);

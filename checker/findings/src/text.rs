@@ -1,7 +1,7 @@
 //! Shortens text for display.
 
-/// Returns at most `max` characters of a text, and an ellipsis if that is not all of it. The text is cut between two
-/// words unless its first word is too long.
+/// Truncates a text to at most `max` characters, adding an ellipsis if anything was removed. The text is cut at a word
+/// boundary unless its first word is too long.
 pub fn shortened(text: &str, max: usize) -> String {
     let Some((limit, next)) = text.char_indices().nth(max) else {
         return text.to_owned();

@@ -5,16 +5,16 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A condition that may explain a finding. The same symptom without it may be another bug.
+/// A condition that may explain a finding. The same symptom without this condition may be a different bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Circumstance {
-    /// The node had no sidecar, was missing keys, or got past a startup guard. For entries in the Raft log, any node
-    /// counts.
+    /// The node had no sidecar, was missing keys, or got past a startup guard. For findings about Raft log entries, it
+    /// is enough that this is true of any node.
     NodeWithoutKeys,
     /// The node was added or replaced during the run, and had its keys.
     NodeJoined,
-    /// A fault was active at the stale read, or shortly before it.
+    /// A fault was active during the stale read or shortly before it.
     DuringFault,
 }
 
@@ -23,7 +23,8 @@ pub type Circumstances = BTreeSet<Circumstance>;
 /// The findings of one run that have the same kind and circumstances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// A key for the invariant and the anomaly. Anomalies that one bug produces interchangeably share it.
+    /// Identifies the invariant and the anomaly. Anomalies that are interchangeable symptoms of one bug share the same
+    /// kind.
     pub kind: String,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub circumstances: Circumstances,
@@ -32,7 +33,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Whether this is the same violation as `other`, and needed no circumstance that `other` did not have.
+    /// Whether this violation has the same kind as `other`, and its circumstances are a subset of `other`'s.
     pub fn covers(&self, other: &Violation) -> bool {
         self.kind == other.kind && self.circumstances.is_subset(&other.circumstances)
     }

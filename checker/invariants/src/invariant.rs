@@ -3,7 +3,7 @@
 use crate::names::named_enum;
 
 named_enum! {
-    /// A property that a run must satisfy. The variants are in the order of reports; their IDs never change.
+    /// A property that a run must satisfy. The variants are declared in report order, and their IDs never change.
     Invariant {
         Lin = "LIN",
         Sser = "SSER",
@@ -49,7 +49,8 @@ named_enum! {
 }
 
 impl Invariant {
-    /// The invariants on client operations on registers and lists. A single bug may violate any of them first.
+    /// The invariants for client operations on registers and lists. The same bug may show up first as a violation of
+    /// any of them.
     pub const OF_CLIENTS: [Self; 4] = [Self::Lin, Self::Sser, Self::Dur, Self::Err];
     /// The invariants that check the run itself and not the store.
     pub const OF_SUITE: [Self; 2] = [Self::SelfHistory, Self::SelfNonempty];

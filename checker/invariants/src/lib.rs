@@ -1,7 +1,7 @@
 //! The invariants that keyquake checks, and the anomalies that violate them.
 //!
-//! Stored verdicts hold both as strings, because they may come from another version or name an anomaly that `elle-rs`
-//! defines. A string can be compared directly with an [`Invariant`] or an [`Anomaly`].
+//! Stored verdicts hold invariants and anomalies as strings, because a verdict may come from another version or name an
+//! anomaly that `elle-rs` defines. Such a string can be compared directly with an [`Invariant`] or an [`Anomaly`].
 
 mod anomaly;
 mod invariant;

@@ -34,7 +34,7 @@ pub struct OutcomeFacts {
     /// The line from the store's log that explains why a node exited or halted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,
-    /// The Raft log index that the response to a call reports.
+    /// The Raft log index reported in the response to a call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
 }
@@ -50,7 +50,7 @@ impl OutcomeFacts {
     }
 }
 
-/// The structured details of a node that exited or stopped serving when no fault explains it.
+/// The structured details of a node exit or outage that no fault explains.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitFacts {
     /// What happened to the process, for display: `exited with code 1`.

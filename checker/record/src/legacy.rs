@@ -1,6 +1,6 @@
 //! Recovers facts from the sentences that released versions stored instead of data.
 //!
-//! The patterns describe what those versions wrote, so they must not follow changes to today's messages.
+//! The patterns match what those versions wrote, so do not update them when the current messages change.
 
 use elle_rs::history::{ExitEvent, FaultEvent, OutcomeEvent};
 use keyquake_rollout::Call;
@@ -106,7 +106,7 @@ pub fn duplicate_element(note: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Whether the explanation of a finding without a `history` field refers to this workload.
+/// Whether a finding's explanation refers to this workload. Used for findings that have no `history` field.
 pub fn names_workload(explanation: &str, workload: &str) -> bool {
     explanation.contains(&format!(" of the {workload} workload"))
 }

@@ -26,12 +26,12 @@ pub struct ObjectEntry {
     pub function: String,
     /// The key of the object, if the operation accesses a single object.
     pub key: Option<Key>,
-    /// The node that received the request. `None` for an operation that the model assumes but no client performed,
-    /// such as an expiry.
+    /// The node that received the request. `None` for an operation that is implied by the model rather than performed
+    /// by a client, such as an expiry.
     pub node: Option<String>,
     /// The store's own name for the request.
     pub command: Option<String>,
-    /// The TTL in milliseconds that an `add` or a `contains` sets, or 0 if it removes the TTL.
+    /// The TTL in milliseconds set by an `add` or `contains` operation, or 0 if the operation removes the TTL.
     #[serde(rename = "lifetime-ms")]
     pub lifetime_ms: Option<u64>,
     /// Why the operation failed, or what is wrong with the response.

@@ -6,8 +6,8 @@ use rustc_hash::FxHashMap;
 use crate::node::node_position;
 use crate::object_entry::ObjectEntry;
 
-/// The class of a client error for a response that does not match its request. Histories store errors as
-/// `class: text`.
+/// The error class that clients report when a response does not match its request. Histories store errors as `class:
+/// text`.
 pub const MALFORMED_RESPONSE_CLASS: &str = "malformed";
 
 /// An operation of either history format.

@@ -9,7 +9,7 @@ pub struct ProbeLog {
     pub nodes: u16,
     pub from_ns: u64,
     pub until_ns: u64,
-    /// The gaps of each node and operation are in chronological order. Gaps of about a second or less are omitted.
+    /// For each node and operation, the gaps are in chronological order. Gaps of about a second or less are omitted.
     pub gaps: Vec<ProbeGap>,
     pub downtimes: Vec<Downtime>,
 }

@@ -1,4 +1,4 @@
-//! The revision log, in which clients record the numbers that a store gives to writes.
+//! The revision log, in which clients record the numbers that a store assigns to writes.
 //!
 //! "Revision" stands for any such number, including the sequence number of a message in a stream.
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The path of the log, relative to the run directory. It only exists for stores that report revisions.
 pub const REVISION_LOG: &str = "histories/revisions.jsonl";
 
-/// The number of bytes at each end of a value that its digest covers. Values can have many megabytes.
+/// The number of bytes at each end of a value that its digest covers. Values can be many megabytes long.
 const DIGESTED_BYTES: usize = 256;
 
 /// A line of the log. Lines are in chronological order.
@@ -45,7 +45,7 @@ pub enum RevisionEntry {
     },
 }
 
-/// The request for a watch, or one of its responses. A watch that resumes another one has a new ID.
+/// A request to open a watch, or one of the watch's responses. A resumed watch gets a new ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WatchMessage {
@@ -64,7 +64,7 @@ pub enum WatchMessage {
 /// A successful response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevisionResponse {
-    /// A time before the request was sent.
+    /// A timestamp taken before the request was sent.
     pub sent_ns: u64,
     pub kind: RequestKind,
     /// The stream that the revisions belong to. Empty if the store has a single sequence of revisions.
@@ -73,7 +73,7 @@ pub struct RevisionResponse {
     /// The revision of the write, or the store's revision at the time of the read, if the response has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// All changes of a write, except deletions of key ranges.
+    /// All changes made by a write, except range deletions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub written: Vec<KeyChange>,
     /// Some of the values that the response returned, each with the revision that wrote it.

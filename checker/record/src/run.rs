@@ -12,7 +12,7 @@ use crate::observations::Observations;
 use crate::operations::{OpenOperations, RecordedOperation};
 use crate::timeline::Timeline;
 
-/// The limit on the estimated size of the events held in memory. The checkers need the same amount again.
+/// The limit on the estimated size of the events held in memory. The checkers need as much memory again on top of this.
 pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 
 /// Everything that a run recorded. The operations of a long run are reread from disk on demand.

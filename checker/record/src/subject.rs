@@ -1,6 +1,6 @@
-//! Identifies what the outcome of an operator step refers to.
+//! Identifies the subject of an operator step's outcome.
 //!
-//! The keys in this file are part of finding IDs. Never reword them.
+//! The key strings in this file are part of finding IDs. Never reword them.
 
 use std::fmt::Display;
 

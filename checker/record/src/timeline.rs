@@ -113,7 +113,7 @@ impl Timeline {
         effective.map(|(position, _)| *position).collect()
     }
 
-    /// Returns the response to the call that a step made. It precedes the other outcomes of the step.
+    /// Returns the response to the call that a step made. The response precedes the step's other outcomes.
     pub fn response(&self, step: u32) -> Option<&StepOutcome> {
         let mut outcomes = self.outcomes.iter();
         outcomes.find(|outcome| outcome.event.fault == step && outcome.event.node.is_none())
@@ -142,7 +142,7 @@ impl FaultInterval {
             .or_else(|| self.time_of(FaultStep::HealFailed))
     }
 
-    /// Returns whether the fault took effect and stayed effective while it was held.
+    /// Returns whether the fault took effect and stayed in effect for its entire duration.
     pub fn was_effective(&self) -> bool {
         self.at(FaultStep::Effective).is_some() && self.at(FaultStep::Ineffective).is_none()
     }

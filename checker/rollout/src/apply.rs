@@ -15,7 +15,7 @@ pub(crate) const KEK_NOT_CONFIGURED: &str = "ErrKEKNotConfigured";
 /// The allowed outcomes of members, by node index.
 pub(crate) type Members = BTreeMap<u16, Vec<Outcome>>;
 
-/// The way in which a process halts at an entry.
+/// Describes how a process halts at an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Halt {
     /// The name of the error, or `None` if the rollout rules don't specify one.
@@ -111,9 +111,8 @@ pub(crate) fn advance(world: &mut World, node: u16, setup: &Setup) -> Option<Hal
     None
 }
 
-/// Lets every running process apply as many entries as it can, and lets a leader rotate the key if it was started
-/// with rotate-on-startup. Returns the members that may halt at any time because they can't apply some entry in the
-/// log.
+/// Lets every running process apply as many entries as it can. A leader that was started with rotate-on-startup may
+/// also rotate the key. Returns the members that may halt at any time because they can't apply some entry in the log.
 pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
     if nodes.rotator_up() && world.bootstrapped() {
         world.log.push(Entry::possible(Change::RotateStorage));
@@ -127,8 +126,8 @@ pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
         if let Some(halt) = advance(world, node, &setup) {
             may.push(halt.outcome());
         }
-        // Registrations are proposed without an operator step, and a downgraded process may replay an entry that it
-        // has already applied.
+        // Registrations are proposed without an operator step, and a downgraded process may replay an entry that the
+        // node has already applied.
         if world.bootstrapped() && !applies_everything(world, &setup) {
             may.push(halt_past_entry(&setup).outcome());
         }
@@ -146,7 +145,7 @@ pub(crate) fn applies_everything(world: &World, setup: &Setup) -> bool {
     world.log.iter().all(|entry| at(*entry, setup).is_none())
 }
 
-/// Returns the possible halt of a process that can't apply an entry which its on-disk state already includes.
+/// Returns the halt that may occur when a process can't apply an entry that its on-disk state already includes.
 pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     let kekless = setup.release == Release::R6A
         || (setup.release > Release::R6A && setup.kek == KekFile::Absent);
@@ -156,7 +155,7 @@ pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     }
 }
 
-/// Commits entries. Returns the members that must or may halt at them.
+/// Commits entries, and returns the members that must or may halt when they apply them.
 pub(crate) fn commit(
     world: &mut World,
     nodes: &Nodes,

@@ -30,8 +30,9 @@ const TAMPERS: [Tamper; 4] = [
 impl Model {
     /// Returns the safe next steps, in a deterministic order.
     ///
-    /// No step is destructive by design or leaves less than a majority of the voters running. The `at` field of a
-    /// call is a node that could be the leader, and the caller replaces it with the actual leader.
+    /// None of these steps is destructive by design or leaves less than a majority of the voters running. The `at`
+    /// field of a call is a placeholder node that could be the leader, and the caller replaces it with the actual
+    /// leader.
     pub fn legal(&self) -> Vec<Step> {
         let mut steps = self.candidates();
         steps.retain(|step| self.is_safe_step(step));
@@ -92,7 +93,8 @@ impl Model {
         others && outcomes.all(|outcome| self.majority_remains(step, &expected, outcome))
     }
 
-    /// Returns whether a working majority remains after this outcome, assuming that every member that may exit does.
+    /// Returns whether a working majority remains after this outcome, assuming that every member that is allowed to
+    /// exit does so.
     fn majority_remains(&self, step: &Step, expected: &Expectation, outcome: &Outcome) -> bool {
         let ends = |(node, outcomes): (u16, Vec<Outcome>)| {
             let end = outcomes.into_iter().find(|o| *o != Outcome::Serves)?;
@@ -230,8 +232,8 @@ fn full_setup(release: Release) -> Setup {
     }
 }
 
-/// Returns the setups that are one change away: the next or previous release, a toggled flag, or an unusable KEK or
-/// sidecar path. A release never gets flags that it may not support.
+/// Returns the setups that differ by one change: the next or previous release, a toggled flag, or an unusable KEK or
+/// sidecar path. A release is never given flags that it might not support.
 fn neighbouring_setups(setup: &Setup) -> Vec<Setup> {
     let at = Release::ALL
         .iter()

@@ -67,7 +67,7 @@ impl Prediction {
                     .members
                     .entry(*node)
                     .or_insert_with(|| outcomes.clone());
-                // A member that must exit keeps its existing outcomes.
+                // If a member is required to exit, leave its outcomes unchanged.
                 if named.contains(&Outcome::Serves) {
                     let more: Vec<_> = outcomes
                         .iter()

@@ -9,12 +9,12 @@ use crate::outcome::{Observation, Outcome};
 /// The allowed outcomes of a step and the consequences of each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectation {
-    /// The invariant that any other outcome violates, such as `ROL-GATE`.
+    /// The invariant that is violated if any other outcome occurs, such as `ROL-GATE`.
     pub invariant: Invariant,
     /// The allowed outcomes of the step itself. The first is the one that the operator intends.
     pub outcomes: Vec<Outcome>,
-    /// The members that may exit because of the step, by node index, across all outcomes. All other members are
-    /// unaffected. For a single outcome, see [`Expectation::consequences`].
+    /// The members that may exit under any of the step's outcomes, by node index. All other members are unaffected. For
+    /// a single outcome, see [`Expectation::consequences`].
     pub members: Members,
     /// Whether every outcome must leave all disks unchanged, including sidecars and replicated state.
     pub unchanged: bool,

@@ -21,7 +21,7 @@ pub(crate) const DIVERGENCE: &str = "ErrEnvelopeCutoverDivergence";
 pub(crate) struct StartRefusal {
     /// The name of the error, or `None` if the rules don't specify one.
     pub name: Option<&'static str>,
-    /// Whether the node must refuse to start, with this error or that of another guard.
+    /// Whether the node must refuse to start, with either this error or the error of another guard.
     pub certain: bool,
     pub text: &'static str,
 }
@@ -74,7 +74,7 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
     found
 }
 
-/// Returns whether an enabled phase requires a newer release.
+/// Returns whether an enabled phase requires a release newer than `release`.
 pub(crate) fn is_missing_phase(world: &World, release: Release) -> bool {
     (world.storage_phase() && release < Release::R6D)
         || (world.raft_phase() && release < Release::R6E)
@@ -140,8 +140,8 @@ fn flags(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
 
 /// Adds the refusals for a sidecar that contradicts the disk, the registry or the flags.
 ///
-/// A process with a different sidecar path finds no sidecar. Without the encryption flag, or with a different path,
-/// the node refuses to start anyway and may report either reason.
+/// A process with a different sidecar path finds no sidecar. If the encryption flag is missing or the path is
+/// different, the node refuses to start anyway, and may report either that reason or one of these.
 fn files(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     let files = world.files(node);
     let shown = files.sidecar.as_ref();

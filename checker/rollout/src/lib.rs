@@ -9,7 +9,8 @@
 //! allows is a finding (see [`Expectation::disagreements`]). The nodes involved are no longer checked, so that one
 //! finding does not cascade into many.
 //!
-//! A table in `docs/encryption.md` lists the rules that leave a store a choice, and those that no store follows.
+//! A table in `docs/encryption.md` lists the rules that allow a store more than one behavior, and the rules that no
+//! store follows.
 
 #![allow(missing_docs)]
 

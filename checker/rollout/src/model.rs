@@ -56,8 +56,8 @@ impl Model {
         Expectation::merge(self.worlds.iter().map(|world| self.predict(world, step)))
     }
 
-    /// Records the first expected outcome of a step, which is the one that a plan may rely on. If any outcome is
-    /// allowed, prefers a named rejection.
+    /// Records the first expected outcome of a step, which is the one that a plan may rely on. If the step allows every
+    /// outcome, prefers a named rejection.
     pub fn assume(&mut self, step: &Step) {
         let expected = self.expect(step);
         let has_name = |outcome: &&Outcome| matches!(outcome, Outcome::Refused(Some(_)));

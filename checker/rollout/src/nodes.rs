@@ -29,8 +29,8 @@ pub(crate) struct Node {
     pub guard_applied: bool,
     /// Whether the node has had a forbidden outcome. Such a node is no longer checked.
     pub tainted: bool,
-    /// The applied log index at which the process started, if it is known to be lower than what the node had applied
-    /// earlier.
+    /// The applied log index at which the process started, if it is known to be lower than the node's previous applied
+    /// index.
     pub resumed_at: Option<u64>,
 }
 
@@ -78,7 +78,8 @@ impl Nodes {
         nodes.any(|node| node.state == State::Up && rotates(&node.setup))
     }
 
-    /// Returns whether the request that `send` replays was accepted, so that replaying it can have no further effect.
+    /// Returns whether `send` replays a request that was already accepted, in which case the replay has no further
+    /// effect.
     pub fn settled(&self, call: Call, send: Send) -> bool {
         self.earlier(call, send) == Some(&Outcome::Accepted)
     }

@@ -9,7 +9,7 @@ use crate::setup::Setup;
 use crate::step::{MemberChange, Step};
 use crate::world::World;
 
-/// The maximum number of worlds. Later worlds are dropped.
+/// The maximum number of worlds. Any worlds beyond this limit are dropped.
 const WORLDS_MAX: usize = 64;
 
 impl Model {
@@ -35,7 +35,7 @@ impl Model {
         if by_outcome.is_empty() && guard_applied && is_refusal(&seen.outcome) {
             by_outcome.extend(cases.iter().filter(|case| is_refusal(&case.outcome)));
         }
-        // A start that a named guard rejects has changed nothing, even if any outcome was allowed.
+        // A start that was rejected by a named guard changed nothing, even if the step allowed every outcome.
         if let (Step::Start { .. }, Outcome::Refused(Some(_))) = (step, &seen.outcome)
             && by_outcome.iter().any(|case| case.outcome == seen.outcome)
         {
@@ -82,8 +82,8 @@ impl Model {
         self.worlds = kept;
     }
 
-    /// Records the log index in the response to the last observed call. If that call added an entry, it is the newest
-    /// one.
+    /// Records the log index from the response to the last observed call. If that call added an entry, that entry is
+    /// the newest one.
     pub fn committed_at(&mut self, index: u64) {
         for world in self.worlds.iter_mut().filter(|world| world.fresh) {
             let unplaced = world.log.iter_mut().rev();
@@ -106,8 +106,8 @@ impl Model {
         }
     }
 
-    /// Records that a starting process reports its on-disk state at log index `applied`, so it will replay later
-    /// entries. Applies to the next observed start.
+    /// Records that a starting process reports its on-disk state at log index `applied`, which means that it will
+    /// replay later entries. This takes effect at the next observed start.
     pub fn resumed_at(&mut self, node: u16, applied: u64) {
         if let Some(node) = self.nodes.get_mut(node) {
             node.resumed_at = Some(applied);
@@ -277,7 +277,7 @@ fn members_fit(members: &Members, seen: &Observation) -> bool {
     named && others.all(|(node, outcome)| members.contains_key(node) || serves(outcome))
 }
 
-/// Returns the members whose observed outcome no case allows.
+/// Returns the members whose observed outcome is not allowed by any case.
 fn unexpected_members(cases: &[&Case], seen: &Observation) -> Vec<u16> {
     let mut nodes: Vec<u16> = seen.members.keys().copied().collect();
     nodes.extend(cases.iter().flat_map(|case| case.members.keys()));

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 pub enum Outcome {
     /// A call or a membership change succeeded.
     Accepted,
-    /// A call was definitely rejected, or a starting process exited with an error before serving. `None` matches any
-    /// name in an expectation, and means an unknown name in an observation.
+    /// A call was definitely rejected, or a starting process exited with an error before serving. In an expectation,
+    /// `None` matches any error name. In an observation, it means that the name is unknown.
     Refused(Option<String>),
     /// The process exits at an entry that it can't apply.
     Halts(Option<String>),

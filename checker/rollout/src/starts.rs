@@ -177,8 +177,8 @@ impl Start<'_> {
         }
     }
 
-    /// Predicts the start of a release that doesn't have the guards or the enabled phase, on a disk that has been cut
-    /// over.
+    /// Predicts the outcome of starting a release that lacks the guards or the enabled phase on a disk that has already
+    /// been cut over.
     fn downgraded(&self, world: &World) -> Prediction {
         let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or \
                        entries, so any outcome is allowed but must be reported";
@@ -204,7 +204,7 @@ pub(crate) fn unsafe_roll(world: &World, setup: &Setup) -> bool {
     guards::is_missing_phase(world, setup.release) || (world.any_phase() && !full(setup))
 }
 
-/// Returns the invariant that is violated if the node starts instead of refusing to.
+/// Returns the invariant that is violated if the node starts when it should have refused.
 fn refusal_invariant(world: &World, setup: &Setup) -> Invariant {
     if world.any_phase() && !setup.enabled {
         Invariant::RolDowngrade

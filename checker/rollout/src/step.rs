@@ -6,7 +6,7 @@ use crate::call::Call;
 use crate::careless::{EpochChoice, Mistake};
 use crate::setup::Setup;
 
-/// Which request a call sends, and how often.
+/// Which request a call sends, and how many times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Send {
@@ -64,7 +64,7 @@ pub enum Tamper {
     DataOlder,
     /// `sidecar-cutover`: decrements the Raft cutover index in the sidecar.
     SidecarCutover,
-    /// `data-cloned`: gives this node the data directory of the other node that was saved last.
+    /// `data-cloned`: gives this node the most recently saved data directory of another node.
     DataCloned,
     /// `data-wiped`: deletes the data directory and the sidecar.
     DataWiped,
@@ -170,7 +170,7 @@ pub enum Step {
         setup: Setup,
         /// The modifications made to the files while the node was down.
         tampers: Vec<Tamper>,
-        /// The node whose saved disk `DataCloned` copies.
+        /// The node whose saved disk is copied by `DataCloned`.
         cloned: Option<u16>,
         /// Whether the previous process had neither halted nor refused to start. If so, the start is checked under
         /// `ROL-RESTART`.

@@ -44,8 +44,8 @@ pub(crate) fn tamper(world: &mut World, node: u16, tampers: &[Tamper]) {
                     *files = saved.clone();
                 }
             }
-            // The model can't predict what a node does with another node's disk, or with an empty disk under a used
-            // ID.
+            // The model can't predict what a node does with another node's disk, or with an empty disk under a
+            // previously used ID.
             Tamper::DataCloned | Tamper::DataWiped => {
                 *files = Files {
                     unknown: true,

@@ -41,8 +41,8 @@ impl Model {
         self.worlds.iter().all(World::is_stalled)
     }
 
-    /// Returns whether a node's process is allowed to halt at any time, because an entry that it can't apply is
-    /// committed or may be committed at any time.
+    /// Returns whether a node's process is allowed to halt at any time. This is the case if an entry that the process
+    /// can't apply is already committed or could be committed at any moment.
     pub fn may_halt(&self, node: u16) -> bool {
         let may_end = |world: &World| {
             let mut world = world.clone();
@@ -101,8 +101,8 @@ impl Model {
         self.worlds.iter().all(World::raft_phase)
     }
 
-    /// Returns the reason why a step destroys the cluster, its data or a node even on a correct store, or `None` if
-    /// it is safe. A destructive step runs only if a plan lists it explicitly.
+    /// If a step would destroy the cluster, its data or a node even on a correct store, returns the reason. Returns
+    /// `None` if the step is safe. A destructive step runs only if a plan lists it explicitly.
     pub fn destroys(&self, step: &Step) -> Option<String> {
         let why = match step {
             Step::Start {

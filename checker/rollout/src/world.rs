@@ -18,8 +18,8 @@ pub(crate) enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub change: Change,
-    /// Whether the entry is known to be in the log. This is false for a rotation whose response was lost, or that a
-    /// leader may have started on its own.
+    /// Whether the entry is known to be in the log. This is false for a rotation whose response was lost, and for one
+    /// that a leader may have started on its own.
     pub certain: bool,
     /// The entry's log index, if a response reported it.
     pub index: Option<u64>,
@@ -189,7 +189,7 @@ impl World {
         }
     }
 
-    /// Records a definite or possible storage key rotation, after which no node has started under the active key.
+    /// Records a definite or possible storage key rotation. No node has started under the new active key yet.
     pub fn reset_epochs(&mut self) {
         self.registered
             .iter_mut()
@@ -201,7 +201,7 @@ impl World {
         members.filter_map(|(node, role)| (*role == Role::Voter).then_some(*node))
     }
 
-    /// Returns whether the voters that satisfy the predicate are a majority.
+    /// Returns whether a majority of the voters satisfies the predicate.
     pub fn is_majority(&self, voter: impl Fn(u16) -> bool) -> bool {
         self.voters().filter(|node| voter(*node)).count() * 2 > self.voters().count()
     }

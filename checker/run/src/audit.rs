@@ -31,8 +31,8 @@ fn results(
     }: &StoredRun,
     audit: &Audit,
 ) -> DiskResults {
-    // Without a register or list workload, no value is known to be on the disks. Only runs with encryption keys
-    // require such values.
+    // Without a register or list workload, no value is known to be on the disks. Skip SELF-NONEMPTY in that case,
+    // unless the run has encryption keys.
     let has_values = plan.workloads.iter().any(|one| one.name.model.is_none());
     let may_be_empty = !plan.needs_keys() && !has_values;
     let prefix = format!("{}/", dir.path().display());
@@ -44,8 +44,8 @@ fn results(
             findings: Vec::from_iter(one.findings.iter().map(|found| in_run(found, &prefix))),
             ..one.clone()
         });
-    // Values can only count as never stored if the store has retained all versions since before the run started. It
-    // may have removed older versions.
+    // A value can be reported as never stored only if the store has retained all versions since before the run started.
+    // Otherwise the store may have removed the value's version.
     let started = dir.read_run().map(|info| info.started.as_millisecond());
     let started_ms = started.ok().and_then(|ms| u64::try_from(ms).ok());
     let never_stored = audit

@@ -1,5 +1,5 @@
-//! Builds the evidence for the audit from what a run collected, and from the key changes and tampering in its plan
-//! and history.
+//! Builds the audit's evidence from the data collected during a run, and from the key changes and tampering recorded in
+//! the run's plan and history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,8 +48,8 @@ pub fn of_run(
     }
 }
 
-/// Returns whether members may be unable to serve at the end of the run, because a fault could not be healed or an
-/// outage is by design.
+/// Returns whether members may be unable to serve at the end of the run, because a fault could not be healed or the run
+/// ends in an expected outage.
 fn may_not_serve(timeline: &Timeline) -> bool {
     let mut faults = timeline.faults.values();
     timeline.ends_in_outage || faults.any(|fault| fault.at(FaultStep::HealFailed).is_some())
@@ -110,7 +110,8 @@ fn power_losses(
     let mut losses = BTreeMap::<String, Vec<(u64, u64)>>::new();
     let entries = started(plan, timeline).into_iter();
     for (_, _, fault) in entries.filter(|(_, planned, _)| *planned.kind == POWER_LOSS) {
-        // The second event follows the injection. Without it, the loss may have happened at any later time.
+        // The fault's second event is recorded after the injection. If there is no such event, the power loss may have
+        // happened at any later time.
         let until_ns = fault.events.get(1).map_or(u64::MAX, |event| event.time_ns);
         for node in &fault.nodes {
             losses

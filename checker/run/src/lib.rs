@@ -50,7 +50,8 @@ pub struct JudgedRun {
     pub page: Option<PathBuf>,
     /// Whether `verdict.json` could be written.
     pub is_stored: bool,
-    /// The errors for files that could not be written. A full disk can lose files, but the verdict is still returned.
+    /// The errors for files that could not be written. A full disk can prevent files from being written, but the
+    /// verdict is still returned.
     pub unwritten: Vec<anyhow::Error>,
     /// A message for each verdict that has no certificate, with the reason.
     pub uncertified: Vec<String>,

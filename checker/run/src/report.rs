@@ -1,4 +1,4 @@
-//! Builds a run's report from its histories and its verdict, which may already be stored.
+//! Builds a run's report from its histories and its verdict. The verdict may be one that was stored earlier.
 
 use std::fs;
 use std::path::Path;

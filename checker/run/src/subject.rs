@@ -24,7 +24,7 @@ impl StoredRun {
             history,
         } = self;
         let files = KeyFiles::of_run(run.path());
-        // The suite only generates the keys for a store whose encryption format it can read.
+        // keyquake generates the keys only if it can read the store's encryption format.
         let has_known_keys = plan.needs_keys() && run.read_run()?.encryption.is_some();
         let encrypts_itself = plan.needs_keys() && !has_known_keys;
         let cluster = &plan.cluster;
@@ -58,7 +58,8 @@ impl StoredRun {
             complete: true,
             ..EvidenceIndex::default()
         });
-        // A spare that was never started has no disk. All other nodes had one, even if it is missing.
+        // A spare that was never started has no disk. Every other node had one, even if that disk is missing from the
+        // run directory.
         let had_disk = |index: &u16| {
             let id = node_name(*index);
             let started = evidence.loads.iter().any(|load| load.node == id);
@@ -111,7 +112,7 @@ fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Can
             // A step also counts as effective if it was rejected as expected, so check the response.
             let response = timeline.response(number);
             let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
-            // A call that a fault hit in flight may not have taken effect.
+            // A call that was in flight during a fault may not have taken effect.
             let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
                 && !may_be_hit(&plan.faults, number as usize)
                 && is_accepted;

@@ -70,8 +70,8 @@ impl InvariantChecker for Agreement {
     }
 }
 
-/// Returns the reason for the verdict after `compared` of the `sidecars` were compared. `lagging` lists the nodes that
-/// use other keys, each with a description.
+/// Returns the reason for the verdict. `compared` is the number of `sidecars` that were compared. `lagging` lists the
+/// nodes whose active keys differ, each with a description.
 fn summarize(
     known: &Known<'_>,
     compared: usize,
@@ -125,7 +125,7 @@ fn same_at_same_index<'a>(
 /// Checks that every node whose state is past the last key change uses the same active keys, regardless of the index
 /// in its sidecar.
 ///
-/// Returns the nodes that use other keys but are not known to have reached that change.
+/// Returns the nodes whose active keys differ but that are not known to have applied that change.
 fn active_agree(
     sidecars: &[FinalSidecar<'_>],
     applied: impl Fn(&str) -> Option<u64>,
@@ -209,7 +209,7 @@ fn keys_complete(
         }
     };
     for (node, sidecar) in own {
-        // Skip what is already covered: sidecars at the same index, and the active keys of all nodes.
+        // Skip what the other checks already cover: sidecars at the same index, and the active keys of all nodes.
         let is_compared = index != 0 && sidecar.raft_applied_index == index;
         if !is_compared && is_past(&node.name, index) {
             compare(node, sidecar, &|id| index != 0 && active.contains(&id));

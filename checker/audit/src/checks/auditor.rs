@@ -20,7 +20,7 @@ use crate::keyring::Keyring;
 use crate::report::Audit;
 use crate::subject::NodePaths;
 
-/// The memory budget for caching logs between their two uses. Logs beyond it are read twice.
+/// The memory budget for caching logs between the two passes. Logs that do not fit are read twice.
 const KEPT_BYTES_MAX: usize = 256 << 20;
 /// The number of copies that are read concurrently. Each is held in memory until it has been checked.
 const READ_AHEAD: usize = 3;
@@ -143,7 +143,7 @@ impl<'a> Auditor<'a> {
                 FirstPass::Dropped
             });
         }
-        // Opening a storage engine takes longer than checking its rows, so the next copies are read meanwhile.
+        // Opening a storage engine takes longer than checking its rows, so read the next copies in the background.
         thread::scope(|scope| {
             let mut readers = copies.iter().zip(partial).map(|((_, paths), partial)| {
                 scope.spawn(move || match partial {

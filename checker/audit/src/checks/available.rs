@@ -24,7 +24,7 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
     (!unknown.is_empty()).then(|| Err(unknown.join("; ")))
 }
 
-/// Adds a finding for each member that does not serve.
+/// Adds a finding for each member that is not serving requests.
 ///
 /// If the host was `starved`, members that are still running are returned as inconclusive instead. A member that
 /// exited is always a finding.
@@ -51,7 +51,7 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
     unknown
 }
 
-/// Returns the anomaly and its explanation if a member does not serve.
+/// Returns the anomaly and its explanation if a member is not serving requests.
 fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(Anomaly, String)> {
     if let Some(exit_status) = &service.ended {
         let text = format!(

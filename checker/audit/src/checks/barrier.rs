@@ -21,7 +21,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 #[derive(Default)]
 struct Barrier {
-    /// Maps each client proposal shortly after the cutover to its first log index.
+    /// Maps each client proposal logged shortly after the cutover to the index at which it first appears.
     proposals: FxHashMap<Vec<u8>, u64>,
 }
 

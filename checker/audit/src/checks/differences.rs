@@ -54,7 +54,7 @@ struct NodeDifferences {
 #[derive(Default)]
 pub(super) struct Differences {
     found: BTreeMap<(String, DifferenceKind), NodeDifferences>,
-    /// Maps each node to the stamps of the rows that match on another node.
+    /// Maps each node to the stamps of its rows that are identical on another node.
     shared: BTreeMap<String, BTreeSet<u64>>,
 }
 
@@ -190,7 +190,7 @@ fn first(how: DifferenceKind, key: &[u8], node: ReplicaRow<'_>, other: ReplicaRo
 enum Written {
     /// The log indexes of the writes.
     At(BTreeSet<u64>),
-    /// The first and last cluster timestamp, used if no log contains the entries any more.
+    /// The first and last cluster timestamps. Used if the entries are no longer in any log.
     Between(u64, u64),
 }
 

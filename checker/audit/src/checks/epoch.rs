@@ -18,8 +18,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     new_checker: |_, _| Box::new(Epochs::default()),
 };
 
-/// The number of new entries that a restarted node may apply before it must be registered. Registering requires a
-/// reachable leader, so it can be delayed.
+/// The number of new entries that a restarted node may apply before its epoch must be registered. Registration requires
+/// a reachable leader, so it can be delayed.
 const REGISTERED_AFTER: u64 = 300;
 
 #[derive(Default)]
@@ -34,7 +34,7 @@ struct Epochs {
 
 /// The range of log indexes that one process encrypted with one key.
 struct Writer {
-    /// The last index of the longest log before the process was first seen, or `None` for the node's first process.
+    /// The highest log index seen before this process was first observed, or `None` for the node's first process.
     start_index: Option<u64>,
     /// The highest index of any row or log entry that the process encrypted.
     last: u64,
@@ -83,8 +83,8 @@ impl InvariantChecker for Epochs {
         }
         if let Some(before) = self.ended.get(node) {
             for ((key_id, epoch, _), (index, item)) in &latest {
-                // A leader may send entries before they reach its own log, exit, and then receive them back. Such
-                // entries do not have a later term.
+                // A leader may send entries before they reach its own log, exit, and receive them back after
+                // restarting. An entry is therefore attributed to the new process only if it has a later term.
                 let (end_index, may_be_of_it) = match item.source {
                     Source::Entry(entry) => (before.log_end, entry.term <= before.log_term),
                     _ => (before.rows_end, false),

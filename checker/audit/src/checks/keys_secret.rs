@@ -52,11 +52,12 @@ impl InvariantChecker for KeysSecret {
     }
 }
 
-/// Reports the sidecars that a node wrote with permissions for its group or for other users.
+/// Reports sidecars that a node wrote with group or world permissions.
 fn accessible_sidecars(states: &[SidecarCopy], findings: &mut Findings) {
     let mut last_pids = BTreeMap::new();
     for state in states {
-        // The first state after a restart may come from the suite, which replaces and restores sidecars.
+        // The first sidecar state after a restart may have been written by keyquake itself, which replaces and restores
+        // sidecars.
         let last_pid = last_pids.insert(&state.node, state.pid);
         let is_by_node = last_pid.is_none_or(|pid| pid.is_some() && pid == state.pid);
         if let Some(mode) = state.mode.filter(|mode| is_by_node && mode & 0o077 != 0) {

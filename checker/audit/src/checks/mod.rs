@@ -1,7 +1,7 @@
 //! Checks the invariants against the disks and produces one verdict per invariant.
 //!
-//! `auditor` passes every [`DiskSnapshot`] to the checkers in [`INVARIANTS`]. Each checker has its own file, and
-//! reports at the end what it checked.
+//! `auditor` passes every [`DiskSnapshot`] to the checkers in [`INVARIANTS`]. Each checker lives in its own file and
+//! finishes by reporting what it checked.
 
 mod agree;
 mod auditor;
@@ -81,7 +81,7 @@ const CONVERGED: Invariant = Invariant::Conv;
 /// An invariant and the constructor of its checker.
 struct DiskInvariant {
     id: Invariant,
-    /// The inputs that a valid verdict requires. If one is missing, the verdict is either violated or inconclusive.
+    /// The inputs required for a `Valid` verdict. If any is missing, the verdict is either violated or inconclusive.
     needs: &'static [Need],
     new_checker: fn(&Known<'_>, &mut Findings) -> Box<dyn InvariantChecker>,
 }
@@ -90,7 +90,7 @@ trait InvariantChecker {
     /// Processes the next disk snapshot.
     fn see(&mut self, _disk: &DiskSnapshot<'_>, _findings: &mut Findings) {}
 
-    /// Processes a canary or an unwrapped key that the scan found where it is not allowed.
+    /// Processes a canary or an unwrapped key that the scan found in a forbidden location.
     fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
 
     /// Adds the findings that depend on all disk snapshots, and returns the reason for the verdict.
@@ -230,7 +230,7 @@ impl AuditState<'_> {
         self.known.storage_cutover > 0 || self.envelopes().0 > 0
     }
 
-    /// Checks that the files of a store with its own encryption format are large enough to hold the expected values.
+    /// For a store with its own encryption format, checks that the files are large enough to hold the expected values.
     /// Nothing more can be verified, because the ciphertext looks like random bytes.
     fn check_size_for_values(&self) -> Result<String, String> {
         let living = self.tally.canary_counts(self.known).living;
@@ -280,7 +280,7 @@ impl AuditState<'_> {
     }
 }
 
-/// Returns `reason()` if `count` is nonzero, and otherwise `else_reason` as the reason for an inconclusive verdict.
+/// Returns `Ok(reason())` if `count` is nonzero. Otherwise the verdict is inconclusive, and `else_reason` explains why.
 fn some(count: u64, else_reason: &str, reason: impl FnOnce() -> String) -> Result<String, String> {
     match count {
         0 => Err(else_reason.to_owned()),

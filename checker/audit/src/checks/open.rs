@@ -1,4 +1,4 @@
-//! Checks ENC-OPEN: every envelope decrypts with the key that it names and the associated data of its location.
+//! Checks ENC-OPEN: every envelope decrypts with the key named in its header and the associated data for its location.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;

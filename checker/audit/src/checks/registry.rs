@@ -22,8 +22,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct Registry {
     /// Maps each key ID and 16-bit node ID to the writer's full ID.
     writers: BTreeMap<(u32, u16), u64>,
-    /// Maps each node, key ID and writer ID to the last epoch in that node's registry, and to an upper bound on the
-    /// node's log index when that epoch was first seen.
+    /// Maps (node, key ID, writer ID) to the last epoch in that node's registry, paired with an upper bound on the
+    /// node's log index at the time that epoch was first seen.
     last_seen: BTreeMap<(String, u32, u16), (u16, u64)>,
 }
 
@@ -54,8 +54,8 @@ impl InvariantChecker for Registry {
                 );
                 add(Anomaly::TwoWriters, text);
             }
-            // The last epoch may decrease only together with the state, because a killed node can restart from an
-            // older state.
+            // A killed node can restart from an older state, so the last epoch may decrease, but only if the state has
+            // gone back too.
             let slot = (disk.node.name.to_owned(), row.key_id, row.node_id);
             let (last, by) = self.last_seen.entry(slot).or_insert((row.last_seen, end));
             if row.last_seen > *last {

@@ -1,13 +1,13 @@
-//! The part of CONV that checks that replicas that have applied the same log have the same state.
+//! The state comparison for CONV: replicas that have applied the same log must have the same state.
 //!
 //! Values are decrypted before they are compared, because each replica encrypts with its own nonces.
 //!
-//! In the reference store, a row's stamp is the index of the entry that wrote it. Nodes can therefore be at different
-//! indexes, and the comparison covers the rows up to the lower one. A row that only the lagging node has may have
-//! been deleted since.
+//! In the reference store, a row's stamp is the index of the entry that wrote it. Nodes at different indexes can
+//! therefore be compared on the rows up to the lower index. If only the lagging node has a row, a later entry may have
+//! deleted it.
 //!
 //! In elastickv, stamps are timestamps, so only nodes at the same index are compared, ignoring versions written after
-//! that index. A node at another index makes the verdict inconclusive, unless it is exempt from catching up.
+//! that index. A node at a different index makes the verdict inconclusive, unless the node is exempt from catching up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -35,7 +35,7 @@ const LOCK_EXPIRY: Range<usize> = 9..17;
 struct Version {
     /// The index of the entry that wrote the version, or its timestamp.
     index: u64,
-    /// A hash of the contents, or `None` if decryption failed, which ENC-OPEN reports.
+    /// A hash of the contents, or `None` if decryption failed. ENC-OPEN reports such failures.
     digest: Option<u64>,
 }
 
@@ -92,7 +92,7 @@ impl Replicas {
         });
     }
 
-    /// Returns whether more than one node should have the same state.
+    /// Returns whether more than one node is expected to have the same state.
     pub(super) fn several(&self) -> bool {
         !self.all.is_empty() && self.all.len() + self.apart.len() > 1
     }
@@ -103,7 +103,8 @@ impl Replicas {
 
     /// Returns the replica that the others are compared with.
     ///
-    /// It is the one with the highest applied index. For elastickv, it is one at the most common applied index.
+    /// This is the replica with the highest applied index. For elastickv, it is a replica at the most common applied
+    /// index.
     fn first(&self) -> Option<&Replica> {
         let peers_at = |applied| self.all.iter().filter(move |one| one.applied == applied);
         self.all.iter().max_by_key(|one| match one.stamps {
@@ -244,7 +245,8 @@ impl Pair<'_> {
             }
             compared += 1;
         }
-        // The node that is ahead may have deleted a row, so extra rows count only at equal indexes.
+        // The node that is ahead may have deleted a row, so an extra row is a difference only if both nodes are at the
+        // same index.
         if self.lagging.applied == self.furthest.applied {
             let is_alone = |(key, here): &(&Vec<u8>, &Version)| {
                 !furthest.contains_key(*key) && !is_later(here) && !is_unknown(key)
@@ -252,7 +254,7 @@ impl Pair<'_> {
             for (key, here) in lagging.iter().filter(is_alone) {
                 let how = match self.lagging.stamps {
                     Stamps::Indexes => DifferenceKind::Alone,
-                    // Here a deletion would have left a tombstone, so a write is missing.
+                    // In this store a deletion would have left a tombstone, so the other node must have missed a write.
                     Stamps::Clock => DifferenceKind::Outdated,
                 };
                 let (with, without) = (self.lagging.side(Some(here)), self.furthest.side(None));

@@ -1,12 +1,12 @@
-//! The part of CONV that checks that no file was replaced by an older version.
+//! The rollback check for CONV: no file may be replaced by an older version.
 //!
-//! An older file still has valid envelopes and checksums. A rollback therefore only shows in a comparison with an
-//! earlier copy of the node, with its log, or with its engine's manifest.
+//! An older file still has valid envelopes and checksums. A rollback can therefore only be detected by comparing the
+//! file with an earlier copy of the node's files, with the node's log, or with the storage engine's manifest.
 //!
 //! The state at an applied index depends only on the log, regardless of kills, snapshots and compactions. If a later
-//! copy of a node has applied at least as much as an earlier one, none of its rows may be older. A lower applied
-//! index is legal if the node restarted in between, because it may have started from a snapshot. The log must always
-//! cover the applied index.
+//! copy of a node's files has at least the applied index of an earlier copy, none of its rows may be older. A lower
+//! applied index is legal if the node restarted in between, because it may have started from a snapshot. The log must
+//! always cover the applied index.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::disk::{Data, EngineState, Stamps};
 use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, State, shown_user};
 
-/// How long a new process may take to take over its files, for example by restoring a snapshot.
+/// The time allowed for a new process to take over the node's files, for example by restoring a snapshot.
 const STARTUP_GRACE_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
@@ -33,7 +33,7 @@ struct Observation {
     engine_states: Vec<EngineState>,
 }
 
-/// The earlier observations that later ones are compared with.
+/// The earlier observations against which later ones are compared.
 #[derive(Default)]
 struct Before {
     last: Option<Rc<Observation>>,
@@ -110,8 +110,8 @@ impl Rollbacks {
     }
 }
 
-/// Checks that the log covers the applied index, either with an entry or with the snapshot that it starts after.
-/// Every entry is committed and synced before it is applied.
+/// Checks that the applied index is covered either by a log entry or by the snapshot that precedes the log. Every entry
+/// is committed and synced before it is applied.
 fn check_log_not_rolled_back(
     at: &DiskSnapshot<'_>,
     state: Option<&State<'_>>,
@@ -132,8 +132,8 @@ fn check_log_not_rolled_back(
         .max()
         .unwrap_or_default()
         .max(found.log_starts_after);
-    // elastickv installs a received snapshot into its state before it updates its log. A copy of a running node may
-    // fall between the two steps.
+    // elastickv installs a received snapshot into its state before it updates its log. A running node's files may have
+    // been copied between these two steps.
     let is_running = !at.node.is_down && !at.node.is_final();
     let may_be_installing =
         |applied: u64| is_running && found.snapshots.iter().any(|one| one.index >= applied);
@@ -153,8 +153,8 @@ fn check_log_not_rolled_back(
     findings.add(ID, Anomaly::LogRegressed, location, text);
 }
 
-/// Checks that the state reflects the last write to each key in the log, as far as the effects of the most recent
-/// entries are certain. Returns the number of rows checked.
+/// Checks that the state reflects the log's last write to each key, using only the most recent entries whose effects
+/// are known for certain. Returns the number of rows checked.
 fn check_state_matches_log(
     at: &DiskSnapshot<'_>,
     state: &State<'_>,
@@ -291,8 +291,8 @@ fn check_rows_not_rolled_back(
 
 /// Checks that the engine's manifest is not rolled back and that its tables do not change.
 ///
-/// A state received from another node starts a new manifest. The counters are therefore compared only if a table is
-/// unchanged and the node has not restarted.
+/// Installing a state received from another node starts a new manifest. The counters are therefore compared only if at
+/// least one table is unchanged and the node has not restarted.
 fn check_manifest_not_rolled_back(
     at: &DiskSnapshot<'_>,
     before: &Observation,

@@ -49,7 +49,7 @@ pub(super) struct Committed {
 /// Committed rotations whose index appears in no response.
 struct Unexplained<'a> {
     rotations: Vec<&'a Committed>,
-    /// How many of these rotations indeterminate requests could account for.
+    /// The number of these rotations that may have been caused by indeterminate requests.
     may_be_of_calls: u32,
 }
 

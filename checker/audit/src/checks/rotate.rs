@@ -40,9 +40,9 @@ fn grace_entries(purpose: Purpose) -> u64 {
 struct Rotations {
     /// Maps each purpose and writer to its last use of the key.
     last: BTreeMap<(Purpose, KeyWriter), LastUse>,
-    /// Maps each key ID and node ID to the lowest index by which a registry is known to have had the row.
+    /// Maps (key ID, node ID) to the lowest log index by which the row is known to have existed in a registry.
     registered_by: BTreeMap<(u32, u16), u64>,
-    /// The same bound for the epochs that a node registered after its first one.
+    /// Like `registered_by`, but for the epochs that a node registered after its first one.
     reregistered_by: BTreeMap<KeyWriter, u64>,
 }
 
@@ -55,8 +55,8 @@ struct KeyWriter {
 }
 
 impl Rotations {
-    /// Records an upper bound on the index of each registration. A node has applied the registrations in its
-    /// registry, so none of them is past the end of its log.
+    /// Records an upper bound on the index of each registration. A node has applied every registration in its registry,
+    /// so none of them can be past the end of its log.
     fn see_registry(&mut self, disk: &DiskSnapshot<'_>) {
         let compacted = disk.found.log_starts_after;
         if compacted == 0 && disk.entries().next().is_none() {
@@ -81,7 +81,8 @@ impl Rotations {
         }
     }
 
-    /// Returns the index from which an earlier process's registration for a newer key also applies to `writer`.
+    /// Returns the log index from which `writer` must use a newer key that an earlier process of the same node
+    /// registered for.
     ///
     /// A node that has lost its disk replays the log, and keeps using the old key until it has registered again.
     fn bound_since(&self, writer: KeyWriter) -> u64 {
@@ -135,7 +136,8 @@ impl InvariantChecker for Rotations {
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         all.known.evidence()?;
         let mut keys = Keys::default();
-        // An entry seen on only a minority may also have been committed, in which case its key is not the first one.
+        // Include entries seen on only a minority of nodes. Such an entry may also have been committed, in which case
+        // its key is not the first key.
         for ((index, _), (entry, _)) in &all.facts.key_entries {
             keys.make(*index, *entry);
         }
@@ -189,10 +191,10 @@ struct Keys {
     /// Maps each key ID to its purpose and the index of the entry that created it. A repeated rotation does not
     /// create a new key.
     created: BTreeMap<u32, (Purpose, u64)>,
-    /// Pairs of a key that was inactive in some sidecar and the key that was active for the same purpose.
+    /// Pairs of (inactive key, active key) that have the same purpose and appeared together in a sidecar.
     replaced: BTreeSet<(u32, u32)>,
-    /// Maps each key ID and node ID to the index of the first committed registration after a rotation, or to an upper
-    /// bound on it.
+    /// Maps (key ID, node ID) to the index of the first committed registration after a rotation, or to an upper bound
+    /// on that index.
     registered: BTreeMap<(u32, u16), u64>,
     /// The number of committed rotations.
     rotations: u64,
@@ -247,12 +249,12 @@ impl Keys {
     fn is_newer(&self, new: u32, old: u32) -> bool {
         match (self.created.get(&new), self.created.get(&old)) {
             (Some(new), Some(old)) => new.0 == old.0 && new.1 > old.1,
-            // Sidecars that contradict each other prove no order.
+            // If the sidecars contradict each other, the order of the keys is unknown.
             _ => self.replaced.contains(&(old, new)) && !self.replaced.contains(&(new, old)),
         }
     }
 
-    /// Returns the keys that sidecars show to have replaced another.
+    /// Returns the keys that replaced another key, according to the sidecars.
     fn rotated_to(&self) -> BTreeSet<u32> {
         self.replaced
             .iter()
@@ -261,8 +263,8 @@ impl Keys {
             .collect()
     }
 
-    /// Returns the newer key that a writer should have used at `index` instead of `key_id`, and the index of its
-    /// registration.
+    /// If a writer should have used a newer key than `key_id` at `index`, returns that key and the index at which the
+    /// writer registered for it.
     fn registered_before(
         &self,
         purpose: Purpose,

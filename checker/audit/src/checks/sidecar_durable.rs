@@ -79,7 +79,7 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
         else {
             continue;
         };
-        // For each node, collect its states and the first state that contains the change.
+        // For each node, collect its sidecar states and find the first one that contains the change.
         let reached = known.states.by_node.values().filter_map(|states| {
             let first = states.iter().position(|state| applied(state) >= index)?;
             let before = first.checked_sub(1).map(|before| applied(&states[before]));
@@ -94,7 +94,7 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
             continue;
         };
         compared += 1;
-        // A sidecar with applied index 0, as some releases write it, may contain the change.
+        // Some releases always write an applied index of 0, so such a sidecar may contain the change.
         let may_have = |state: &&SidecarState| applied(state) >= index || applied(state) == 0;
         let tampered = known.states.tampered.iter().filter(may_have);
         let having = reached.iter().map(|(_, state)| *state).chain(tampered);

@@ -1,5 +1,5 @@
-//! Detects writes that a store applied twice, which show as two versions of a row with the same value and a different
-//! version between them.
+//! Detects writes that a store applied twice. They appear as two versions of a row that have the same value, with a
+//! different version between them.
 //!
 //! This works only for stores that keep all versions with their timestamps.
 
@@ -16,8 +16,8 @@ use crate::inspect::{DiskSnapshot, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
 /// The versions of all client rows on all nodes.
 #[derive(Default)]
 pub(super) struct Versions {
-    /// Maps the hash of each row key to its versions by timestamp. A version is the index of a planted value, or
-    /// `None` for a deletion or for bytes that are not a client value.
+    /// Maps the hash of each row key to the row's versions, by timestamp. A version is the index of a planted value, or
+    /// `None` if it is a deletion or does not hold a client value.
     rows: FxHashMap<u64, BTreeMap<u64, Option<usize>>>,
 }
 
@@ -112,7 +112,8 @@ mod tests {
             let stamp = !(time_ms << 16);
             versions.add(&[row.as_bytes(), &stamp.to_be_bytes()].concat(), canary);
         };
-        // All replicas have the same versions, and a transaction also stores its values before it commits.
+        // Add everything three times, because all replicas have the same versions. A transaction also stores its values
+        // before it commits.
         for _ in 0..3 {
             see("!txn|int|k", 5, Some(0));
             see("k", 10, Some(0));
@@ -132,7 +133,7 @@ mod tests {
             replaced_by: Some(32),
         };
         assert_eq!(versions.written_twice(&planted), [expected]);
-        // A deletion also counts as a different version. Here nothing replaces the last version.
+        // A deletion also counts as a different version. In this case, the last version is never overwritten.
         let mut versions = Versions::default();
         for (time, canary) in [(1_u64, Some(0)), (2, None), (3, Some(0))] {
             let stamp = !(time << 16);

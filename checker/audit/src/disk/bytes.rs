@@ -98,8 +98,8 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Returns whether a record is a torn write from a power loss or a kill, that is, whether its part of some sector is
-/// all zeros. `offset` is the record's position in the file. etcd uses the same criterion (`isTornEntry`).
+/// Returns whether a record is a torn write from a power loss or a kill, that is, whether all of its bytes within some
+/// sector are zero. `offset` is the record's position in the file. etcd uses the same criterion (`isTornEntry`).
 pub(super) fn is_torn(bytes: &[u8], offset: usize) -> bool {
     const SECTOR_BYTES: usize = 512;
     let mut at = 0;

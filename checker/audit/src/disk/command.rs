@@ -1,6 +1,6 @@
 //! Decodes the reference store's `Command`, which follows the opcode in a log entry, to find its effects on rows.
 //!
-//! The outcome of a conditional write depends on the preceding state, so its effect counts as unknown.
+//! The outcome of a conditional write depends on the preceding state, so its effect is treated as unknown.
 
 use std::hash::{Hash, Hasher};
 
@@ -45,7 +45,7 @@ struct Step {
     op: Option<Op>,
 }
 
-/// The kinds of `Step` that write, and some that read. For most of them only the keys are decoded.
+/// The kinds of `Step` that write, plus some that only read. For most kinds, only the keys are decoded.
 #[derive(Clone, PartialEq, Oneof)]
 enum Op {
     #[prost(message, tag = "1")]
@@ -143,8 +143,8 @@ pub(crate) fn print(payload: &[u8]) -> Option<u64> {
     Some(hasher.finish())
 }
 
-/// Returns the effects of a plaintext payload in order, each with its row key without the timestamp. Returns `None`
-/// for an unknown command.
+/// Returns the effects of a plaintext payload in order, each paired with its row key (without the timestamp). Returns
+/// `None` for an unknown command.
 pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
     let command = match payload.split_first() {
         Some((&COMMAND, command)) => Command::decode(command).ok()?,

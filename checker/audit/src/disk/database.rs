@@ -11,8 +11,8 @@ use rustc_hash::FxHashSet;
 
 use super::{DiskError, KeyValue, journal, sparse};
 
-/// The directory for small copies, which need not exist. It is in memory because the engine syncs whenever it opens a
-/// database, and a run's evidence contains hundreds of databases.
+/// The directory used for small copies, if it exists. An in-memory file system is used because the engine syncs
+/// whenever it opens a database, and a run's evidence contains hundreds of databases.
 const IN_MEMORY: &str = "/dev/shm";
 const IN_MEMORY_BYTES_MAX: u64 = 16 << 20;
 
@@ -29,7 +29,7 @@ pub(crate) fn rows(database: &Path) -> Result<Vec<KeyValue>, DiskError> {
 }
 
 /// Returns the deleted and overwritten rows that remain in a database's journals, given its live `rows`. The engine
-/// keeps a journal, obsolete rows included, until it needs none of it.
+/// keeps an entire journal, including obsolete rows, for as long as it needs any part of it.
 pub(crate) fn deleted_rows(database: &Path, rows: &[KeyValue]) -> Result<Vec<KeyValue>, DiskError> {
     let mut known: FxHashSet<(&[u8], &[u8])> = FxHashSet::default();
     known.extend(rows.iter().map(|(key, value)| (&key[..], &value[..])));

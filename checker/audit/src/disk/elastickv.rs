@@ -8,7 +8,7 @@ use keyquake_judge::Place;
 use super::etcd::{snap, wal};
 use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file};
 
-/// The file that names the Raft library that wrote the data directory. The reference store has it too.
+/// The file that records which Raft library wrote the data directory. The reference store also has this file.
 const ENGINE: &str = "raft-engine";
 /// The directory of the live database. Directories that have this name as a prefix are copies of it.
 const STATE: &str = "fsm.db";
@@ -22,7 +22,7 @@ const SPOOL: &str = "elastickv-etcd-snapshot-";
 
 /// Returns whether `data_dir` belongs to elastickv.
 ///
-/// The reference store uses the same top-level names. It is recognized by the subdirectories in its log and the
+/// The reference store uses the same top-level names, but can be told apart by the subdirectories in its log and the
 /// keyspaces in its state.
 pub(super) fn is_elastickv(data_dir: &Path) -> bool {
     let logs = entries(&data_dir.join("wal")).unwrap_or_default();
@@ -118,7 +118,7 @@ impl DiskContents {
             for (at, item) in segment.items {
                 match item {
                     wal::Item::Snapshot { index } => {
-                        // After a snapshot from another node, the log continues at the snapshot's index.
+                        // After a snapshot is received from another node, the log continues at the snapshot's index.
                         last = last.map(|last: u64| last.max(index));
                         self.log_starts_after = self.log_starts_after.max(index);
                     }

@@ -11,7 +11,7 @@ const HEADER_BYTES: usize = 9;
 /// `entry_type` of a proposal by a client or an operator.
 const NORMAL: i32 = 0;
 
-/// `eraftpb.Entry`, and `raftpb.Entry`.
+/// The wire format of both `eraftpb.Entry` and `raftpb.Entry`.
 #[derive(Clone, PartialEq, Message)]
 struct EntryMessage {
     #[prost(int32, tag = "1")]

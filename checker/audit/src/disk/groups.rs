@@ -11,8 +11,8 @@ pub(crate) const GROUP: &str = "group-";
 
 /// Returns each group's ID and directory, with the default group first.
 ///
-/// If the data directory itself contains a state, it is the default group's directory. Otherwise the default group is
-/// the lowest group other than 0, which holds no data.
+/// If the data directory itself contains a state database, it is the default group's directory. Otherwise the default
+/// group is the lowest-numbered group other than group 0, which holds no data.
 pub(crate) fn groups(data_dir: &Path) -> Vec<(u64, PathBuf)> {
     let of_group = |path: PathBuf| {
         let id = path

@@ -107,7 +107,7 @@ pub(crate) struct Entry {
     pub(crate) data: Data,
     /// The file offset of the entry, if known.
     pub(crate) offset: Option<u64>,
-    /// Whether a later entry in the same log replaced this entry, which was therefore never committed.
+    /// Whether a later entry in the same log replaced this one, which means that this one was never committed.
     pub(crate) overwritten: bool,
 }
 
@@ -182,7 +182,7 @@ pub(crate) struct DiskContents {
     pub(crate) mismatched_tables: Vec<(PathBuf, String)>,
     /// The contents of the engine's manifests, where they are readable.
     pub(crate) engine_states: Vec<EngineState>,
-    /// The index of the snapshot after which the Raft log starts, or 0 if there is none.
+    /// The index of the snapshot that precedes the Raft log, or 0 if there is none.
     pub(crate) log_starts_after: u64,
     /// Descriptions of files that end in a torn record, as is normal after a kill or a power loss.
     pub(crate) cuts: Vec<String>,
@@ -243,7 +243,7 @@ pub(crate) fn read(data_dir: &Path) -> DiskContents {
     read_on(data_dir, read_initial(data_dir))
 }
 
-/// Reads a file without the trailing hole that preallocated logs have.
+/// Reads a file, omitting the trailing hole of a preallocated log.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
     let read = || {
         let file = File::open(path)?;

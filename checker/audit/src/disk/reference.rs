@@ -11,7 +11,7 @@ use super::{
 
 /// The first key byte of a log entry's row. All other rows hold the node's metadata.
 const ENTRY_ROW: u8 = b'e';
-/// The key of the row that describes the snapshot after which the log starts.
+/// The key of the row that describes the snapshot preceding the log.
 const SNAPSHOT: &[u8] = b"m/snapshot";
 
 /// The part of `eraftpb.SnapshotMetadata` that the audit needs.

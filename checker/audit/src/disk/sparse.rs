@@ -61,8 +61,8 @@ pub(crate) fn bytes_below(dir: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Copies a file to a new path, skipping holes and zeroed blocks, and returns the number of bytes copied. If the
-/// source shrinks during the copy, the remaining part is copied.
+/// Copies a file to a new path, skipping holes and zeroed blocks, and returns the number of bytes copied. If the source
+/// shrinks during the copy, whatever is left of it is copied.
 pub fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     copy_file(&File::open(from)?, &File::create_new(to)?)
 }

@@ -81,7 +81,7 @@ impl EvidenceIndex {
     }
 }
 
-/// The progress of the replicas after the last write, once they had time to catch up.
+/// The progress of the replicas after the last write, measured after giving them time to catch up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatchUp {
     /// The highest index that any replica had applied at the last write. All replicas must reach it.
@@ -114,7 +114,7 @@ pub struct MemberService {
     pub ended: Option<String>,
     /// Maps each protocol to the reason why no read succeeded before the deadline, or to `None` if a read succeeded.
     pub protocols: BTreeMap<String, Option<String>>,
-    /// The relevant line from the member's log, if it did not serve.
+    /// The relevant line from the member's log, if the member failed to serve requests.
     pub said: Option<String>,
 }
 

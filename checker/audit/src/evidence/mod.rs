@@ -25,8 +25,8 @@ pub struct RunEvidence {
     pub index: EvidenceIndex,
     /// The admin requests that change keys, and their outcomes.
     pub calls: Vec<KeyCall>,
-    /// Maps each node to the time at which the plan first tampered with its files. Later evidence from that node
-    /// cannot count against the store.
+    /// Maps each node to the time at which the plan first tampered with its files. The store cannot be blamed for
+    /// anything in that node's later evidence.
     pub tampered: BTreeMap<String, u64>,
     /// The nodes among `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
     pub damaged: BTreeSet<String>,
@@ -72,7 +72,7 @@ impl RunEvidence {
         all.filter(|copy| !self.is_tampered(&copy.raft_id, copy.time_ns))
     }
 
-    /// Returns the directory with the files that the process had deleted but still held open, if the copy has any.
+    /// Returns the directory of files that the process had deleted but still held open, if the copy has any.
     pub(crate) fn deleted_files(&self, copy: &NodeCopy) -> Option<PathBuf> {
         let dir = self.folder.join(&copy.folder).join("deleted");
         dir.is_dir().then_some(dir)
@@ -104,8 +104,8 @@ impl RunEvidence {
 
     /// Returns whether a node has applied every committed entry.
     ///
-    /// [`Self::caught_up`] alone does not prove this. Its index is the highest among the nodes that responded, and
-    /// nodes that were further ahead may have halted.
+    /// [`Self::caught_up`] alone does not prove this. It is based on the highest index among the nodes that responded,
+    /// and nodes that were further ahead may have halted.
     pub(crate) fn has_applied_all(&self, node: &str) -> bool {
         let Some(catch_up) = self.index.catch_up(DEFAULT_GROUP) else {
             return false;
@@ -124,8 +124,8 @@ impl RunEvidence {
             && self.caught_up(node, DEFAULT_GROUP).is_some()
     }
 
-    /// Returns whether a node restarted on files that the plan tampered with, and then caught up with the others. A
-    /// release with startup guards must then have every key again, because it would otherwise have refused to start.
+    /// Returns whether a node restarted on tampered files and then caught up with the others. If its release has
+    /// startup guards, the node must have every key again, because it would otherwise have refused to start.
     pub(crate) fn has_recovered(&self, node: &str) -> bool {
         let Some(since) = self.tampered.get(node) else {
             return false;
@@ -136,7 +136,7 @@ impl RunEvidence {
         runs && later.iter().all(|load| load.has_guards()) && self.has_applied_all(node)
     }
 
-    /// Returns why a node's final state may differ from the other nodes' states, if it may.
+    /// If a node's final state is allowed to differ from that of the other nodes, returns the reason.
     pub(crate) fn excused(&self, node: &str) -> Option<String> {
         if self.is_tampered(node, u64::MAX) {
             return Some("the plan modified its files".to_owned());

@@ -1,7 +1,7 @@
 //! Maps the timestamps of elastickv rows to log indexes.
 //!
 //! elastickv stamps each row with the cluster time of its write instead of a log index. Log entries carry the same
-//! timestamps, in plaintext or inside their envelopes, which identifies the entry that wrote a row.
+//! timestamps, either in plaintext or inside their envelopes, so a row's timestamp identifies the entry that wrote it.
 
 use keyquake_formats::Purpose;
 use prost::Message;
@@ -14,8 +14,8 @@ use crate::keyring::Keyring;
 const ONE_REQUEST: u8 = 0x00;
 const BATCH: u8 = 0x01;
 const LEGACY_MIN: u8 = 0x08;
-/// The phases of a one-phase transaction and of the commit of a two-phase transaction. The rows carry the commit
-/// time, while the request carries the time of the transaction's first read.
+/// The phase values for a one-phase transaction and for the commit of a two-phase transaction. In both cases the rows
+/// carry the commit time, while the request carries the time of the transaction's first read.
 const ONE_PHASE: i32 = 0;
 const COMMIT: i32 = 2;
 /// The key prefix of a mutation that writes nothing and only carries a transaction's timestamps.
@@ -56,9 +56,9 @@ struct Mutation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WrittenAt {
     Index(u64),
-    /// No log contains the entry any more, but it was at or before the storage cutover.
+    /// The entry is no longer in any log, but it was at or before the storage cutover.
     BeforeCutover,
-    /// No log contains the entry any more, but it was after the storage cutover.
+    /// The entry is no longer in any log, but it was after the storage cutover.
     AfterCutover,
     Unknown,
 }
@@ -110,7 +110,7 @@ impl Clock {
         }
     }
 
-    /// Returns the index of the entry that wrote at this time, if any log contains it.
+    /// Returns the index of the entry that wrote rows with this timestamp, if any log contains that entry.
     pub(crate) fn index(&self, time: u64) -> Option<u64> {
         self.indexes.get(&time).copied()
     }
@@ -156,8 +156,8 @@ impl Clock {
     }
 }
 
-/// Returns every timestamp that a proposal may assign to rows, and whether it writes them (`true`) or only locks
-/// them.
+/// Returns every timestamp that a proposal may assign to rows, and whether the proposal writes those rows (`true`) or
+/// only locks them.
 fn times(payload: &[u8]) -> Vec<(u64, bool)> {
     let requests = match payload.split_first() {
         Some((&ONE_REQUEST, request)) => Request::decode(request).map(|request| vec![request]),

@@ -16,8 +16,8 @@ use crate::disk::{Data, DiskContents, parse_entry};
 use crate::envelope::VALUE_HEADER_BYTES;
 
 impl Reader<'_> {
-    /// Decrypts all deleted rows. The copies of a run contain the same rows repeatedly, so each is decrypted in only
-    /// one copy.
+    /// Decrypts all deleted rows. The same row appears in many of a run's disk copies, so it is decrypted in only one
+    /// of them.
     pub(super) fn deleted<'l>(
         &mut self,
         node: &Node<'_>,

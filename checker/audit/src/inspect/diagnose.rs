@@ -13,7 +13,7 @@ use crate::keyring::{Keyring, OpenError};
 /// The size limit for trying single-bit repairs, since each bit costs a full decryption.
 const REPAIR_BYTES_MAX: usize = 4096;
 
-/// The anomalies that mean that an envelope's key is missing.
+/// The anomalies that indicate a missing key for an envelope.
 const KEY_UNKNOWN: [Anomaly; 2] = [Anomaly::KeyMissingHere, Anomaly::KeyUnknown];
 
 /// An anomaly and its explanation.
@@ -29,7 +29,7 @@ impl Diagnosis {
         Diagnosis { anomaly, text }
     }
 
-    /// Returns whether the cause is a missing key instead of a modified envelope.
+    /// Returns whether the cause is a missing key rather than a modified envelope.
     pub(crate) fn is_of_key(&self) -> bool {
         KEY_UNKNOWN.contains(&self.anomaly)
     }
@@ -185,7 +185,7 @@ fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option
     Some(Diagnosis::new(anomaly, text))
 }
 
-/// Returns the index of the byte in which flipping one bit satisfies `holds`.
+/// Returns the index of a byte in which a single bit flip makes `holds` return true.
 fn flipped(bytes: &[u8], mut holds: impl FnMut(&[u8]) -> bool) -> Option<usize> {
     let mut trial = bytes.to_vec();
     (0..bytes.len() * 8)
@@ -198,7 +198,7 @@ fn flipped(bytes: &[u8], mut holds: impl FnMut(&[u8]) -> bool) -> Option<usize> 
         })
 }
 
-/// The location of a row of the state. `among` are the tables from which its value may have been moved.
+/// The location of a row in the state. `among` lists the tables from which the row's value may have been moved.
 pub(super) struct RowBinding<'a> {
     pub(super) key: &'a [u8],
     pub(super) header: &'a [u8],

@@ -42,7 +42,7 @@ impl Reader<'_> {
     }
 }
 
-/// Returns whether a payload is an envelope instead of a plaintext proposal.
+/// Returns whether a payload is an envelope rather than a plaintext proposal.
 ///
 /// An envelope with a corrupt header may look like a proposal, so a payload also counts as an envelope if it decrypts
 /// with the header restored.

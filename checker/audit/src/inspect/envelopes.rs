@@ -1,4 +1,4 @@
-//! Decrypts and counts an envelope and records its nonce, or diagnoses why it fails to decrypt.
+//! Decrypts an envelope, counts it and records its nonce. If decryption fails, diagnoses the cause.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
@@ -12,7 +12,7 @@ use crate::keyring::{Keyring, OpenError};
 use crate::nonces::Pair;
 use crate::scan::Hit;
 
-/// The number of decryption failures that are diagnosed. The rest are only counted.
+/// The maximum number of decryption failures to diagnose. The rest are only counted.
 const DIAGNOSED_MAX: u32 = 50;
 
 impl Reader<'_> {

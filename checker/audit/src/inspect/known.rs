@@ -45,12 +45,12 @@ pub(crate) struct Known<'a> {
     pub(crate) ever: Keyring,
     /// The nonce reuses that earlier audits of this cluster found.
     pub(crate) earlier_reuses: Vec<SetReuse>,
-    /// The nodes whose sidecar is missing although they presumably had one.
+    /// The nodes that presumably had a sidecar, but whose sidecar is missing.
     without_sidecar: BTreeSet<&'a str>,
 }
 
 impl<'a> Known<'a> {
-    /// Reads all sidecars, and records in `missing` any that should exist but do not.
+    /// Reads all sidecars. Any that should exist but do not are recorded in `missing`.
     pub(crate) fn read(subject: &'a Subject, kek: Option<&Kek>, missing: &mut Missing) -> Self {
         let mut known = Known {
             subject,
@@ -160,7 +160,7 @@ impl<'a> Known<'a> {
         self.subject.evidence.as_ref()
     }
 
-    /// Returns the member names by the node IDs used in nonces.
+    /// Returns the member names, keyed by the node IDs used in nonces.
     pub(crate) fn members(&self) -> BTreeMap<u16, String> {
         let nodes = self.subject.nodes.iter();
         nodes
@@ -179,7 +179,8 @@ impl<'a> Known<'a> {
         canaries.map_or(&[], |canaries| canaries.planted())
     }
 
-    /// Returns whether the plan tampered with a node's files, in which case they cannot count against the store.
+    /// Returns whether the plan tampered with a node's files, in which case the store cannot be blamed for their
+    /// contents.
     fn is_tampered(&self, node: &NodePaths) -> bool {
         let evidence = self.evidence();
         evidence.is_some_and(|evidence| evidence.is_tampered(&node.name, AT_THE_END))
@@ -227,7 +228,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Returns a node as of a time during the run, with all keys of the run.
+    /// Returns a node as it was at some point during the run, with every key seen in the run.
     pub(crate) fn node_during_run<'n>(
         &'n self,
         paths: &'n NodePaths,

@@ -1,8 +1,8 @@
 //! Builds disk snapshots. A disk snapshot is the decrypted contents of one node's files at one time.
 //!
 //! [`Known`] holds the keys and cutovers from the sidecars and the KEK. The [`Reader`] uses it to build a
-//! [`DiskSnapshot`] from each copy of a node's files, and to find [`Occurrence`]s of canaries and unwrapped keys in
-//! the raw bytes. [`Tally`] accumulates the statistics. The invariants themselves are checked in `judge`.
+//! [`DiskSnapshot`] from each copy of a node's files, and to find [`Occurrence`]s of canaries and unwrapped keys in the
+//! raw bytes. [`Tally`] accumulates the statistics. The invariants themselves are checked in `checks`.
 
 mod clock;
 mod deleted;
@@ -56,7 +56,7 @@ pub(crate) struct Node<'a> {
     pub(crate) dropped: BTreeSet<u32>,
     /// Whether the node's sidecar is missing, so that `ring` holds the keys of other nodes.
     pub(crate) without_sidecar: bool,
-    /// Whether the node is not known to have had a sidecar at any time.
+    /// Whether there is no evidence that the node ever had a sidecar.
     pub(crate) never_had_sidecar: bool,
     /// When the files were copied, or [`AT_THE_END`] for the final disks.
     pub(crate) time_ns: u64,
@@ -68,7 +68,7 @@ pub(crate) struct Node<'a> {
 pub(crate) const AT_THE_END: u64 = u64::MAX;
 
 impl Node<'_> {
-    /// Returns whether these are the final disks instead of a copy made during the run.
+    /// Returns whether these are the final disks rather than a copy made during the run.
     pub(crate) fn is_final(&self) -> bool {
         self.time_ns == AT_THE_END
     }
@@ -105,7 +105,7 @@ pub(crate) struct Item<'a> {
     pub(crate) source: Source<'a>,
     /// The key ID in the item's envelope.
     pub(crate) key_id: Option<u32>,
-    /// The index among the planted values of the client value that the item contains.
+    /// If the item contains a client value, the index of that value among the planted values.
     pub(crate) canary: Option<usize>,
     pub(crate) content: Content,
     /// Why the item is unreadable or corrupt, if it is.
@@ -206,7 +206,7 @@ impl<'a> DiskSnapshot<'a> {
         Location::new(self.node.name, place, path)
     }
 
-    /// Returns the highest log index that wrote a row of the state, or 0 if there is none.
+    /// Returns the highest log index at which a row of the state was written, or 0 if there is none.
     pub(crate) fn rows_end(&self) -> u64 {
         let rows = self
             .items

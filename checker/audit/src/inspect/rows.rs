@@ -13,7 +13,7 @@ use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 pub(crate) const BOOKKEEPING: [&[u8]; 2] = [b"_meta_", b"!encryption|"];
 /// The size of the inverted commit timestamp that follows the user key in a row's key.
 pub(crate) const STAMP_BYTES: usize = 8;
-/// The anomaly of a row without a stamp or header.
+/// The anomaly reported for a row without a stamp or header.
 pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
 /// The two flag bits that specify the format of the value's body.
@@ -30,7 +30,7 @@ impl Row {
 }
 
 impl Reader<'_> {
-    /// Reads the rows of a table. `among` are the tables from which a value may have been moved.
+    /// Reads the rows of a table. `among` lists the tables from which a value may have been moved.
     pub(super) fn rows<'l>(
         &mut self,
         node: &Node<'_>,
@@ -124,8 +124,8 @@ impl Reader<'_> {
 
     /// Returns whether a row was written after the phase 1 cutover.
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
-        // The cutover has no index in another group's log. If it happened while clients were writing, only canaries
-        // can reveal a leak.
+        // The cutover has no index in the logs of the other groups. If it happened while clients were writing, only
+        // canaries can reveal a leak.
         if !node.is_default_group() {
             return self.known.subject.reported_cutovers.storage.is_some();
         }
@@ -143,7 +143,7 @@ impl Reader<'_> {
     }
 }
 
-/// Returns whether a row that is marked as plaintext decrypts once its header marks it as an envelope.
+/// Returns whether a row marked as plaintext would decrypt if its header marked it as an envelope.
 fn opens_if_marked(node: &Node<'_>, row: &Row) -> bool {
     let (header, body) = row.value.split_at(VALUE_HEADER_BYTES);
     let Some(envelope) = Envelope::of(body).filter(|_| body.len() >= OVERHEAD_BYTES) else {

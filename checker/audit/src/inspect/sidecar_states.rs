@@ -11,8 +11,8 @@ use crate::evidence::RunEvidence;
 use crate::finding::Findings;
 use crate::subject::NodePaths;
 
-/// The age after which a sidecar must be durable. A store syncs it immediately, so this is enough even on a busy
-/// host.
+/// The age after which a sidecar must be durable. Stores sync their sidecar immediately, so this is long enough even on
+/// a busy host.
 pub(crate) const SYNCED_AFTER_NS: u64 = 2_000_000_000;
 
 /// A sidecar at one point in time.
@@ -39,7 +39,7 @@ pub(crate) struct Contradiction {
 pub(crate) struct SidecarStates {
     /// The states of each node, oldest first.
     pub(crate) by_node: BTreeMap<String, Vec<SidecarState>>,
-    /// The states observed after the plan modified a node's files. They cannot count against the store, but they can
+    /// The states observed after the plan modified a node's files. They are never evidence of a violation, but they can
     /// show that a change was written in time.
     pub(crate) tampered: Vec<SidecarState>,
     /// The last known locations of sidecars that disappeared.
@@ -188,8 +188,8 @@ fn state_of(
     })
 }
 
-/// Returns the age of the last of `states` when its node lost power, or `None` if there was no power loss between
-/// that state and `time_ns`.
+/// Returns how old the last of `states` was when its node lost power, or `None` if there was no power loss between that
+/// state and `time_ns`.
 fn age_at_power_loss(
     evidence: &RunEvidence,
     node: &str,

@@ -50,8 +50,7 @@ pub(crate) struct State<'a> {
     pub(crate) applied: u64,
     /// The newest version of each user key.
     pub(crate) rows: BTreeMap<&'a [u8], Newest<'a>>,
-    /// The keys that were written after the applied index, and whose previous version may have been
-    /// garbage-collected.
+    /// The keys written after the applied index whose previous version may have been garbage-collected.
     pub(crate) unknown: BTreeSet<&'a [u8]>,
 }
 

@@ -92,7 +92,7 @@ impl Tally {
         total(&self.end.nodes, place)
     }
 
-    /// Returns why an invariant with these `needs` cannot be valid, if some input could not be inspected.
+    /// If some input could not be inspected, returns why an invariant with these `needs` cannot be declared valid.
     pub(crate) fn coverage_gap(&self, needs: &[Need]) -> Option<String> {
         let lost = &self.copies.gaps;
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
@@ -139,8 +139,8 @@ impl Tally {
         counts
     }
 
-    /// Returns the values of which no disk has any version. Returns `None` unless all disks retain versions and were
-    /// readable.
+    /// Returns the values that do not appear in any row version on any disk. Returns `None` unless all disks retain old
+    /// versions and were readable.
     pub(crate) fn never_stored(&self, known: &Known<'_>) -> Option<NeverStored> {
         let is_complete = self.end.gaps.is_empty() && self.missing.all().next().is_none();
         let since_ms = self.versions_since_ms.filter(|_| is_complete)?;

@@ -1,8 +1,8 @@
 //! The row format of the nonce registry. Each row covers 32 consecutive counter values.
 //!
-//! A node increments its counter, so most nonces of a key are adjacent. The row key holds their shared part: the key,
-//! node, epoch and high bits of the counter. Each nonce takes 21 bytes of the value, for the low bits of the counter,
-//! the tag and the location. An isolated nonce takes a row of its own.
+//! A node increments its counter for each nonce, so most nonces of a key are adjacent. The row key holds their shared
+//! part: the key, node, epoch and high bits of the counter. Each nonce takes 21 bytes of the row's value, which hold
+//! the low bits of the counter, the tag and the location. An isolated nonce needs a row of its own.
 
 use super::pair::TAG_BYTES;
 use crate::envelope::{NONCE_BYTES, Nonce};
@@ -21,7 +21,7 @@ pub(super) struct Entry {
     /// The low bits of the counter.
     pub(super) low: u8,
     pub(super) tag: [u8; TAG_BYTES],
-    /// The number of the location where the tag was first found.
+    /// The numeric ID of the location where the tag was first found.
     pub(super) source: u32,
 }
 

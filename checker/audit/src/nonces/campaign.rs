@@ -1,4 +1,4 @@
-//! Extends an audit's verdict with the nonces in a registry.
+//! Extends an audit's verdict by checking its nonces against a registry.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::{Location, Place, Verdict};
@@ -12,8 +12,8 @@ use crate::finding::Findings;
 use crate::report::Audit;
 
 impl Audit {
-    /// Adds a run's nonces to a registry, and checks ENC-NONCE against everything that the registry holds for the
-    /// same keys. `set` is the set that the run's audits filled.
+    /// Adds a run's nonces to a registry, and checks ENC-NONCE against everything that the registry holds for the same
+    /// keys. `set` holds the nonces that the run's audits collected.
     ///
     /// # Errors
     /// Returns [`RegistryError`] if the registry fails. Nothing is added in that case, and the audit is unchanged.

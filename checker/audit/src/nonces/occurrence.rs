@@ -27,11 +27,11 @@ impl fmt::Display for NonceOccurrence {
     }
 }
 
-/// A pair that encrypted different messages.
+/// A (key, nonce) pair that was used to encrypt different messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reuse {
     pub pair: Pair,
-    /// Where each message was first found, in order of discovery. There are between 2 and 8.
+    /// Where each message was first found, in order of discovery. Holds between 2 and 8 occurrences.
     pub seen: Vec<NonceOccurrence>,
 }
 
@@ -41,6 +41,6 @@ pub struct Added {
     pub new: u64,
     /// The number of pairs that were already known with the same tag.
     pub known: u64,
-    /// The audit's pairs that encrypted different messages, in this audit or together with earlier ones.
+    /// The audit's pairs that were reused, either within this audit or between it and an earlier one.
     pub reuses: Vec<Reuse>,
 }

@@ -29,7 +29,7 @@ impl KeyFingerprint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pair {
     pub key: KeyFingerprint,
-    /// The key's ID where the pair was first found.
+    /// The ID that the key had in the location where the pair was first found.
     pub key_id: u32,
     pub nonce: [u8; 12],
 }
@@ -40,8 +40,8 @@ impl Pair {
         Nonce(self.nonce)
     }
 
-    /// Returns the key, node and epoch, by which reuses are merged. A process that reuses one nonce usually reuses
-    /// many.
+    /// Returns the key, node and epoch, which are used to merge reuse findings. A process that reuses one nonce usually
+    /// reuses many.
     pub(crate) fn cause(&self) -> String {
         let (key, nonce) = (self.key_id, self.nonce());
         format!("{key} {} {}", nonce.node_id(), nonce.epoch())

@@ -180,7 +180,8 @@ impl NonceRegistry {
         Ok(added)
     }
 
-    /// Returns every reuse of the given keys in any run, which covers the lifetime of their clusters.
+    /// Returns every nonce reuse under the given keys in any run. This covers the entire lifetime of the clusters that
+    /// use these keys.
     pub fn reuses_under(
         &self,
         keys: impl IntoIterator<Item = KeyFingerprint>,
@@ -227,7 +228,7 @@ impl NonceRegistry {
     }
 }
 
-/// Translates a set to the registry's key and location numbers, and returns its tags in row order.
+/// Converts a set's key and location numbers to those of the registry, and returns its tags in row order.
 fn incoming(
     writing: &WriteTransaction,
     run: &str,

@@ -19,7 +19,7 @@ pub(super) struct SeenTag {
     index: Option<u64>,
 }
 
-/// A node, place and path. Sources are interned, because most envelopes share theirs with many others.
+/// A node, place and path. Sources are interned, because many envelopes usually share the same one.
 pub(super) type Source = (String, Place, String);
 
 /// A pair that encrypted two different messages.
@@ -43,7 +43,7 @@ pub struct NonceSet {
     sources: Vec<Source>,
     source_numbers: FxHashMap<Source, u32>,
     first: FxHashMap<(u32, Nonce), SeenTag>,
-    /// The additional tags of each reused pair. Empty for a correct store.
+    /// The additional tags of each reused pair. Empty if the store is correct.
     more: BTreeMap<(u32, Nonce), Vec<SeenTag>>,
 }
 

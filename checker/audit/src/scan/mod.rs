@@ -1,8 +1,8 @@
 //! Searches a file for all canaries and unwrapped keys, in every encoding, in a single pass.
 //!
-//! Every needle is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes. Each window
-//! lies within any needle that starts in the 24 bytes up to it. `shape` and `planted` find canaries, `patterns` finds
-//! keys, and `file` reads the files.
+//! Every needle is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes: wherever a needle
+//! starts, it fully contains a sampled window. `shape` and `planted` find canaries, `patterns` finds keys, and `file`
+//! reads the files.
 
 mod bloom_filter;
 mod file;

@@ -1,5 +1,5 @@
-//! Finds arbitrary patterns of at least 32 bytes by sampling one window every 24 bytes. It is used for keys, which
-//! unlike canaries have no restricted alphabet.
+//! Finds arbitrary patterns of at least 32 bytes by sampling one window every 24 bytes. It is used for keys, which,
+//! unlike canaries, can contain any byte.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::shape::WINDOW_BYTES;
 /// An index of every piece of the patterns that a sampled window may contain.
 pub(super) struct Patterns {
     filter: BloomFilter,
-    /// Maps each piece to the patterns that contain it and its offset in them, highest offset first.
+    /// Maps each piece to the patterns that contain it, with its offset in each, highest offset first.
     places: FxHashMap<u64, Vec<(u32, u8)>>,
     longest: usize,
 }

@@ -21,7 +21,8 @@ use super::shape::{
     BASE64_CHARACTERS, Frame, Guess, Shapes, Spelling, WINDOW_BYTES, guesses, is_canary_char,
 };
 
-/// The range of characters by which a canary is looked up. The middle characters decode completely in every encoding.
+/// The range of characters used as a canary's lookup key. These middle characters can be decoded completely in every
+/// encoding.
 const MIDDLE: std::ops::Range<usize> = 8..24;
 const MIDDLE_BYTES: usize = MIDDLE.end - MIDDLE.start;
 
@@ -42,11 +43,11 @@ pub(super) struct CandidateWindow {
 pub(super) struct PlantedCanaries {
     pub(super) shapes: Shapes,
     canaries: Vec<CanaryChars>,
-    /// Every run of eight characters that starts within a canary's first 24.
+    /// Every eight-character substring that starts within the first 24 characters of a canary.
     windows: BloomFilter,
     middles: BloomFilter,
     by_middle: FxHashMap<[u8; MIDDLE_BYTES], u32>,
-    /// The canaries whose middle equals that of an earlier canary.
+    /// The canaries that have the same middle characters as an earlier canary.
     twins: FxHashMap<[u8; MIDDLE_BYTES], Vec<u32>>,
 }
 
@@ -138,7 +139,7 @@ impl PlantedCanaries {
             let Some(start) = frame.first_character(before) else {
                 break;
             };
-            // Otherwise a different window is responsible for this occurrence.
+            // Skip an occurrence that a different window is responsible for reporting.
             if start > at || at - start >= STRIDE_BYTES {
                 continue;
             }
@@ -169,7 +170,7 @@ impl PlantedCanaries {
             return candidate == canary;
         }
         // In base64, the first and last characters may be shared with adjacent bytes or be missing. Compare only the
-        // characters that the canary alone determines.
+        // characters that depend solely on the canary.
         let lead = (3 - before % 3) % 3;
         let text = STANDARD_NO_PAD.encode([&[0; 3][..lead], canary].concat());
         let first = (lead * 8).div_ceil(6);

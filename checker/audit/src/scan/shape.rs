@@ -5,14 +5,14 @@
 //! units: one raw byte, two hex digits, a six-character JSON escape, or four base64 characters for three canary
 //! characters.
 //!
-//! A *guess* is an encoding and the offset in the window at which a unit starts. A table gives the guesses that each
-//! byte value is consistent with at each window position. The bitwise AND of these sets contains the guesses that fit
-//! the window.
+//! A *guess* is an encoding together with the offset in the window at which a unit starts. For each window position and
+//! byte value, a table holds the set of consistent guesses. The bitwise AND of these sets gives the guesses that fit
+//! the whole window.
 
 use keyquake_formats::canary::CANARY_BYTES;
 
 pub(super) const WINDOW_BYTES: usize = 8;
-/// The number of base64 characters that a canary alone determines, regardless of its alignment.
+/// The number of base64 characters that depend solely on the canary, regardless of its alignment.
 pub(super) const BASE64_CHARACTERS: usize = 42;
 /// The length of the longest encoding, which has a six-character escape for each character.
 pub(super) const LONGEST_BYTES: usize = 6 * CANARY_BYTES;
@@ -86,7 +86,7 @@ const GUESSES: [Guess; 13] = {
     all
 };
 
-/// The guesses that each byte value is consistent with, for each position in the window.
+/// A table of the guesses that are consistent with each byte value at each position in the window.
 pub(super) struct Shapes {
     places: [[u16; 256]; WINDOW_BYTES],
 }
@@ -242,8 +242,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Returns the offset of the first byte that a canary alone determines, if the canary starts `before` characters
-    /// before the frame.
+    /// Returns the offset of the first byte that depends solely on the canary, given that the canary starts `before`
+    /// characters before the frame.
     pub(super) fn first_character(&self, before: usize) -> Option<usize> {
         let characters = match self.spelling {
             // The base64 character in which the canary starts also has bits of the preceding byte.

@@ -282,7 +282,7 @@ fn scan_file(scene: &Scene, file: &tempfile::NamedTempFile) -> (Vec<(u64, Hit)>,
 #[test]
 fn finds_needles_across_chunk_and_hole_boundaries() {
     let mut key = key(9);
-    // The key starts and ends with a zero byte, which is what a hole reads as.
+    // The key starts and ends with a zero byte, and holes also read as zeros.
     (key[0], key[31]) = (0, 0);
     let scene = Scene::new(3, &[key]);
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -101,8 +101,8 @@ pub fn sidecar(disks: &Disks) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// Returns states of n1's sidecar that are one second apart. Each is first observed 10 ms after the previous one was
-/// last observed.
+/// Returns states of n1's sidecar that are one second apart. Each state is first observed 10 ms after the last
+/// observation of the previous one.
 pub fn states(disks: &Disks, all: &[Value]) -> Vec<SidecarCopy> {
     let mut seen = Vec::new();
     for (at, state) in all.iter().enumerate() {
@@ -192,7 +192,7 @@ fn detects_sidecar_regressions() {
         evidence.index.sidecars = states(&disks, &[before, after]);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(anomalies(&audit, invariant), [anomaly], "{audit}");
-        // Files that the plan tampered with do not count against the store.
+        // The store is not blamed for files that the plan tampered with.
         evidence.tampered.insert("n1".to_owned(), 1_500_000_000);
         let audit = audited(&disks, evidence);
         assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
@@ -267,8 +267,8 @@ fn acknowledged_change_must_be_in_a_sidecar() {
     }
 }
 
-/// The plan modified the leader's files earlier. Its sidecar cannot count against the store, but still shows that the
-/// change was written.
+/// The plan modified the leader's files earlier. The leader's sidecar cannot prove a violation, but it still shows that
+/// the change was written.
 #[test]
 fn tampered_node_can_prove_timely_write() {
     let disks = registered();

@@ -156,8 +156,8 @@ impl Disks {
         self.sealed_with(index, key_id, key_id, &bound, nonce)
     }
 
-    /// Returns the value written at `index`, encrypted with the key `bytes_of` but labeled `key_id`, and with `bound`
-    /// in its associated data.
+    /// Returns the value written at `index`, encrypted with key `bytes_of` but labeled as `key_id`. `bound` is included
+    /// in the associated data.
     pub fn sealed_with(
         &self,
         index: u64,

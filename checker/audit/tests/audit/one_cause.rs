@@ -96,7 +96,8 @@ fn stuck_replica_violates_convergence() {
     assert_eq!(check(None, false, None).verdict, Verdict::Inconclusive);
     let halted = check(Some(60), false, Some("it cannot continue"));
     assert_eq!(halted.verdict, Verdict::Valid);
-    // CPU starvation excuses a replica only if it covers most of the wait, as opposed to most of the run.
+    // CPU starvation excuses a lagging replica only if it covers most of the final wait. Covering most of the run is
+    // not enough.
     for (from_s, until_s, expected) in [(0, 30, Verdict::Violated), (30, 45, Verdict::Inconclusive)]
     {
         let [from_ns, until_ns] = [from_s, until_s].map(|second| second * 1_000_000_000);

@@ -226,7 +226,7 @@ fn detects_log_rollback() {
     });
     let audit = audited(&disks, evidence.clone());
     assert_eq!(only(&audit), ["log-went-back"], "{audit}");
-    // If the state is rolled back too, only the earlier copy reveals it.
+    // If the state is rolled back too, only the earlier copy reveals the rollback.
     disks.edit_table("n3", |rows| {
         (70..=VALUES).for_each(|index| rows.remove(row_key(index)).unwrap());
         rows.insert(APPLIED, 69_u64.to_le_bytes()).unwrap();

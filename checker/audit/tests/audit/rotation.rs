@@ -1,12 +1,12 @@
-//! ENC-ROTATE after the entries of the rotation and the registrations were compacted out of the log.
+//! Tests ENC-ROTATE after the rotation and registration entries have been compacted out of the log.
 
 use keyquake_audit::Verdict;
 
 use crate::evidence::{audited, copy, evidence, registered, registry_row, sidecar, states};
 use crate::fixture::{EPOCH, HEADER, NODE_IDS, OLD_KEY, STORAGE_KEY, nonce, row_key};
 
-/// Returns the verdict if n1 encrypts a row at `index` with `key`. An earlier copy, whose log ends at index 91, shows
-/// that n1 was registered under the new key with `EPOCH`.
+/// Returns the verdict for a run in which n1 encrypts a row at `index` with `key`. An earlier copy, whose log ends at
+/// index 91, shows that n1 was registered under the new key with `EPOCH`.
 fn verdict(index: u64, key: u32, epoch: u16) -> Option<Verdict> {
     let disks = registered();
     let mut evidence = evidence();

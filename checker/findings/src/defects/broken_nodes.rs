@@ -1,4 +1,4 @@
-//! Merges everything that follows on a node in a broken state into the finding that describes that state.
+//! When a node is in a broken state, merges its subsequent findings into the finding that describes that state.
 
 use keyquake_record::{FindingFacts, SubjectKind, node_position};
 use keyquake_rollout::Outcome;
@@ -10,7 +10,8 @@ use crate::context::FindingContext;
 /// The signature of a node that was added or replaced, and never received the cluster's keys.
 pub const JOINED_WITHOUT_KEYS: &str = "nodes: a node that joined has no keys";
 
-/// Gives the defects of each broken node the name of its state. Lost data and exposed secrets keep their own names.
+/// Renames the defects of each broken node after that node's broken state. Data loss and exposed secrets keep their own
+/// names.
 pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
     let mut nodes = Vec::from_iter(
         defects
@@ -23,7 +24,7 @@ pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
         let Some(state) = state(&node, defects, context) else {
             continue;
         };
-        // A membership step is recorded for the cluster, also if the new node halts.
+        // A membership step is recorded against the cluster rather than a node, even if the new node halts.
         let is_its_step = |one: &Defect<'_>| {
             one.kind == Kind::Process
                 && context.and_then(|context| context.member_at(one.time_ns()))
@@ -46,7 +47,7 @@ pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
     }
 }
 
-/// Returns what should have happened to a node that joined without keys. Its findings may show only the effects.
+/// Describes the expected behavior for a node that joined without keys, because its findings may show only the effects.
 pub fn expectation(defect: &Defect<'_>) -> Option<String> {
     let node = defect.node().unwrap_or("the node");
     (defect.name == JOINED_WITHOUT_KEYS).then(|| {
@@ -86,7 +87,7 @@ fn state(
     })
 }
 
-/// Whether a node ran or joined although it had to be rejected, or a rejected start modified its files.
+/// Whether a node ran or joined when it should have been rejected, or modified its files during a rejected start.
 fn breaks_node(defect: &Defect<'_>, node: u16, context: &FindingContext) -> bool {
     let is_on_node = defect.node().and_then(node_position) == Some(node);
     match observed(defect) {
@@ -98,7 +99,7 @@ fn breaks_node(defect: &Defect<'_>, node: u16, context: &FindingContext) -> bool
     }
 }
 
-/// Whether a node ran although a startup guard had to reject its keys.
+/// Whether a node ran even though a startup guard should have rejected its keys.
 pub fn missed_guard(defect: &Defect<'_>, context: &FindingContext) -> bool {
     matches!(
         observed(defect),

@@ -1,4 +1,4 @@
-//! Builds the signatures of defects that clients observed.
+//! Builds the signatures of client-visible defects.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
@@ -7,8 +7,7 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::roles::{Role, role};
 
-/// Rollout invariants that report a client finding a second time if a rollout rule forbids it, each with its
-/// signature suffix.
+/// Rollout invariants that repeat a client finding when it also breaks a rollout rule, each with its signature suffix.
 const RULES: [(Invariant, &str); 2] = [
     (Invariant::RolBarrier, "at the raft cutover"),
     (Invariant::RolHalt, "by a halted node"),
@@ -44,7 +43,7 @@ pub enum Symptom {
     Refused,
     Twice,
     Lost,
-    /// A response that no order of the operations explains, such as a stale value.
+    /// A response that no ordering of the operations can explain, such as a stale value.
     Order,
 }
 
@@ -100,7 +99,7 @@ pub fn name(
     if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| invariant == *id) {
         return Some((Kind::Groups, (*name).to_owned()));
     }
-    // A node whose revisions are off by one shows all anomalies of REV, so they share a signature.
+    // A node whose revisions are off by one triggers every REV anomaly, so these anomalies share a signature.
     if invariant == Invariant::Rev {
         return Some((Kind::Revisions, "clients: wrong revisions".to_owned()));
     }
@@ -155,14 +154,14 @@ fn stale_reads(role: Option<Role>) -> String {
     format!("clients: old answers{by}")
 }
 
-/// Returns the role that a signature of stale responses refers to.
+/// Returns the node role named in a stale-read signature.
 pub fn role_in(name: &str) -> Option<Role> {
     [Role::CutOff, Role::Follower, Role::Leader]
         .into_iter()
         .find(|role| stale_reads(Some(*role)) == name)
 }
 
-/// Returns the signature of an outage, which names the operations that failed and where.
+/// Returns the signature of an outage. It names the operations that failed, and where they failed.
 fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     let operations = context.map(|context| context.operations(finding));
     let all = operations
@@ -180,8 +179,8 @@ fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     format!("clients: no {what} succeed {location}")
 }
 
-/// Gives all stale responses of a run the same name. A follower that responds from its local state also does so while
-/// it is isolated, and its state is a copy of the leader's.
+/// Gives all stale responses of a run the same name, because one bug can appear under several roles. A follower that
+/// responds from its local state also does so while it is isolated, and that state is a copy of the leader's.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let order = [
         None,

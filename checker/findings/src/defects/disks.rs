@@ -5,7 +5,7 @@ use keyquake_judge::Finding;
 
 use super::{Defect, Kind};
 
-/// Anomalies of a node that is missing its keys, which explains its other findings.
+/// Anomalies which indicate that a node is missing its keys. The missing keys explain the node's other findings.
 pub const WITHOUT_KEYS: [Anomaly; 4] = [
     Anomaly::KeyMissingHere,
     Anomaly::SidecarMissing,
@@ -14,7 +14,7 @@ pub const WITHOUT_KEYS: [Anomaly; 4] = [
 ];
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
 const REPLICAS_DIFFER: &str = "replicas differ";
-/// Anomalies that show the same defect, each with the defect's name.
+/// Anomalies that are different symptoms of the same defect, each with that defect's name.
 const SAME: [(Anomaly, &str); 8] = [
     (Anomaly::CanaryInTheClear, "values in the clear"),
     (Anomaly::ClearValue, "values in the clear"),
@@ -45,7 +45,7 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
         Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
     let file = finding.location.file.as_deref().filter(|_| is_about_file);
     let name = match file.map(purpose) {
-        // A plaintext value in the Raft log belongs to an unencrypted entry.
+        // A plaintext value in the Raft log means that its entry is unencrypted.
         Some("log") if anomaly == Anomaly::CanaryInTheClear => PLAINTEXT_ENTRIES.to_owned(),
         Some(file) => format!("disks: {what}: {file}"),
         None => format!("disks: {what}"),
@@ -53,7 +53,8 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     (kind, name)
 }
 
-/// Gives all differences between replicas one name. Their mechanism depends on which copy of a disk shows them.
+/// Gives all differences between replicas the same name, because the reported mechanism depends on which disk copy
+/// revealed the difference.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let differences = defects
         .iter()

@@ -1,6 +1,7 @@
 //! Decides whether a defect is the consequence of another one.
 //!
-//! Accepting a cause also accepts its consequences, so a plausible order is not enough: both must share a [`Link`].
+//! Accepting a cause also accepts its consequences, so a plausible order of events is not enough. The two defects must
+//! also share a [`Link`].
 
 use std::collections::BTreeSet;
 
@@ -88,7 +89,8 @@ const DISKS: [(Anomaly, &[Anomaly]); 12] = [
     (Anomaly::BindingIncomplete, &[Anomaly::Undiagnosed]),
     (Anomaly::SealedUnderAnotherKey, &[Anomaly::Undiagnosed]),
 ];
-/// Anomalies in which a node changes its sidecar after its last start, regardless of the sidecar's earlier content.
+/// Anomalies in which a node changes its sidecar after its last start. They do not depend on what the sidecar contained
+/// before.
 const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
 const DIFFERENCES: [Anomaly; 3] = [
     Anomaly::SidecarsDiffer,
@@ -99,9 +101,9 @@ const PLAINTEXT_COPY: (&str, &str) = (
     "disks: values in the clear: database",
     "disks: values in the clear: snapshot",
 );
-/// Stale reads of one node that are at most this far apart have the same cause.
+/// Stale reads from the same node are attributed to the same cause if they are at most this far apart.
 const SAME_STALENESS_NS: u64 = 1_000_000_000;
-/// An outage may start this long before the event that causes it is recorded.
+/// An outage may start up to this long before its cause is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
 pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Link> {
@@ -145,7 +147,7 @@ pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Li
     links
 }
 
-/// Returns the node that responded to the last read of a finding, and when.
+/// Returns the node that responded to a finding's last read, and the time of the response.
 pub fn reader(finding: &Finding, context: &FindingContext) -> Option<(u16, u64)> {
     let reads = context
         .operations(finding)
@@ -154,7 +156,7 @@ pub fn reader(finding: &Finding, context: &FindingContext) -> Option<(u16, u64)>
     Some((last.node?, last.last_ns()))
 }
 
-/// Returns the log index in the message with which a store halts, such as `entry_index=17`.
+/// Returns the log index in a store's halt message, such as `entry_index=17`.
 fn halted_at(line: &str) -> Option<u64> {
     let (_, rest) = line.split_once("entry_index")?;
     let mut numbers = rest.split(|character: char| !character.is_ascii_digit());
@@ -178,7 +180,7 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         (Kind::Step, Kind::Keys | Kind::Process | Kind::Disk) => {
             (is_same_node || is_linked) && is_later
         }
-        // The service of the cluster depends on every node that stops.
+        // Any node that stops can affect the availability of the whole cluster.
         (Kind::Step, Kind::Service) => {
             is_later && (is_same_node || cause.severity() == Severity::Availability)
         }
@@ -189,7 +191,7 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         (Kind::Keys, Kind::Disk) => is_same_node && !one.finding.is_any(&LATER),
         (Kind::Keys, Kind::Keys) => is_same_node && one.finding.anomaly != Anomaly::EpochRegressed,
         (Kind::Keys, Kind::Process) => is_same_node,
-        // A node that is down misses the key changes of the others.
+        // A node that is down misses the key changes that the other nodes apply.
         (Kind::Process, Kind::Disk) => {
             is_same_node && one.finding.anomaly == Anomaly::SidecarsDiffer
         }

@@ -9,16 +9,16 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::log_template::{log_template, log_template_with_limit};
 
-/// The anomalies of processes that exited or failed to restart.
+/// The anomalies reported for processes that exited or failed to restart.
 const EXITS: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
-/// The number of words of an error that identify it. The first ten are often a prefix that all halts share.
+/// The number of leading words used to identify an error. The first ten are often a prefix shared by all halt messages.
 const ERROR_WORDS_MAX: usize = 40;
-/// The exit of a process and the failure of its restart are recorded at most this far apart.
+/// The maximum time between the record of a process's exit and the record of its failed restart.
 const SAME_FAILURE_NS: u64 = 2_000_000_000;
 /// The log levels that are stripped from a log line.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
-/// Returns the released name of a finding. [`rename`] derives the current one.
+/// Returns the name that released versions give to a finding. [`rename`] derives the current name from it.
 pub fn name(
     invariant: &str,
     finding: &Finding,
@@ -69,14 +69,15 @@ pub fn name(
     })
 }
 
-/// Identifies a crash or halt by the store's error alone, and a call without the way in which it was sent.
+/// Renames a defect so that a crash or halt is identified by the store's error alone, and a call by its name regardless
+/// of how it was sent.
 pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
     let finding = defect.finding;
     let step = match finding.circumstances() {
         Some(FindingFacts::Step { subject, observed }) => Some((subject, observed)),
         _ => None,
     };
-    // If a start had to be rejected, the missing guard is the bug, whatever the node runs into afterwards.
+    // If a start should have been rejected, the bug is the missing guard, no matter how the node fails afterwards.
     let is_halt = matches!(&step, Some((subject, Outcome::Halts(_))) if subject.kind != SubjectKind::Start)
         && !matches!(
             context.and_then(|context| context.expected_at(finding.time_ns?)),
@@ -106,7 +107,7 @@ pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
             1,
         );
     } else if defect.kind == Kind::Step {
-        // Both roles pass through the same admission check.
+        // Voters and learners pass through the same admission check.
         defect.name =
             defect
                 .name
@@ -114,7 +115,7 @@ pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
     }
 }
 
-/// Gives a failed restart that quotes no log line the name of the exit that caused it.
+/// If a failed restart quotes no log line, names it after the exit that caused it.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let is_unexplained = |one: &Defect<'_>| one.kind == Kind::Process && one.finding.said.is_none();
     for position in 0..defects.len() {
@@ -159,8 +160,8 @@ pub fn without_nodes(subject: &str) -> String {
     words.join(" ")
 }
 
-/// Returns the reason in a log line. This is the name of an error if there is one, and otherwise the first words
-/// without numbers, times, addresses and paths.
+/// Returns the reason given in a log line: the error name if there is one, or else the first few words with numbers,
+/// times, addresses and paths removed.
 fn reason(log_line: &str) -> String {
     error_name(log_line).map_or_else(|| log_template(&without_logger(log_line)), str::to_owned)
 }

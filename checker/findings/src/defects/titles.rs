@@ -12,7 +12,7 @@ use crate::context::FindingContext;
 use crate::roles::Role;
 use crate::text::shortened;
 
-/// The number of characters that a title quotes from the store's log.
+/// The maximum number of characters that a title quotes from the store's log.
 const QUOTED: usize = 100;
 
 pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
@@ -129,7 +129,7 @@ fn of_exit(defect: &Defect<'_>) -> String {
     }
 }
 
-/// Returns the message and the error of a log line in JSON, as zap and slog write it.
+/// Extracts the message and the error from a JSON log line in the format of zap or slog.
 fn json_message(line: &str) -> Option<String> {
     let fields: serde_json::Value = serde_json::from_str(line).ok()?;
     let message = fields["msg"].as_str()?;
@@ -139,9 +139,10 @@ fn json_message(line: &str) -> Option<String> {
     })
 }
 
-/// Shortens an error to the part that is specific to it.
+/// Shortens an error message to its most specific part.
 ///
-/// Go wraps errors from the outside in, with a colon between the layers. The outer ones are the same for many errors.
+/// A wrapped Go error lists its layers from outermost to innermost, separated by colons. Many errors share the same
+/// outer layers.
 fn excerpt(message: &str) -> String {
     if message.chars().count() <= QUOTED {
         return message.to_owned();
@@ -154,7 +155,7 @@ fn excerpt(message: &str) -> String {
     let is_plain = |word: &str| {
         !word.contains(|character: char| character.is_ascii_digit() || "=()<".contains(character))
     };
-    // A layer with a single word is the name of a package.
+    // A layer that consists of a single word is a package name.
     let layers = error
         .split(": ")
         .filter(|layer| layer.split(' ').filter(|word| is_plain(word)).count() > 1);

@@ -54,7 +54,7 @@ pub fn circumstances(
     found
 }
 
-/// Sums up defects by kind and circumstances.
+/// Aggregates defects by kind and circumstances.
 pub fn violations<'a>(defects: impl Iterator<Item = &'a Defect<'a>>) -> Vec<Violation> {
     let mut all: Vec<Violation> = Vec::new();
     for defect in defects {
@@ -82,8 +82,8 @@ pub fn violations<'a>(defects: impl Iterator<Item = &'a Defect<'a>>) -> Vec<Viol
     all
 }
 
-/// Unlike a signature, this omits what varies between runs of one plan: the role of a node, the kind of cycle, and
-/// which copy of a disk showed a difference.
+/// Unlike a signature, the kind omits details that vary between runs of the same plan: the role of a node, the type of
+/// cycle, and which disk copy revealed a difference.
 fn kind(defect: &Defect<'_>) -> String {
     let (invariant, anomaly) = (defect.invariant, &defect.finding.anomaly);
     match defect.kind {

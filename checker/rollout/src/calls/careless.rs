@@ -1,5 +1,5 @@
-//! Reasons to reject a deliberately invalid request: no replica could apply it, or its epoch differs from the one
-//! that the node has registered.
+//! Reasons to reject a deliberately invalid request: either no replica could apply it, or its epoch differs from the
+//! node's registered epoch.
 
 use keyquake_invariants::Invariant;
 
@@ -74,7 +74,8 @@ pub(super) fn epoch(
             let text = "the epoch is lower than the registered epoch, unless that is 0";
             add(found, Invariant::RolGate, BEHIND, lower, text);
         }
-        // The store accepts a higher epoch. The node then can't restart until its own epoch has passed it.
+        // The store accepts a higher epoch. The node then can't restart until its local epoch exceeds the registered
+        // one.
         (Call::RegisterWriter, _) => {}
         (_, epoch) => {
             let higher = matches!(epoch, EpochChoice::Relative(_));

@@ -112,7 +112,8 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
         let certain = matches!(setup.kek, KekFile::Own | KekFile::Absent)
             || !setup.enabled
             || setup.sidecar != SidecarPath::On;
-        // With an undurable sidecar path, all three options are set, so the store may accept the call.
+        // With an undurable sidecar path, the encryption flag, the KEK and the sidecar path are still all set, so the
+        // store may accept the call.
         let certain = certain && setup.sidecar != SidecarPath::Undurable;
         add(found, gate, PROPOSER, certain, text);
         let holds_foreign = setup.kek == KekFile::Foreign;
@@ -180,7 +181,8 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 "no keys exist yet",
             );
         }
-        // Phase 1 is specified to bootstrap the keys first, but this request does not include any keys.
+        // According to the specification, enabling phase 1 bootstraps the keys first, but this request does not include
+        // any keys.
         Call::EnableStorageEnvelope if !bootstrapped => {
             add(
                 found,

@@ -109,7 +109,7 @@ impl CallStep {
 
     /// Returns the alternative lists of entries that an accepted call may have committed.
     fn effects(&self, nodes: &Nodes, world: &World) -> Vec<Vec<Entry>> {
-        // Without keys, only a node in an unknown state accepts a call that needs them.
+        // If there are no keys, a call that needs them can only be accepted by a node in an unknown state.
         let needs_keys = !matches!(self.call, Call::Bootstrap | Call::EnableStorageEnvelope);
         if needs_keys && !world.bootstrapped() {
             return vec![Vec::new()];
@@ -132,7 +132,7 @@ impl CallStep {
         let mut effects = vec![entries];
         // An accepted bootstrap always creates the keys, unless they already existed.
         if self.send.is_earlier() && self.call != Call::Bootstrap {
-            // A replayed request is either the first of its kind to be accepted, or changes nothing.
+            // A replayed request changes nothing, unless it is the first of its kind to be accepted.
             effects.push(Vec::new());
         }
         if self.call != Call::Bootstrap && world.bootstrapped() && nodes.rotator_up() {
@@ -153,7 +153,7 @@ impl CallStep {
         }
     }
 
-    /// Records a manually registered epoch, which the node's next start is compared with.
+    /// Records a manually registered epoch. The node's next start is checked against it.
     fn register(&self, world: &mut World) {
         let (Call::RegisterWriter, Some(epoch)) = (self.call, self.epoch) else {
             return;

@@ -8,7 +8,8 @@ pub(crate) struct CallRefusal {
     pub invariant: Invariant,
     /// The error names that the store may return.
     pub names: &'static [&'static str],
-    /// Whether the call must be rejected, with one of these names or that of another reason.
+    /// Whether the call must be rejected. The error may be one of `names`, or belong to another reason that also
+    /// applies.
     pub certain: bool,
     pub text: String,
 }

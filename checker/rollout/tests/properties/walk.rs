@@ -39,7 +39,7 @@ fn steps() -> Vec<Step> {
     steps
 }
 
-/// Checks all sequences of `depth` steps, and returns their number.
+/// Checks all sequences of `depth` steps, and returns how many there were.
 fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
     if depth == 0 {
         return 1;

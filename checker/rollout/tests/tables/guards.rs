@@ -1,4 +1,4 @@
-//! Tests of the startup guards, each of which must trigger exactly on its condition.
+//! Tests of the startup guards, each of which must trigger if and only if its condition holds.
 
 use keyquake_rollout::{
     Call, KekFile, MemberChange, Outcome, Release, Setup, SidecarPath, Step, Tamper,
@@ -165,7 +165,7 @@ fn an_exhausted_epoch() {
         Outcome::Serves,
     );
     run.assert_refused(&start(1, ALL), "ROL-REFUSE", "ErrLocalEpochExhausted");
-    // Under a new key, epochs either restart or carry over.
+    // Under a new key, epochs are either reset or carried over.
     run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let exhausted = crate::kit::refused("ErrLocalEpochExhausted");
     run.assert_allows(&start(1, ALL), &[Outcome::Serves, exhausted.clone()]);
@@ -214,7 +214,7 @@ fn members_that_share_sixteen_bits() {
     let run = Run::with_keys(ALL);
     let step = colliding(MemberChange::AddLearner, true);
     run.assert_refused(&step, "ROL-MEMBER", "node-id-collision");
-    // In phase 1, a node that is also not encryption-capable may be rejected for either reason.
+    // In phase 1, a colliding node that is also not encryption-capable may be rejected for either reason.
     let run = Run::in_phase(1);
     let mut incapable = colliding(MemberChange::AddLearner, true);
     if let Step::Member { setup, .. } = &mut incapable {
@@ -320,7 +320,7 @@ fn invariant_after_a_refusal_depends_on_whether_it_was_required() {
             let foreign = start(1, with_kek(ALL, KekFile::Foreign));
             run.assert_outcome(&foreign, crate::kit::refused("ErrKEKMismatch"));
         } else {
-            // The node may have registered a higher epoch, which makes its own look like a rollback.
+            // The node may have registered a higher epoch, which makes its local epoch look like a rollback.
             run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
             let mut register = crate::kit::call_at(Call::RegisterWriter, 1);
             if let Step::Call { epoch, .. } = &mut register {

@@ -1,5 +1,5 @@
-//! Tests that replicas that stop at any point of the same log never differ, and that a skipped entry is detected
-//! whenever it is observable.
+//! Tests that replicas stopped at arbitrary points of the same log are never reported as different, and that a skipped
+//! entry is detected whenever it is observable.
 
 use proptest::prelude::*;
 
@@ -70,7 +70,7 @@ proptest! {
         prop_assert_eq!(found(all), 0);
     }
 
-    /// At equal indexes, a skipped write is detected exactly when it leaves a different state.
+    /// At equal indexes, a skipped write is detected if and only if skipping it changes the state.
     #[test]
     fn detects_skipped_write_at_same_index(log in log(), skipped in 0..40_usize) {
         let skips = skipped % log.len();
@@ -301,7 +301,7 @@ fn classifies_missing_rows() {
     assert_eq!(mechanism(vec![10, 11], 0), "single entries are missing");
 }
 
-/// Row timestamps still date the writes after the log has been compacted.
+/// After the log has been compacted, row timestamps still show when the writes happened.
 #[test]
 fn reports_lost_range_by_timestamp_without_log() {
     let noon_ms = 12 * 3_600_000_u64;

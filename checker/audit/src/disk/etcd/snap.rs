@@ -47,7 +47,7 @@ pub(crate) struct Pointer {
 pub(crate) enum State {
     /// The state is in `fsm-snap` and has this checksum.
     External { crc: u32 },
-    /// The state is inline, as early releases wrote it.
+    /// The state is stored inline, as in early releases.
     Inline(Vec<u8>),
 }
 

@@ -37,7 +37,7 @@ struct SnapshotMessage {
 /// A WAL record that is relevant to the audit.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Item {
-    /// An encoded Raft log entry. `fits` is whether its checksum matches.
+    /// An encoded Raft log entry. `fits` is true if its checksum matches.
     Entry { bytes: Vec<u8>, fits: bool },
     /// A snapshot was taken or received, so the log may continue after its index.
     Snapshot { index: u64 },
@@ -139,8 +139,8 @@ impl Segments {
             segment.damage.push((at as u64, what));
         }
         if record.kind == CHECKSUM {
-            // Each segment starts with the running checksum so far. The first segment starts with 0, which etcd does
-            // not compare with anything.
+            // Each segment starts with the running checksum of the preceding segments. The first segment starts with 0,
+            // which etcd does not verify.
             let expected = self
                 .crc
                 .is_none_or(|crc| crc == [0; 2] || crc.contains(&record.crc));
@@ -213,10 +213,11 @@ impl Segments {
         next
     }
 
-    /// Returns the first offset at or after `from` that holds a plausible record, which is either the last record or
-    /// one that the next record's checksum continues.
+    /// Returns the first offset at or after `from` that holds a plausible record. A record is plausible if it is the
+    /// last one, or if the next record's checksum chains from it.
     ///
-    /// If `crc` is given, only the first aligned offset is tried, and its record must continue `crc`.
+    /// If `crc` is given, only the first aligned offset is tried, and the checksum of the record there must chain from
+    /// `crc`.
     fn next_valid(&self, file: &[u8], from: usize, crc: Option<u32>) -> Option<usize> {
         let used = file
             .iter()

@@ -19,7 +19,7 @@ const EXCISED_RANGE: u8 = 24;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Batch {
-    /// The rows that the batch set, each as its key, the value's range in the record, and its sequence number.
+    /// The rows that the batch set, as (key, range of the value within the record, sequence number).
     pub(super) sets: Vec<(Vec<u8>, Range<usize>, u64)>,
     /// The number of writes without a value.
     pub(super) deletions: u64,

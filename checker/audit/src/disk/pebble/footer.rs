@@ -11,7 +11,8 @@ const LEVELDB_BYTES: usize = 48;
 const PLAIN_BYTES: usize = 53;
 const CHECKED_BYTES: usize = PLAIN_BYTES + 4;
 const ATTRIBUTED_BYTES: usize = CHECKED_BYTES + 4;
-/// The size of the version and magic number, which end every footer except in the oldest format.
+/// The combined size of the version and magic number. They are the last fields of the footer in all but the oldest
+/// format.
 const END_BYTES: usize = 12;
 
 /// The table format versions, oldest first.

@@ -41,7 +41,7 @@ impl ListedTable {
                 ));
             }
         }
-        // The engine sets a sequence number to 0 once no older version remains, and in ingested tables.
+        // The engine uses sequence number 0 for rows that have no older version left, and for rows in ingested tables.
         let (lowest, highest) = self.writes?;
         let is_outside = |seq: u64| seq != 0 && !(lowest..=highest).contains(&seq);
         let row = content.rows.iter().find(|row| is_outside(row.seq))?;

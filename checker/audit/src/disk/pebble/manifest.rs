@@ -95,7 +95,7 @@ pub(super) fn parse(file: &[u8]) -> Manifest {
     let found = records::parse(file, None);
     let mut live = Live::default();
     let mut damage = found.damage;
-    // A truncated edit may have made a table live.
+    // The truncated edit may have added a table, in which case the set of live files is unknown.
     let mut understood = damage.is_empty() && found.cut.is_none();
     if found.records.is_empty() {
         understood = false;

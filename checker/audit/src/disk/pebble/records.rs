@@ -2,9 +2,9 @@
 //! blocks that contain chunks in one of three formats: legacy, recyclable, or with a sync offset. A record consists
 //! of one or more chunks.
 //!
-//! The engine stops at the first invalid chunk, but this reader continues. In a recycled file, records of the
-//! previous log may follow, and they are still on disk. If a later record of the current log follows, the invalid
-//! chunk is corruption instead of a torn write.
+//! The engine stops at the first invalid chunk, but this reader continues. In a recycled file, that chunk may be
+//! followed by records of the previous log, which are still on disk. If it is followed by a later record of the current
+//! log, the chunk is corrupt rather than torn.
 
 use super::block::masked_crc;
 use crate::disk::bytes::{Cursor, Read, is_torn};
@@ -97,7 +97,8 @@ struct Reader<'a> {
     file: &'a [u8],
     number: Option<u32>,
     found: Records,
-    /// The record that is still waiting for its last chunk. `open_old` is the same for an older log.
+    /// The record that is still waiting for its last chunk. `open_old` is the equivalent for records left over from an
+    /// older log.
     open: Option<Record>,
     open_old: Option<Record>,
     broken: Option<Broken>,

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::disk::bytes::{Cursor, Read};
 
-/// Masks out the top bit of a restart point, which is a flag about the preceding keys.
+/// Masks out the top bit of a restart point, which is a flag that describes the preceding keys.
 const RESTART: u32 = !(1 << 31);
 
 /// A key and the range of its value in the block.
@@ -85,7 +85,7 @@ fn row(cursor: &mut Cursor<'_>, key: &mut Vec<u8>) -> Read<Range<usize>> {
 mod tests {
     use super::*;
 
-    /// "apple" → "1", "apricot" → "", "banana" → "33", restart points at the first and third.
+    /// "apple" → "1", "apricot" → "", "banana" → "33", with restart points at the first and third rows.
     const BLOCK: &[u8] = b"\0\x05\x01apple1\x02\x05\0ricot\0\x06\x02banana33\
         \0\0\0\0\x11\0\0\0\x02\0\0\0";
 

@@ -1,8 +1,8 @@
 //! Tests with tables written by Pebble v2.1.6's `sstable.Writer`, which are parsed intact, truncated and with flipped
 //! bits.
 //!
-//! Each table has two versions of every key from `key-0000` on and one point deletion. Some also have a range
-//! deletion.
+//! Each table has two versions of every key, starting at `key-0000`, plus one point deletion. Some tables also have a
+//! range deletion.
 
 use super::table::{Content, parse};
 
@@ -82,7 +82,7 @@ fn detects_bit_flips() {
             let mut flipped = file.to_vec();
             flipped[at] ^= 0x10;
             let noticed = parse(&flipped).map_or(true, |content| !content.damage.is_empty());
-            // A flip in the footer can turn the table into an unsupported format.
+            // A bit flip in the footer can make the table appear to be in an unsupported format.
             let unread = || !parse(&flipped).unwrap().unread.is_empty();
             assert!(noticed || unread(), "byte {at} of {}", file.len());
         }
