@@ -85,7 +85,7 @@ struct Parameters {
     keys: u64,
     /// The fraction of operations that are indeterminate.
     pending: f64,
-    /// The fraction of operations that are reads, if the model has a choice.
+    /// The fraction of operations that are reads, for models with a configurable mix of operations.
     reads: f64,
     seed: u64,
 }

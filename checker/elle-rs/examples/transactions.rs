@@ -120,7 +120,7 @@ impl Keys {
         }
     }
 
-    /// Returns the next value for the active key at this index, and retires the key after its last write.
+    /// Returns the next value for the active key at index `slot`, and retires the key once it reaches its write limit.
     fn write(&mut self, slot: usize) -> u64 {
         self.active[slot].1 += 1;
         let value = self.active[slot].1;
@@ -214,7 +214,7 @@ fn draw(rng: &mut SplitMix64, model: &str, keys: &mut Keys) -> Vec<Step> {
     steps
 }
 
-/// Performs all reads of a transaction, including those of its own earlier writes.
+/// Performs all reads of a transaction, including reads of its own earlier writes.
 fn start(open: &mut Open, store: &HashMap<u64, Vec<u64>>) {
     let mut own: HashMap<u64, Vec<u64>> = HashMap::new();
     for step in &mut open.steps {

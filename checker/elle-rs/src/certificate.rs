@@ -152,7 +152,7 @@ pub struct Certificate {
     /// Whether accounts of a bank may be overdrawn.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overdrafts: bool,
-    /// The original spelling of non-numeric keys and values, by the numbers that represent them in `cycle` and
+    /// The original spelling of each non-numeric key and value, indexed by the number that represents it in `cycle` and
     /// `shows`. This is only for human readers. Verification does not use it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<i64, String>,
@@ -175,7 +175,7 @@ pub struct CertifiedPart {
     /// An order of the operations that explains all results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Vec<u64>>,
-    /// The operations that no order explains.
+    /// The proof of a violation, which lists operations that cannot be linearized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
 }

@@ -1,5 +1,4 @@
-//! Implements [`Verdict`] for reports, so that a verdict becomes inconclusive if it depends on the order of the
-//! entries.
+//! Implements [`Verdict`] for reports, so that a verdict that depends on the order of the entries becomes inconclusive.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -40,8 +39,8 @@ impl Verdict for linear::Report {
         self
     }
 
-    /// Treats any violation of a set or queue as a possible unwritten read, because their anomalies name the missing
-    /// element rather than the unknown element that was read instead.
+    /// Treats any violation of a set or queue as a possible read of an unwritten value. Findings for these models name
+    /// the missing element, not the unknown element that was read in its place.
     fn has_unwritten_read(&self) -> bool {
         use linear::ModelName::{FifoQueue, Set, UnorderedQueue};
         let is_bag = matches!(self.model, Set | FifoQueue | UnorderedQueue);

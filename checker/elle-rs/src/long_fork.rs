@@ -1,7 +1,7 @@
 //! Detects long forks, in which two readers observe two writes in opposite orders (Cerone et al. 2015).
 //!
-//! Each key is written once, and some read-only transactions read a group of keys. Of any two readers of a group, one
-//! must observe all writes that the other observed. `rw_register` checks everything else.
+//! Each key is written once, and some read-only transactions read a group of keys. For any two readers of a group, one
+//! of them must observe all writes that the other observed. `rw_register` checks everything else.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +80,7 @@ fn written(store: &Store) -> Vec<bool> {
     written
 }
 
-/// Finds two readers of a group that each observed a write that the other missed.
+/// Finds two readers of a group such that each observed a write that the other missed.
 fn fork(store: &Store) -> Option<Finding> {
     // Reading a value from a key that was never written is a separate anomaly, and reveals no order of writes.
     let written = written(store);
@@ -101,7 +101,8 @@ fn fork(store: &Store) -> Option<Finding> {
         groups.entry(keys).or_default().push((seen, id));
     }
     groups.into_iter().find_map(|(keys, mut readers)| {
-        // The sets of observed writes must form a chain, so when sorted by size, each must contain the previous one.
+        // The sets of observed writes must form a chain, so after sorting by size, each set must contain the previous
+        // one.
         readers.sort_by_cached_key(|(seen, id)| (seen.iter().filter(|&&saw| saw).count(), *id));
         readers.windows(2).find_map(|pair| {
             let [(less, a), (more, b)] = pair else {

@@ -1,4 +1,4 @@
-//! Checks transactions on monotonic counters. The greater of two values of a key is the later one, so the version
+//! Checks transactions on monotonic counters. A greater value is always a later version of its key, so the version
 //! order is fully known. `rw_register` checks everything else.
 //!
 //! A history may also contain only the values that each transaction read (`{:x 3, :y 1}`), without the increments. A
@@ -110,15 +110,15 @@ fn cycle_finding(store: &Store, name: &str, round: &[Id]) -> Finding {
     store.finding(name, None, round, descriptions.join("; "))
 }
 
-/// The order of transactions implied by their reads. The first nodes are the transactions, and the rest are the times
-/// at which a counter increased or a transaction completed.
+/// The order of transactions implied by their reads. The first nodes are the transactions. The remaining nodes
+/// represent the times at which a counter increased or a transaction completed.
 struct ReadOrder {
     transactions: u32,
     after: Rows<u32>,
 }
 
 impl ReadOrder {
-    /// Builds the graph. If `orders` is 1, it includes process order, and if it is 2, also real-time order.
+    /// Builds the graph. Process order is included if `orders` is at least 1, and real-time order too if it is 2.
     fn new(store: &Store, orders: usize) -> ReadOrder {
         let mut edges: Vec<(u32, u32)> = Vec::new();
         let mut nodes = store.len() as u32;
@@ -132,7 +132,7 @@ impl ReadOrder {
         for mut readers in by_key {
             readers.sort_unstable();
             for (nth, same) in readers.chunk_by(|a, b| a.0 == b.0).enumerate() {
-                // Node `nodes` represents the time at which the counter exceeds this value.
+                // The next node, whose index is `nodes`, represents the time at which the counter exceeds this value.
                 for &(_, id) in same {
                     edges.push((id, nodes));
                     edges.extend((nth > 0).then(|| (nodes - 1, id)));

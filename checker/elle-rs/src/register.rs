@@ -12,7 +12,7 @@ use crate::history::pairs::{Outcome as Ended, Pair, pair};
 use crate::history::{Action, Event, Key, Value};
 use crate::linear;
 
-/// The default search budget per key. At worst, it takes a few seconds and a few hundred megabytes.
+/// The default search budget per key. Exhausting it takes a few seconds and a few hundred megabytes of memory.
 pub const SWEEP_BUDGET: u64 = linear::Options::BUDGET;
 
 /// The verdict for one key.
@@ -115,7 +115,7 @@ pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String>
     }
 }
 
-/// Returns the value after an operation, or `None` if the operation is impossible when the value is `now`.
+/// Returns the value after an operation, or `None` if the operation is impossible while the register holds `now`.
 fn replay(action: &Action, has_response: bool, now: Option<Value>) -> Option<Option<Value>> {
     match *action {
         Action::Read { value, .. } => (has_response && value == now).then_some(now),
@@ -127,7 +127,7 @@ fn replay(action: &Action, has_response: bool, now: Option<Value>) -> Option<Opt
             swapped,
             ..
         } => {
-            // A pending compare-and-set in a witness took effect.
+            // A pending compare-and-set that appears in a witness is assumed to have succeeded.
             let applied = swapped || !has_response;
             (applied == (now == Some(expected))).then_some(if applied { Some(value) } else { now })
         }

@@ -2,7 +2,7 @@
 //! replaced is therefore known ("MTC", arXiv 2504.02344).
 //!
 //! This determines the entire version order, so the check is complete for serializability and snapshot isolation. The
-//! exception is a write of an indeterminate transaction that was read, because the version that it replaced is
+//! exception is when an indeterminate transaction's write was read, because the version that this write replaced is
 //! unknown.
 
 use crate::levels::Level;

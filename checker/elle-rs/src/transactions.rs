@@ -119,7 +119,8 @@ pub struct Report {
     pub uncertified: Option<String>,
     /// The key of each finding in EDN. A [`Finding`] itself can only hold integer keys.
     pub keys: Vec<Option<String>>,
-    /// If set, the reason why `valid` proves nothing, namely that no response in the history could have been wrong.
+    /// If set, `valid` is vacuous because no response in the history could have been wrong. The string gives the
+    /// details.
     pub vacuous: Option<String>,
     /// Additional assumptions on which the verdict depends.
     pub notes: Vec<String>,

@@ -1,5 +1,5 @@
-//! Tests of the on-disk format: events round-trip, a torn tail is distinguished from corruption, and no input makes
-//! the reader panic.
+//! Tests that events round-trip through the on-disk format, that a torn tail is distinguished from corruption, and that
+//! no input makes the reader panic.
 
 use std::io::Cursor;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Models of locks that track their holder, and of semaphores.
 //!
-//! The holder is the client named in a response (`{:client "n1-a", :fence 7}`), or otherwise the process. If
-//! responses name clients, the client of an operation without a response may be unknown. An unknown client matches
-//! any holder.
+//! The holder is the client named in a response (`{:client "n1-a", :fence 7}`), or the process if no client is named.
+//! In a history that names clients, an operation without a response may have an unknown client, which matches any
+//! holder.
 
 use rustc_hash::FxHashMap;
 
@@ -58,7 +58,8 @@ impl LockModel {
         }
     }
 
-    /// Returns the state after a response with this fencing token, or `None` if a correct lock cannot return it.
+    /// Returns the state after a response with this fencing token, or `None` if a correct lock could not have returned
+    /// the token.
     fn with_fence(&self, mut state: LockState, returned_fence: Option<i64>) -> Option<LockState> {
         if let (true, Some(fence)) = (self.fenced, returned_fence) {
             if state.fence.is_some_and(|now| now != fence)
@@ -85,7 +86,7 @@ impl linear::Model for LockModel {
         match *op {
             LockOp::Acquire(client, fence) => {
                 let all: u32 = state.held.iter().map(|(_, times)| times).sum();
-                // If the holder's client is unknown, it may be this client.
+                // If the current holder is unknown, it may be this client.
                 let is_free = self.shared
                     || state
                         .held

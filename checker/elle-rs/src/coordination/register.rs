@@ -37,7 +37,7 @@ enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RegisterState {
     version: i64,
-    /// Whether the version is exact. Otherwise it is a lower bound.
+    /// Whether the version is exact rather than a lower bound.
     is_exact: bool,
     value: ValueNumber,
 }
@@ -80,8 +80,8 @@ fn suggested_start(object: &Object<RegisterOp>) -> RegisterState {
 }
 
 impl VersionedRegister {
-    /// Returns the state after an update that reported this version, or `None` if a correct register cannot report
-    /// it.
+    /// Returns the state after an update that reported this version, or `None` if a correct register could not have
+    /// reported the version.
     fn updated(
         &self,
         state: &RegisterState,
@@ -132,7 +132,7 @@ impl linear::Model for VersionedRegister {
     }
 
     fn only_looks(&self, op: &RegisterOp) -> bool {
-        // If updates may skip versions, only a read shows the version.
+        // If updates may skip versions, a read can reveal a new version, so it is not treated as read-only.
         !self.skips && matches!(op.action, Action::Read(_))
     }
 }
@@ -278,7 +278,7 @@ fn take(
     Ok(Some((key, op)))
 }
 
-/// Returns how deeply pairs are nested in the second element.
+/// Returns the nesting depth of pairs, following the second element of each pair.
 fn depth(value: Value<'_>) -> usize {
     let mut depth = 0;
     let mut inner = value;

@@ -17,7 +17,7 @@ impl Components {
         self.members.is_empty()
     }
 
-    /// Returns whether two states are on a common cycle.
+    /// Returns whether two states lie on the same cycle.
     pub fn together(&self, a: u32, b: u32) -> bool {
         let component = self.of[a as usize];
         component != Self::ALONE && component == self.of[b as usize]
@@ -29,8 +29,8 @@ pub(super) fn components(view: View<'_>) -> Components {
     walk(view, 0..view.states())
 }
 
-/// Finds the components of a view whose edges are a subset of those of `full`. Only the states in `all` are searched,
-/// because a state that is on no cycle of `full` is on no cycle of `view`.
+/// Finds the components of a view whose edges are a subset of the edges of `full`. Only the states in `all` are
+/// searched, because a state that is not on a cycle in `full` cannot be on a cycle in `view`.
 pub(super) fn components_within(view: View<'_>, full: View<'_>, all: &Components) -> Components {
     let members = all.members.iter().copied();
     match (full.apart, view.apart) {

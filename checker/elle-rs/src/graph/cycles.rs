@@ -1,8 +1,8 @@
 //! Finds a shortest cycle of each kind that an isolation level forbids.
 //!
-//! Whether any forbidden cycle exists is decided in linear time, without a search. Classifying cycles requires a
-//! search from each edge of the type that the cycle kind must contain. This search has a step budget, so a kind that
-//! is not found within the budget may be missing from the result.
+//! Deciding whether any forbidden cycle exists takes linear time and needs no search. Classifying cycles does need one:
+//! each kind of cycle must contain a certain type of edge, and a search starts from every edge of that type. The search
+//! has a step budget, so the result may omit a kind of cycle that is present.
 
 use std::collections::VecDeque;
 
@@ -48,7 +48,8 @@ pub(crate) struct Hop {
 
 pub(crate) struct Cycle {
     pub kind: CycleKind,
-    /// The order that the cycle needs in addition to data dependencies: none, process order or real-time order.
+    /// The ordering needed, in addition to data dependencies, to close the cycle: none, process order or real-time
+    /// order.
     pub order: Kinds,
     pub hops: Vec<Hop>,
 }
@@ -70,7 +71,7 @@ const SEARCH_STEPS: u64 = 4_000_000;
 const DEPENDENCIES: Kinds = Kinds::WW.with(Kinds::WR);
 const ALL: Kinds = DEPENDENCIES.with(Kinds::RW).with(Kinds::TAIL);
 
-/// Returns the view that must be acyclic if `worst` is the last forbidden kind of cycle.
+/// Returns the view that must be acyclic if all kinds of cycles up to and including `worst` are forbidden.
 pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) -> View<'a> {
     let (kinds, apart) = match worst {
         CycleKind::G0 => (Kinds::WW, false),
@@ -85,7 +86,7 @@ pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) 
     }
 }
 
-/// Returns [`Kinds::TIMED`] if the edges inferred from process or real-time order apply together with `order`.
+/// Returns [`Kinds::TIMED`] if the graph's inferred edges were derived from `order`, and therefore apply with it.
 fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     if order != Kinds::NONE && order == graph.deduced_from {
         return Kinds::TIMED;
@@ -125,8 +126,8 @@ pub(crate) fn forbidden(graph: &Graph<'_>, kinds: &[CycleKind], orders: &[Kinds]
 
 struct Searcher<'a> {
     graph: &'a Graph<'a>,
-    /// The (state, edge) through which each state was reached. An entry is valid only if the state's `met` equals the
-    /// current round.
+    /// The (state, edge) through which each state was reached. An entry is valid only if the state's entry in `visited`
+    /// equals the current round.
     reached: Vec<(u32, u32)>,
     distance: Vec<u32>,
     visited: Vec<u32>,
@@ -146,7 +147,7 @@ impl<'a> Searcher<'a> {
         }
     }
 
-    /// Returns the shortest cycle of a kind, or the shortest that was found within the budget. `all` holds the
+    /// Returns the shortest cycle of the given kind, or the shortest one found within the budget. `all` holds the
     /// components of `full`.
     fn find(
         &mut self,
@@ -167,7 +168,7 @@ impl<'a> Searcher<'a> {
             kinds: kinds.with(order).with(timed(self.graph, order)),
             apart,
         };
-        // A state on no cycle of the larger view needs no search.
+        // States that are not on a cycle in `full` don't need to be searched.
         let own;
         let within = match kind {
             CycleKind::GSingle | CycleKind::G2Item if !full.apart => all,
@@ -191,7 +192,8 @@ impl<'a> Searcher<'a> {
             let mut nth = 0;
             while let Some((to, edge)) = self.graph.nth(node, nth) {
                 nth += 1;
-                // The first edge of a G-single has a kind that the return path must not use, so `view` excludes it.
+                // The return path of a G-single must not use the same kind of edge as the first edge, so `view`
+                // excludes that kind.
                 if edge.plain() != first || !view.kinds.with(first).counts(edge) {
                     continue;
                 }
@@ -278,8 +280,8 @@ impl<'a> Searcher<'a> {
                 if next == NONE || !within.together(next, goal) {
                     continue;
                 }
-                // An edge out of a helper only completes the edge into it, and the step from a
-                // transaction's start to its commit stays within the transaction.
+                // Two kinds of steps add no distance: an edge out of a helper node, which only completes the edge into
+                // that node, and the step from a transaction's start to its own commit.
                 let free = kind == Kinds::NONE || !view.is_transaction(state);
                 let distance = here + u32::from(!free);
                 let known = self.visited[next as usize] == self.round;
@@ -350,7 +352,7 @@ fn classify(hops: &[Hop], deduced_from: Kinds) -> (CycleKind, Kinds) {
     let missed = (0..hops.len()).filter(|&at| is_rw(at)).count();
     let adjacent = (0..hops.len()).any(|at| is_rw(at) && is_rw(at + 1));
     let kind = match missed {
-        // An edge inferred from time represents a read that would have missed a write.
+        // An edge inferred from process or real-time order stands for a read that would have missed a write.
         0 if deduced => CycleKind::GSingle,
         0 if has(Kinds::WR) => CycleKind::G1c,
         0 => CycleKind::G0,

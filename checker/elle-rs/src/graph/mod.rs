@@ -31,7 +31,7 @@ impl Kinds {
     pub const WW: Kinds = Kinds(1);
     /// The second transaction read the first one's write.
     pub const WR: Kinds = Kinds(2);
-    /// The first transaction read the version before the second one's write.
+    /// The first transaction read the version that preceded the second one's write.
     pub const RW: Kinds = Kinds(4);
     /// One process ran the first transaction before the second.
     pub const PROCESS: Kinds = Kinds(8);
@@ -117,7 +117,7 @@ impl<'a> Graph<'a> {
         let size = offsets.last().copied().unwrap_or(0) as usize;
         let mut targets = vec![0; size];
         let mut kinds = vec![Kinds::NONE; size];
-        // Filling a row moves its start to its end.
+        // Filling a row advances its start offset until it equals the row's end offset.
         edges.each(&mut |from, to, kind| {
             if from != to {
                 let at = &mut offsets[from as usize + 1];

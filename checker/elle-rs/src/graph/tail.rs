@@ -3,8 +3,8 @@
 use super::Kinds;
 use crate::txn::store::{Id, NONE};
 
-/// Emits read-write edges from every transaction in `full_readers` (sorted) to every transaction in `unread`, whose writes
-/// they missed. The edges pass through the node `helper` unless it is `NONE`.
+/// Emits read-write edges from every transaction in `full_readers` (sorted) to every transaction in `unread`, whose
+/// writes those readers missed. The edges pass through the node `helper` unless it is `NONE`.
 pub(crate) fn tail(
     helper: u32,
     full_readers: &[Id],
@@ -19,8 +19,8 @@ pub(crate) fn tail(
         }
         return;
     }
-    // A transaction that both read and wrote would reach itself through the helper, so it gets direct edges. Two such
-    // transactions are a lost update, and one cycle among them is enough.
+    // A transaction that both read and wrote would reach itself through the helper, so it gets direct edges instead.
+    // Two such transactions form a lost update, and it is enough to produce one cycle among them.
     let mut writers: Vec<Id> = unread.to_vec();
     writers.sort_unstable();
     let writes = |id: &Id| writers.binary_search(id).is_ok();

@@ -40,7 +40,7 @@ pub struct Op {
     pub index: u64,
     /// Nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// The logical process. It has at most one open operation, and invokes no more after an `info`.
+    /// The logical process. A process has at most one open operation, and never invokes another one after an `info`.
     pub process: u32,
     /// The kind of the event.
     pub kind: Kind,
@@ -97,7 +97,7 @@ pub enum Action {
         key: Key,
         /// The value that the key must have for the write to happen.
         expected: Value,
-        /// The new value if the key had the expected one.
+        /// The value to write if the key has the expected value.
         value: Value,
         /// Whether the new value was written. Meaningful only on `Ok`.
         swapped: bool,
@@ -156,7 +156,7 @@ pub struct FaultEvent {
     pub nodes: Vec<u16>,
     /// The state that the fault has reached.
     pub step: FaultStep,
-    /// The observation that shows whether the state change took effect.
+    /// The observation that confirms or refutes that the state change took effect.
     pub evidence: String,
 }
 
@@ -210,11 +210,11 @@ pub struct OutcomeEvent {
     pub time_ns: u64,
     /// The index of the operator step in the plan, starting at 0.
     pub fault: u32,
-    /// The invariant that any other outcome violates, such as `ROL-GATE`.
+    /// The invariant that is violated if the observed outcome is not allowed, such as `ROL-GATE`.
     pub invariant: String,
     /// A description of the step or node that the outcome belongs to.
     pub subject: String,
-    /// The index of the node if this is the outcome of a node's process, or `None` if it is that of a call.
+    /// The node index if the outcome concerns a node's process, or `None` if it concerns a call.
     pub node: Option<u16>,
     /// The allowed outcomes.
     pub expected: Vec<String>,

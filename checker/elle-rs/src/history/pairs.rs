@@ -26,7 +26,7 @@ pub struct Pair {
     pub outcome: Outcome,
 }
 
-/// An error in the structure of a history that prevents its events from being paired into operations.
+/// A structural error that prevents the events of a history from being paired into operations.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A completion by a process without an open operation.

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use super::{Action, Event, Op, Step, Value};
 
-/// Nanoseconds since the run began, as seconds.
+/// Formats nanoseconds since the start of the run as seconds.
 pub fn time(ns: u64) -> impl Display {
     struct Seconds(u64);
     impl Display for Seconds {
@@ -58,7 +58,7 @@ pub(crate) fn elements<T: ToString>(list: &[T]) -> String {
     format!("[{}, … {between} more …, {}]", join(head), join(tail))
 }
 
-/// Formats a transaction. For a long one, the last steps are replaced by their count.
+/// Formats a transaction. If it is long, the trailing steps are replaced with a count.
 pub(crate) fn transaction(steps: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN: usize = 8;
     let more = steps.len().saturating_sub(SHOWN);

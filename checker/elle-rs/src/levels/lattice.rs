@@ -90,7 +90,7 @@ const LEVELS: [(&str, &[&str]); 26] = [
     ("read-uncommitted", &[]),
 ];
 
-/// The anomalies that each level forbids in addition to those of weaker levels.
+/// The anomalies that each level forbids beyond those that weaker levels forbid.
 const FORBIDDEN: [(&str, &[&str]); 20] = [
     (
         "read-uncommitted",

@@ -11,16 +11,16 @@ pub(crate) use spelling::nearest;
 
 use crate::graph::{CycleKind, Kinds};
 
-/// An isolation level that can be checked. A level forbids everything that the levels it implies forbid. [`Ruled`]
-/// covers the full lattice, including levels that cannot be checked.
+/// An isolation level that can be checked. If a level implies another level, it forbids everything that the other
+/// forbids. [`Ruled`] covers the full lattice, including levels that cannot be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Level {
     /// Writes are totally ordered. Forbids `G0`.
     ReadUncommitted,
     /// Transactions read only committed, final values. Forbids `G1`.
     ReadCommitted,
-    /// Forbids dependency cycles over individual keys. For operations on individual keys, this is the same as
-    /// serializability, except that it allows inconsistencies within a transaction.
+    /// Forbids dependency cycles over individual keys. Without predicate reads, this is the same as serializability,
+    /// except that it allows inconsistencies within a transaction.
     RepeatableRead,
     /// Each transaction reads from a single snapshot, and if two concurrent transactions write the same key, one
     /// aborts.
@@ -29,7 +29,7 @@ pub enum Level {
     Serializable,
     /// Forbids `G0`, and requires writes to respect process order.
     StrongSessionReadUncommitted,
-    /// Forbids `G1`, and forbids a process to read from its own future.
+    /// Forbids `G1`, and forbids a process from reading its own future writes.
     StrongSessionReadCommitted,
     /// Snapshot isolation in which each process sees its own earlier transactions.
     StrongSessionSnapshotIsolation,
@@ -136,7 +136,7 @@ pub enum UnknownLevel {
     Undecided {
         /// The name of the level.
         name: String,
-        /// The weakest level that implies it and can be checked.
+        /// The weakest checkable level that implies the requested one.
         stronger: &'static str,
     },
 }
@@ -207,7 +207,8 @@ impl Level {
         }
     }
 
-    /// Returns the orders that the level respects in addition to data dependencies, weakest first.
+    /// Returns the orderings (process or real-time) that the level respects in addition to data dependencies, weakest
+    /// first.
     pub(crate) fn orders(self) -> &'static [Kinds] {
         match self {
             ReadUncommitted | ReadCommitted | RepeatableRead | SnapshotIsolation | Serializable => {

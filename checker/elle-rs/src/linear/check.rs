@@ -38,7 +38,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// The default budget. At worst, it takes a few seconds and a few hundred megabytes.
+    /// The default budget. Exhausting it takes a few seconds and a few hundred megabytes of memory.
     pub const BUDGET: u64 = 20_000_000;
 
     /// Creates options with the default budget.
@@ -51,7 +51,7 @@ impl Options {
     }
 }
 
-/// Which counterexample a search reports.
+/// The kind of counterexample that a search reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counterexample {
     /// Minimizes the counterexample of the first violated part, which makes certificates and diagrams easier to read.
@@ -156,8 +156,8 @@ fn decided(
     }
 }
 
-/// Detects a read that returned a written value wrapped in a map or list, although only scalars are written. Returns
-/// the reason to report instead of a violation.
+/// Detects a read that returned a written value wrapped in a map or list, in a history that writes only scalars.
+/// Returns the reason for an inconclusive verdict, which replaces the violation.
 fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Option<String> {
     let values = &operations.values;
     let is_plain = |value_id: ValueId| values.value(value_id).parts().is_none();
@@ -179,7 +179,7 @@ fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Op
     ))
 }
 
-/// Makes a verdict inconclusive if it could be caused by data that is missing from the history.
+/// Makes a verdict inconclusive if data missing from the history could have caused it.
 fn leave_open(report: &mut PartReport, part: &Part, operations: &Operations<'_>) {
     let wrapped = |proof: &Proof| {
         let position = proof.ops.first().copied().flatten()?;
@@ -228,7 +228,7 @@ pub(super) fn decide_parts(
     let complete = |(report, part): (Result<PartReport, Option<String>>, &Part)| {
         report.unwrap_or_else(|note| decider.searched(part, note))
     };
-    // Each search is single-threaded, so the pool helps only if there are several.
+    // Each search is single-threaded, so the pool helps only if there are several searches.
     let searches = exact.iter().filter(|report| report.is_err()).count();
     let mut reports: Vec<PartReport> = if searches > 1 {
         exact.into_par_iter().zip(parts).map(complete).collect()
@@ -246,7 +246,8 @@ struct Decider<'a> {
     options: &'a Options,
     initial: ValueId,
     set: Option<&'a SetModel>,
-    /// The operation with an impossible result, if a search has already found it. If set, its conflict is minimized.
+    /// The operation with an impossible result, if a search has already found it. If set, the counterexample for this
+    /// operation is minimized.
     culprit: Option<u32>,
 }
 
@@ -295,7 +296,7 @@ impl Decider<'_> {
             return;
         };
         let culprit = match proof.ops[..] {
-            // The dequeues of a drain share its position, so the position does not identify one of them.
+            // All dequeues of a drain share the drain's position, so a position cannot identify an individual dequeue.
             [Some(position), ..] if part.drains.is_empty() => part.id_at(position),
             _ => None,
         };
@@ -333,8 +334,8 @@ impl Decider<'_> {
         Ok(self.report(part, Method::Exact, None, outcome))
     }
 
-    /// Checks a queue with drains. A violation is real only if it persists when the dequeues of each drain may occur
-    /// in any order. A witness, however, must preserve their order.
+    /// Checks a queue with drains. A violation is real only if it persists when the dequeues of each drain may occur in
+    /// any order. A witness, however, must keep those dequeues in their recorded order.
     fn drained(&self, part: &Part) -> Result<PartReport, Option<String>> {
         let decide = |part: &Part| {
             let (model, values) = (self.options.model, &self.operations.values);
@@ -483,7 +484,7 @@ impl Decider<'_> {
 }
 
 /// Returns the positions of the invocations. The dequeues of a drain share one position, which is listed once. Drains
-/// that may have had an effect are always included, because the values of an unfinished drain may matter.
+/// that may have had an effect are always included, because the values taken by an unfinished drain may matter.
 fn positions(part: &Part, ids: &[u32]) -> Vec<u64> {
     let mut positions: Vec<u64> = ids.iter().map(|&id| part.place(id)).collect();
     if !part.chain.is_empty() {

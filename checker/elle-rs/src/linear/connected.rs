@@ -1,4 +1,4 @@
-//! Splits the registers of a history into parts that no transaction connects.
+//! Splits the registers of a history into independent parts, such that no transaction spans two parts.
 
 use rustc_hash::FxHashMap;
 
@@ -17,7 +17,8 @@ pub(super) fn parts(combined: Part, ops: &Ops) -> Vec<Part> {
     for entry in &combined.entries {
         let mut keys = keys(entry.op);
         let first = keys.next().filter(|&first| first != NIL);
-        // A transaction without steps belongs to no part, and a register without a key cannot name one.
+        // A transaction without steps belongs to no part, and a register without a key cannot be used as the name of a
+        // part.
         let Some(first) = first else {
             return vec![combined];
         };

@@ -23,8 +23,9 @@ struct Segment {
 }
 
 impl Part {
-    /// Returns the part with each drain split into dequeues. If `earliest` is set, each dequeue starts only once the
-    /// preceding ones can have started. Every order that preserves the order within the drains remains possible.
+    /// Returns the part with each drain split into dequeues. If `earliest` is set, no dequeue starts before the
+    /// earliest possible start of the preceding dequeues. This rules out no linearization that keeps each drain's
+    /// dequeues in order.
     pub fn with_drains_split(&self, earliest: bool) -> Part {
         let mut segments: Vec<Segment> = Vec::with_capacity(self.entries.len());
         let mut put: FxHashMap<ValueId, Time> = FxHashMap::default();
@@ -92,7 +93,8 @@ impl Part {
                 let start = (from, number + 1, 2 * last + nth);
                 segments.push(drain.segment(start, None, op));
             }
-            // An earlier indeterminate dequeue can take any value that a later one can.
+            // If this drain lists no values, its indeterminate dequeues can take any value that a later drain's could,
+            // so later drains need none.
             if last == 0 {
                 (unseen, is_free) = (0, false);
             }

@@ -1,4 +1,5 @@
-//! Describes operations in findings, using nodes and times for the history of a run, and line numbers for a file.
+//! Describes operations in findings. Operations from a run are identified by node and time, and operations from a file
+//! by line number.
 
 use super::model::{NEVER, Time};
 use super::names::ModelName;
@@ -209,8 +210,8 @@ impl Describe<'_> {
         format!("{object} {}: ", self.value(self.part.key))
     }
 
-    /// Returns a hint to set the initial value if that could explain the read, that is, if no write had definitely
-    /// taken effect yet.
+    /// Returns a hint to set the initial value if a different initial value could explain the read, that is, if no
+    /// write had definitely taken effect yet.
     pub fn if_initial(&self, observer: u32, seen: &str) -> String {
         let start_time = self.entry(observer).start;
         let mut entries = self.part.entries.iter();

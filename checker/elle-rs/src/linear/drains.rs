@@ -1,5 +1,5 @@
-//! Support for `:drain`, which dequeues values in the order of its response until the queue is empty. A drain is
-//! split into dequeues within its interval, the last of which finds the queue empty.
+//! Support for `:drain`, which dequeues values until the queue is empty and lists them in order in its response. A
+//! drain is split into dequeues that all fall within the drain's interval. The last dequeue finds the queue empty.
 //!
 //! An indeterminate drain dequeued the values that it lists, and may have dequeued any others.
 
@@ -25,7 +25,7 @@ pub(super) struct Drain {
     pub process: i64,
     /// The dequeued values, in order.
     pub taken: Vec<ValueId>,
-    /// Whether the drain continued until the queue was empty. Otherwise it is a batch dequeue of several values.
+    /// Whether the drain continued until the queue was empty. If not, it is a batch dequeue of several values.
     pub to_end: bool,
 }
 
@@ -58,10 +58,10 @@ pub(super) fn taken(
     taken.collect::<Result<_, _>>().map(Some)
 }
 
-/// The drains of a part. The `b` value of a dequeue's op, minus one, is its index in `links`.
+/// The drains of a part. A dequeue's index in `links` is `op.b - 1`.
 #[derive(Clone, Default)]
 pub(super) struct Chain {
-    /// For each dequeue, its drain and the number of values that the drain dequeued before it.
+    /// For each dequeue, its drain and the number of earlier dequeues in that drain.
     links: Vec<(u32, u32)>,
     /// The positions at which drains were invoked.
     positions: Vec<u32>,

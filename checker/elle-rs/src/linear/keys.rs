@@ -1,10 +1,10 @@
 //! Finds the key of an operation, which is either in the `:key` field or in the value, wrapped as `[key value]` by
 //! Jepsen's `independent`.
 //!
-//! A value may itself be a pair, so a single value does not show whether it is wrapped. However, either all values of
-//! a history are wrapped or none are. Invocations reveal which, because a plain read has the value `nil` and a
-//! wrapped read has `[key nil]`. Any value that is not a pair reveals it too. If the history has neither, both
-//! interpretations are checked.
+//! A value may itself be a pair, so a single value does not show whether it is wrapped. However, either all values of a
+//! history are wrapped or none are. Invocations of reads settle the question, because a plain read has the value `nil`
+//! and a wrapped read has `[key nil]`. So does any value that is not a pair. If the history has neither kind of
+//! evidence, both interpretations are checked.
 
 use super::ModelName;
 use super::ops::unknown;
@@ -153,7 +153,7 @@ fn takes_no_argument(function: Symbol) -> bool {
 }
 
 fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'a>), Refused> {
-    // A lock operation may give only the key, and so may a get or delete on a map.
+    // The value may be a bare key in a lock operation, or in a get or delete on a map.
     let may_name = match call.function {
         Some(known::GET | known::DELETE) => model == ModelName::KvMap,
         _ => model == ModelName::Mutex,
@@ -189,7 +189,7 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
     Ok((key, call))
 }
 
-/// Returns whether `response` is a valid result on its own, which implies that the value before it is a key.
+/// Returns whether `response` is a valid result on its own, which implies that the first element of the pair is a key.
 fn is_response(call: &Call<'_>, response: Value<'_>, model: ModelName) -> bool {
     match call.function {
         Some(known::SWAP) => response.pair().is_some(),

@@ -9,7 +9,8 @@ pub(super) struct Lines {
     /// The difference between the first line number and its position.
     ahead: Option<u64>,
     others: FxHashMap<u64, u64>,
-    /// The most recent line, and whether two operations share a line, in which case lines cannot identify them.
+    /// The most recent line, and whether any two operations share a line. If they do, line numbers cannot identify
+    /// operations.
     latest: u64,
     is_shared: bool,
 }

@@ -1,6 +1,6 @@
-//! Minimizes counterexamples using only sound reductions. A linearizable history stays linearizable if its end is cut
-//! off, if reads are removed, or if a value is removed entirely, with all operations that wrote, read or dequeued it.
-//! Removing a single update is not sound, because a read of its value would have no writer.
+//! Minimizes counterexamples using only sound reductions. A linearizable history stays linearizable if it is truncated,
+//! if reads are removed, or if a value is removed along with all operations that wrote, read or dequeued it. Removing a
+//! single update is not sound, because a read of its value would have no writer.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -9,7 +9,7 @@ use super::ops::{Op, OpKind};
 use super::search::{Found, Searchable};
 use super::values::ValueId;
 
-/// The maximum number of searches for a smaller counterexample, and of steps per search.
+/// The limits on minimization: the number of searches for a smaller counterexample, and the number of steps per search.
 const SEARCHES_MAX: usize = 64;
 const STEPS: u64 = 100_000;
 
@@ -48,7 +48,7 @@ impl Conflict<'_> {
         self.question.classes[class as usize]
     }
 
-    /// Removes operations if the remaining ones still conflict.
+    /// Removes the selected operations, provided that the remaining ones still conflict.
     fn leave_out(&mut self, out: impl Fn(u32) -> bool) -> bool {
         let without: Vec<u32> = self.kept.iter().copied().filter(|&id| !out(id)).collect();
         let found = impossible(self.model, self.question, &without, self.culprit);
@@ -153,14 +153,16 @@ impl Conflict<'_> {
     }
 }
 
-/// Returns the values that an operation writes, reads or dequeues, or `None` if it also depends on other values.
+/// Returns the values that an operation writes, reads or dequeues, or `None` if its result also depends on other
+/// values.
 fn values(op: Op) -> Option<[Option<ValueId>; 2]> {
     match op.verb {
         OpKind::Read | OpKind::Write | OpKind::Enqueue | OpKind::Dequeue => {
             Some([Some(op.a), None])
         }
         OpKind::Update => Some([Some(op.a), Some(op.b)]),
-        // With fewer values the queue is empty more often, and an indeterminate dequeue may have removed nothing.
+        // Removing values cannot invalidate these operations: the queue is then empty more often, and an indeterminate
+        // dequeue may have removed nothing.
         OpKind::DequeueNothing | OpKind::DequeueUnseen => Some([None, None]),
         _ => None,
     }

@@ -15,8 +15,8 @@ pub trait Model: Sync {
     /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// Calls `next` with each possible state after the operation. Does not call it if the operation cannot produce
-    /// its result in this state.
+    /// Calls `next` with each possible state after the operation. `next` is never called if the operation cannot
+    /// produce its result in this state.
     fn step(&self, state: &Self::State, op: &Self::Op, next: &mut dyn FnMut(Self::State));
 
     /// Replaces operations with simpler ones that are equivalent within this history. Operations that become equal

@@ -78,8 +78,8 @@ pub struct UnknownModel {
 }
 
 impl UnknownModel {
-    /// Suggests the models whose names contain the unknown name (three contain `queue`, for example), or otherwise
-    /// the most similar name.
+    /// Suggests the models whose names contain the unknown name as a substring (three contain `queue`, for example). If
+    /// there are none, suggests the most similar name.
     pub fn suggestions(&self) -> String {
         const CHARS_MIN: usize = 3;
         let name = self.name.to_ascii_lowercase();

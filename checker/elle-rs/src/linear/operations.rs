@@ -49,7 +49,8 @@ pub(super) struct Operations<'a> {
     /// The events, if the history is from a run. Positions are then indexes into this slice.
     pub events: &'a [Event],
     pub parts: Vec<Part>,
-    /// The parts under the other interpretation of the values, if the history does not show which is correct.
+    /// The parts under the alternative interpretation of the values, if the history does not show which interpretation
+    /// is correct.
     pub otherwise: Option<Vec<Part>>,
     pub values: Values,
     pub ops: Ops,

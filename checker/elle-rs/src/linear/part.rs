@@ -39,7 +39,7 @@ pub(super) struct Part {
     pub drains: Vec<Drain>,
     /// The order of the dequeues within each drain.
     pub chain: Chain,
-    /// If set, the reason why a linearization does not prove that the part is valid.
+    /// If set, the reason why finding a linearization would not prove that the part is valid.
     pub doubt: Option<String>,
     /// The number of indeterminate writes that are omitted because their values are unknown.
     pub unknown_writes: usize,

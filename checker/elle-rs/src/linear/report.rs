@@ -51,7 +51,7 @@ pub struct PartReport {
     pub pending: u64,
     /// The method that produced the verdict.
     pub method: Method,
-    /// Why a search was needed although the model has an exact algorithm.
+    /// The reason why a search was needed even though the model has an exact algorithm.
     pub note: Option<String>,
     /// The verdict.
     pub outcome: Outcome,

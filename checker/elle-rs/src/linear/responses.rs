@@ -1,5 +1,5 @@
-//! Interprets responses that change the meaning of a request, namely `false` for a rejection and values that the
-//! store chose.
+//! Interprets responses that change the meaning of a request: `false`, which means a rejection, and values chosen by
+//! the store.
 
 use super::ModelName;
 use crate::history::stream::conventions::meaning_of_false;

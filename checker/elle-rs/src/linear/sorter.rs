@@ -55,13 +55,14 @@ impl Sorter {
         sorters
     }
 
-    /// Drops the sorters that differ only in where they expect the key, because the history has a `:key` field.
+    /// Drops the sorters that differ only in where they expect the key. They are redundant if the history has a `:key`
+    /// field.
     pub fn with_key_fields(sorters: &mut Vec<Sorter>) {
         sorters.retain(|sorter| sorter.reading == Reading::Wrapped);
     }
 
-    /// Keeps the sorters with versions if any response has a version. Otherwise keeps the others, because `nil` may
-    /// be an ordinary value.
+    /// If any response has a version, keeps only the sorters that expect versions. Otherwise, keeps only those that
+    /// don't, because `nil` may be an ordinary value.
     pub fn settle_versions(sorters: &mut Vec<Sorter>) {
         let has_any = |sorter: &Sorter| sorter.versions.as_ref().is_some_and(Versions::has_any);
         let has_versions = sorters.iter().any(has_any);
@@ -215,7 +216,7 @@ impl Sorter {
                 let taken = values.parts_of(batch.op.a);
                 let taken = taken.iter().map(|value| values.intern(Value::over(value)));
                 let taken: Vec<ValueId> = taken.collect();
-                // An empty list does not prove that the queue is empty, because a consumer may return before it has
+                // An empty batch does not prove that the queue is empty, because a consumer may return before it has
                 // polled all partitions.
                 if !taken.is_empty() {
                     part.drains.push(Drain {

@@ -75,7 +75,7 @@ pub(super) struct InitialModel {
     pub initial: ValueId,
 }
 
-/// Returns an inconclusive report if all parts are valid but prove nothing about the store.
+/// Returns an inconclusive report if all parts are valid but none of them proves anything about the store.
 pub(super) fn nothing(
     operations: &Operations<'_>,
     decides: &InitialModel,

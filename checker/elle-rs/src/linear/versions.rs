@@ -70,8 +70,8 @@ impl Versions {
         });
     }
 
-    /// Finds a contradiction between versions and real time, such as a response with an older version after one with
-    /// a newer version.
+    /// Finds a contradiction between versions and real time, such as a response that reports an older version than an
+    /// earlier response did.
     pub fn contradiction(&mut self, key: ValueId) -> Option<String> {
         let reported = self.told.get_mut(&key)?;
         let mut finishes: Vec<(Time, i64)> = reported

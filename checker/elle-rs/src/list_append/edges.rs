@@ -1,7 +1,7 @@
 //! Infers the dependencies between transactions from the lists.
 //!
 //! Appends that were never read come after all reads. If many transactions read the complete list, a *tail* node
-//! connects them to those appends.
+//! connects those readers to the unread appends.
 
 use super::lists::{Length, Lists};
 use crate::graph::{Edges, Kinds, tail};
@@ -82,7 +82,7 @@ impl<'a> ListEdges<'a> {
         }
     }
 
-    /// Returns the unread appends of the keys that have more than one. Their relative order is unknown.
+    /// Returns the unread appends of each key that has more than one. The relative order of these appends is unknown.
     pub fn rival_appends(&self) -> Rows<Use> {
         let rivals = self.ends.iter().filter(|end| end.unread.len() > 1);
         let all = rivals.flat_map(|end| {

@@ -22,7 +22,7 @@ pub(super) fn inspect(store: &Store, lists: &Lists, findings: &mut Findings) {
     inspector.reads();
 }
 
-/// Finds a read that contradicts its own transaction. One finding is enough, because a store with this bug shows it
+/// Finds a read that contradicts its own transaction. One finding is enough, because a store with this bug triggers it
 /// constantly.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     for special in &store.special_reads {
@@ -104,8 +104,7 @@ impl Inspector<'_> {
             });
     }
 
-    /// Finds appends of one transaction that appear out of order, or that appear without an earlier append of the
-    /// same transaction.
+    /// Finds an append that appears in the list before, or without, an earlier append from the same transaction.
     fn own_order(&mut self, key: u32) {
         let (store, lists) = (self.store, self.lists);
         for pair in lists.appends(key).windows(2) {
@@ -164,7 +163,8 @@ impl Inspector<'_> {
         let (store, lists) = (self.store, self.lists);
         let last = self.last_of_transaction();
         let mut next_append = lists.first_append();
-        // For each key, the last reader with the lengths of its last and longest reads, and the last writer.
+        // For each key, track the most recent reader (with the lengths of its last and longest reads) and the most
+        // recent writer.
         let mut read: Vec<(Id, u32, u32)> = vec![(NONE, 0, 0); store.keys.len()];
         let mut appended: Vec<Id> = vec![NONE; store.keys.len()];
         let mut updaters = Updaters::new(lists);
@@ -224,7 +224,7 @@ impl Inspector<'_> {
         });
     }
 
-    /// Finds a reader's own earlier append among the elements that other transactions appended.
+    /// Reports a read in which one of the reader's own appends appears in the prefix attributed to other transactions.
     fn own_before(&mut self, key: u32, id: Id, nth: usize, length: u32) {
         let own = self.lists.appends_of(key, id);
         if let Some(append) = own.iter().find(|append| append.position < length) {
@@ -257,7 +257,7 @@ impl Inspector<'_> {
         });
     }
 
-    /// Reports two transactions that took effect, read the same list and both appended to it.
+    /// Reports two transactions that both took effect, read the same list, and then appended to it.
     fn lost_update(&mut self, key: u32, first: Id, second: Id) {
         let store = self.store;
         self.findings
@@ -304,7 +304,7 @@ impl Inspector<'_> {
     }
 }
 
-/// For each key and list length, the first transaction that read that length and then appended.
+/// For each key and list length, the first transaction that read a list of that length and then appended to it.
 struct Updaters {
     at: Vec<u32>,
     first: Vec<Id>,
@@ -324,7 +324,7 @@ impl Updaters {
         }
     }
 
-    /// Records that `id` read this length, and returns an earlier transaction that did the same, if any.
+    /// Records that `id` read a list of this length, and returns an earlier transaction that did the same, if any.
     fn other(&mut self, key: u32, length: u32, id: Id) -> Option<Id> {
         let first = &mut self.first[(self.at[key as usize] + length) as usize];
         if *first == NONE {

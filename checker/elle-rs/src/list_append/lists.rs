@@ -14,16 +14,17 @@ pub(super) struct Lists {
     order: Vec<u32>,
     /// The transaction that appended each element, or [`NONE`] if no such transaction took effect.
     writers: Vec<Id>,
-    /// For each key, the length of the prefix of its first branch that agrees with its order.
+    /// For each key, the length of the common prefix of the key's first branch and its inferred order.
     fits: Vec<u32>,
-    /// The same length for the other branches.
+    /// Like `fits`, for the other branches.
     others_fit: FxHashMap<(u32, u32), u32>,
     /// The start of each key's row in `appends`. Each row is sorted by transaction.
     appends_at: Vec<u32>,
     appends: Vec<Append>,
-    /// For each transaction, whether it was acknowledged, or is indeterminate and has an append that was read.
+    /// For each transaction, whether it took effect. This is true if it was acknowledged, or if it is indeterminate and
+    /// one of its appends was read.
     pub took_effect: Vec<bool>,
-    /// The reason why the writers of elements are ambiguous, if they are.
+    /// If the writer of some element is ambiguous, the reason why.
     pub ambiguous: Option<String>,
 }
 
@@ -35,7 +36,7 @@ pub(super) struct Append {
     pub position: u32,
 }
 
-/// The length of a transaction's first read of a key.
+/// The length of the list that a transaction's first read of a key returned.
 pub(super) enum Length {
     Fits(u32),
     /// The read contradicts the order.
@@ -76,7 +77,7 @@ impl Lists {
         self.appends[at as usize]
     }
 
-    /// Returns the appends of one transaction to a key, in the order in which it made them.
+    /// Returns one transaction's appends to a key, in program order.
     pub fn appends_of(&self, key: u32, transaction: Id) -> &[Append] {
         let appends = self.appends(key);
         let from = appends.partition_point(|append| append.transaction < transaction);
@@ -92,7 +93,7 @@ impl Lists {
         Some((position + skip as u32, writers[skip]))
     }
 
-    /// Returns the last writer of a list that took effect.
+    /// Returns the last writer of a list, ignoring transactions that did not take effect.
     pub fn last_writer(&self, key: u32) -> Option<Id> {
         let mut writers = self.writers(key).iter().rev().copied();
         writers.find(|&writer| writer != NONE)
@@ -122,8 +123,8 @@ impl Lists {
         }
     }
 
-    /// Returns the lengths that a transaction read for a key. There is only one, unless its reads contradict each
-    /// other.
+    /// Returns the lengths of the lists that a transaction read from a key. There is only one length, unless the reads
+    /// contradict each other.
     pub fn reads_of(&self, store: &Store, key: u32, id: Id) -> impl Iterator<Item = u32> {
         let steps = store
             .steps_of(id)
@@ -163,8 +164,9 @@ impl Lists {
     }
 }
 
-/// Orders every list and finds the writer of each element. If `own_in_position` is set, a transaction is assumed to read
-/// its own appends at their final positions. Below snapshot isolation, other appends may still come in between.
+/// Orders every list and finds the writer of each element. If `own_in_position` is set, a transaction is assumed to
+/// read its own appends at their final positions. This does not hold below snapshot isolation, where other appends may
+/// still be ordered in between.
 pub(super) fn order(store: &Store, own_in_position: bool, findings: &mut Findings) -> Lists {
     let mut lists = longest(store);
     let extensions = if own_in_position {
@@ -214,8 +216,8 @@ fn longest(store: &Store) -> Lists {
     lists
 }
 
-/// Returns, for each key, the longest run of elements that only their own transaction read, and that follow all
-/// elements that others read.
+/// Returns, for each key, the longest extension of its order. An extension is a run of elements that were read only by
+/// the transaction that appended them, and that follow all elements read by other transactions.
 fn extensions(store: &Store, lists: &Lists) -> FxHashMap<u32, Vec<u32>> {
     let mut best: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
     // For each key, the transaction that appended to it last, and how many appends it made.

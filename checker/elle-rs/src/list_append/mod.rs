@@ -4,10 +4,10 @@
 //! appends (`lists`), which yields the dependencies between transactions (`edges`). A cycle of dependencies is a
 //! named anomaly. Other anomalies are visible in the lists themselves (`inspect`).
 //!
-//! For the serializable levels, the check is complete. If it finds nothing, any order that respects the graph
+//! For the serializable levels, the check is complete. If it finds no anomaly, any order that respects the graph
 //! explains every read, and one such order is returned. The check is also complete for the snapshot isolation levels,
-//! except for keys with several appends that were never read. For these, it first tries to find an order quickly, and
-//! then tries every order within a budget. Every reported anomaly is real.
+//! except for keys with several appends that were never read. For these keys, it first tries a fast heuristic, and then
+//! tries every order within a budget. There are no false positives.
 //!
 //! An indeterminate transaction took effect if one of its appends was read. Otherwise it is ignored.
 
@@ -52,7 +52,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     findings
         .all
         .retain(|finding| level.forbids(&finding.anomaly));
-    // If the level allows an anomaly that is present, the order that is found may not explain every read.
+    // If the history has an anomaly that the level allows, the resulting order may not explain every read.
     let explains = findings.all.len() == found;
     let mut counts = count(store, &lists);
     let result = match &lists.ambiguous {

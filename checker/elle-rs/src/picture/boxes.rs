@@ -10,7 +10,7 @@ use crate::certificate::{Certificate, Hop};
 const LEFT: i32 = 12;
 /// The distance between two boxes.
 const BETWEEN: i32 = 44;
-/// The maximum number of steps per transaction, and of characters per step.
+/// The display limits: steps per transaction, and characters per step.
 const STEPS: usize = 12;
 const LABEL_CHARS_MAX: usize = 72;
 
@@ -54,7 +54,7 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
                 _ => shows.key.into_iter().collect(),
             };
             for (nth, index) in shows.ops.iter().enumerate() {
-                // One operation may have two roles.
+                // The same operation may appear twice, in different roles.
                 if shows.ops[..nth].contains(index) {
                     continue;
                 }
@@ -189,7 +189,7 @@ fn ink(hop: &Hop) -> &'static str {
     }
 }
 
-/// The names of the numbers that represent non-numeric keys and values.
+/// The original names of non-numeric keys and values, keyed by the numbers that represent them.
 type Names = BTreeMap<i64, String>;
 
 /// Formats a number, using its name if it has one. Old certificates have no names.

@@ -202,7 +202,7 @@ impl Columns {
     }
 }
 
-/// The rows of each process. A process needs more than one only if it has operations after an indeterminate one.
+/// The rows of each process. A process needs more than one row only if it continues after an indeterminate operation.
 #[derive(Default)]
 struct Rows {
     of: BTreeMap<u64, (i64, usize)>,
@@ -309,8 +309,8 @@ fn why(proof: &Proof) -> Vec<String> {
     explanation.iter().map(|&line| line.to_owned()).collect()
 }
 
-/// Returns the color of an operation, which marks it as part of one of two conflicting blocks or as the operation
-/// with the impossible result.
+/// Returns the color of an operation. The color identifies which of two conflicting blocks the operation belongs to, or
+/// marks it as the operation with the impossible result.
 fn colour(proof: Option<&Proof>, position: u64) -> &'static str {
     let Some(proof) = proof else { return PLAIN };
     let at = proof.ops.iter().position(|&op| op == Some(position));

@@ -1,9 +1,9 @@
 //! Draws counterexamples as SVG diagrams without scripts. A diagram shows only the operations that a certificate
 //! names, as they appear in the history.
 //!
-//! For linearizability, it has one lane per process, with a bar from each operation's invocation to its completion.
-//! For a cycle, it has a column of transactions with the reason for each edge. For other anomalies, it has the
-//! operations that demonstrate them.
+//! For linearizability, the diagram has one lane per process, with a bar from each operation's invocation to its
+//! completion. For a cycle, it has a column of transactions with the reason for each edge. For any other anomaly, it
+//! shows the operations that demonstrate the anomaly.
 
 mod boxes;
 mod lanes;

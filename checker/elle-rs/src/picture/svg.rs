@@ -1,5 +1,5 @@
-//! A minimal SVG writer for the diagrams. Every text has an explicit width, so that the layout is the same in any
-//! font, and the canvas grows with its content.
+//! A minimal SVG writer for the diagrams. Every text element has an explicit width, so that the layout is the same in
+//! any font. The canvas grows with its content.
 
 use std::fmt::Write;
 

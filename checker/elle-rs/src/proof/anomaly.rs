@@ -1,5 +1,4 @@
-//! Finds the operations and values that demonstrate an anomaly other than a cycle, given the transactions that the
-//! finding names.
+//! Finds the operations and values that demonstrate a non-cycle anomaly, given the transactions listed in the finding.
 
 use crate::Finding;
 use crate::certificate::Shows;
@@ -11,7 +10,7 @@ use crate::txn::store::{Id, SpecialRead, StepKind};
 /// The maximum number of unordered transactions in a certificate. The verifier tries all of their orders.
 const FEW: usize = 12;
 
-/// Returns the evidence for a finding, or `None` if the transactions that it names don't demonstrate the anomaly.
+/// Returns the evidence for a finding, or `None` if the transactions listed in it don't demonstrate the anomaly.
 pub(super) fn shows(store: &Store, finding: &Finding) -> Option<Shows> {
     let ids: Option<Vec<Id>> = finding
         .ops
@@ -108,8 +107,8 @@ fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Ve
     }
 }
 
-/// Returns the reads without any trailing elements of their own transaction. The verifier also ignores duplicates of
-/// these.
+/// Returns the reads with the transaction's own trailing appends removed. The verifier also ignores duplicates of those
+/// appends.
 fn foreign_prefixes(part: &Part) -> impl Iterator<Item = &[i64]> {
     part.others.iter().map(|list| {
         let last = list.iter().rposition(|value| !part.writes.contains(value));
@@ -128,7 +127,7 @@ fn own_order(
     Some(pair.to_vec())
 }
 
-/// Finds a list with a value of `first` before one of `second`.
+/// Finds a read of a list in which a value from `first` precedes a value from `second`.
 fn was_read(store: &Store, key: u32, first: &[i64], second: &[i64]) -> Option<Vec<i64>> {
     let reads = store.ids().flat_map(|id| Part::of(store, id, key).all);
     reads.into_iter().find_map(|list| {
@@ -141,9 +140,9 @@ fn was_read(store: &Store, key: u32, first: &[i64], second: &[i64]) -> Option<Ve
 /// The reads and writes of a transaction on one key.
 struct Part {
     writes: Vec<i64>,
-    /// The values written by other transactions that it read, in its first read and in any contradicting reads.
+    /// The values that this transaction read from other transactions, in its first read and in any contradicting reads.
     others: Vec<Vec<i64>>,
-    /// The results of all its reads. For a register, a result holds the value, if there was one.
+    /// The results of all of the transaction's reads. For a register, each result holds at most one value.
     all: Vec<Vec<i64>>,
 }
 

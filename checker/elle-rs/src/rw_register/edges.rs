@@ -18,7 +18,7 @@ use crate::txn::store::{Id, NONE, Step, StepKind, Store};
 pub(super) struct Deduce {
     pub writes_follow_reads: bool,
     pub atomic_visibility: bool,
-    /// Whether the greater of two values is the later version, as with counters.
+    /// Whether a greater value is always a later version, as with counters.
     pub growing: bool,
     /// Process order, real-time order, or neither.
     pub order: Kinds,
@@ -50,9 +50,9 @@ impl<'a> RegisterEdges<'a> {
     }
 }
 
-/// Infers version order from atomic visibility. A transaction that reads one write of X observes all of X. If it read
-/// a different version of another key that X wrote, that version is later than X's, and so is its own write to that
-/// key.
+/// Infers version order from atomic visibility. A transaction that reads one write of transaction X observes all of X's
+/// writes. If it read a different version of another key that X wrote, that version is later than X's version. So is
+/// the reader's own write to that key.
 fn visible(store: &Store, versions: &Versions) -> Vec<(u32, u32, u32)> {
     let mut pairs = Vec::new();
     let mut cursors = versions.touches.starts();

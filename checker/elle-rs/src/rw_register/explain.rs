@@ -57,8 +57,8 @@ impl Explanation<'_> {
 
     fn written_after(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let versions = self.edges.versions;
-        // An intermediate write may have been read and then overwritten, or observed after another transaction's
-        // write.
+        // Consider intermediate writes too. One may have been read and then overwritten, or observed after another
+        // transaction's write.
         let row = versions.touches.row(key);
         let of = |id: u32| {
             let writes = move |touch: &&Touch| touch.is_write && touch.transaction == id;

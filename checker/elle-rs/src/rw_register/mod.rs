@@ -1,11 +1,11 @@
 //! Checks the isolation of transactions that read and write registers, using Elle's cycle analysis.
 //!
-//! Values are unique per key, so the write that a read observed is known. The version order, however, is only
+//! Values are unique per key, so each read identifies the write that it observed. The version order, however, is only
 //! partially known (`edges`, `zones`). For levels that require an order of transactions, or of starts and commits,
 //! `valid` means that such an order was found and explains every read (`txn::schedule`). A cycle is always a real
 //! anomaly. If neither an order nor a cycle is found, every order is tried within a budget, because the problem is
 //! NP-hard with blind writes (Biswas and Enea 2019). If each transaction reads what it overwrites, only indeterminate
-//! transactions leave the order open.
+//! transactions can leave the order undetermined.
 //!
 //! An indeterminate transaction took effect if one of its writes was read. Otherwise it is ignored.
 
@@ -32,8 +32,8 @@ pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET, false)
 }
 
-/// Like [`check_store`], but with a step budget for the exhaustive search. If `growing` is set, the greater of two
-/// values is the later version.
+/// Like [`check_store`], but with a step budget for the exhaustive search. If `growing` is set, a greater value is
+/// always a later version.
 pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bool) -> Outcome {
     let store = &*store.at_level(level);
     let deduce = |level: Level| Deduce {
@@ -47,7 +47,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     findings
         .all
         .retain(|finding| level.forbids(&finding.anomaly));
-    // If the level allows an anomaly that is present, the order that is found may not explain every read.
+    // If the history has an anomaly that the level allows, the resulting order may not explain every read.
     let explains = findings.all.len() == found;
     let mut counts = count(store, &versions);
     let result = match &versions.ambiguous {
@@ -70,7 +70,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
                 if !one_order {
                     return sort(view);
                 }
-                // The stronger levels did not hold, so this one may be violated too. Check for cycles first.
+                // No order was found for the stronger levels, so this level may be violated too. Check for cycles
+                // first.
                 if !stronger.is_empty() {
                     sort(view)?;
                 }
@@ -137,7 +138,8 @@ fn valid(level: Level, counts: Counts, proof: Proof) -> Outcome {
     }
 }
 
-/// Returns the inference rules for a level. A rule may be used only if breaking it violates the level.
+/// Returns the inference rules for a level. A rule may be used only if every history that breaks the rule also violates
+/// the level.
 fn deduce(level: Level) -> Deduce {
     let one_order = level.cycles().contains(&CycleKind::GNonadjacent);
     let order = level.orders().last().map_or(Kinds::NONE, |&order| order);

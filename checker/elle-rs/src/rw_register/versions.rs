@@ -10,7 +10,7 @@ use crate::txn::schedule::Use;
 use crate::txn::store::{Id, NONE, SpecialRead, StepKind, Store};
 use crate::txn::table::Table;
 
-/// The version of a value that was written by a failed transaction, or by no transaction.
+/// The version assigned to a value that was never written, or was written only by a failed transaction.
 pub(super) const UNKNOWN: u32 = u32::MAX - 1;
 pub(super) use crate::txn::schedule::INITIAL;
 
@@ -19,19 +19,20 @@ pub(super) use crate::txn::schedule::INITIAL;
 pub(crate) struct Touch {
     pub transaction: Id,
     pub value: u32,
-    /// The position of this write or, for a read, of the write that it observed.
+    /// For a write, its own position. For a read, the position of the write that it observed.
     pub version: u32,
     pub is_write: bool,
-    /// Whether this is the transaction's last write to the key, which is the only one that others may read.
+    /// Whether this is the transaction's last write to the key, which is the only one that other transactions may read.
     pub is_last: bool,
 }
 
 pub(crate) struct Versions {
     /// The accesses to each key, in transaction order.
     pub touches: Rows<Touch>,
-    /// For each transaction, whether it was acknowledged, or is indeterminate and has a write that was read.
+    /// For each transaction, whether it took effect. This is true if it was acknowledged, or if it is indeterminate and
+    /// one of its writes was read.
     pub took_effect: Vec<bool>,
-    /// The reason why the writers of values are ambiguous, if they are.
+    /// If the writer of some value is ambiguous, the reason why.
     pub ambiguous: Option<String>,
     /// The number of writes that took effect, and how many of them were never read.
     pub writes: u64,
@@ -379,8 +380,8 @@ fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Optio
     None
 }
 
-/// Reports a read that contradicts its own transaction. One finding is enough, because a store with this bug shows it
-/// constantly.
+/// Reports a read that contradicts its own transaction. One finding is enough, because a store with this bug triggers
+/// it constantly.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     let steps = store.ids().flat_map(|id| store.steps_of(id));
     let Some(step) = (!store.special_reads.is_empty())

@@ -1,8 +1,8 @@
 //! Infers the version order of a register from real time (Gibbons and Korach 1997).
 //!
-//! A version existed no later than when the first transaction that wrote or read it completed. It had not been
-//! replaced yet when the last such transaction started. Version `a` therefore precedes version `b` if the earliest
-//! completion of `a` is before the latest start of `b`. A chain of helper nodes, one per version and sorted by
+//! Consider the transactions that wrote or read a version. The version existed by the time the first of them completed,
+//! and had not been replaced yet when the last of them started. Version `a` therefore precedes version `b` if the
+//! earliest completion of `a` is before the latest start of `b`. A chain of helper nodes, one per version and sorted by
 //! completion, orders the transactions that wrote or read `a` before the writer of `b`.
 
 use rustc_hash::FxHashMap;
@@ -25,7 +25,7 @@ struct Zone {
 #[derive(Default)]
 pub(super) struct Zones {
     zones: Vec<Zone>,
-    /// The zone of each touch in the row.
+    /// The zone of each access in the row.
     of: Vec<u32>,
     by_start: Vec<u32>,
 }
@@ -152,8 +152,7 @@ impl Zones {
             let before =
                 self.zones
                     .partition_point(|other| other.end < zone.latest_start) as u32;
-            // Use the chain only up to the version itself. The versions after it overlap with it, and get direct
-            // edges.
+            // Use the chain only up to this version. The versions after it overlap with it, so they get direct edges.
             if let Some(last) = before.min(at).checked_sub(1) {
                 for &(first, kind) in lanes {
                     give(first + last, zone.writer, kind);
@@ -173,9 +172,9 @@ impl Zones {
         linked * lanes.len() as u32
     }
 
-    /// Emits the edges of a transaction that read one version and wrote another. It precedes the writers of later
-    /// versions but must not precede itself, so it enters the chain only after its own version. The versions in
-    /// between overlap with its own, so there are few of them unless updates were lost.
+    /// Emits the edges of a transaction that read one version and wrote another. The transaction precedes the writers
+    /// of later versions but must not precede itself, so it enters the chain only after the version that it wrote. The
+    /// versions in between overlap with that version, so there are few of them unless updates were lost.
     fn of_update(
         &self,
         (id, read, written): (Id, u32, u32),

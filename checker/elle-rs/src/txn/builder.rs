@@ -50,7 +50,7 @@ struct Micro {
 
 struct Open {
     transaction: u32,
-    /// The steps of the invocation. Empty if only the completion has them.
+    /// The steps of the invocation. Empty if only the completion lists the steps.
     asked: Vec<Micro>,
     unsaid: bool,
 }
@@ -80,7 +80,7 @@ pub struct Builder {
     touched: Vec<KeyState>,
     touched_count: usize,
     completed_since: bool,
-    /// Whether the steps of the current event are missing, so that it may contain unknown writes.
+    /// Whether the steps of the current event are missing, in which case the transaction may have made unknown writes.
     unsaid: bool,
     /// Whether the history has invocations.
     invoked: bool,
@@ -162,7 +162,8 @@ impl Builder {
         let mut store = self.store;
         store.completions_only = self.alone.is_some();
         if store.completions_only && store.processes.len() == 1 {
-            // A single process means that the clients are unknown, so give each transaction its own process.
+            // If the history has only one process, the real clients are unknown, so give each transaction its own
+            // process.
             store.processes = vec![store.processes[0]; store.len()];
             store.process = store.ids().collect();
         }
@@ -458,10 +459,10 @@ impl Builder {
         )
     }
 
-    /// Finds the branch that a list is a prefix or an extension of, or adds a new branch.
+    /// Finds the branch that is a prefix or an extension of the given list, or adds a new branch.
     fn place(&mut self, key: u32, from: u32, length: usize) -> Result<(u32, u32), Malformed> {
-        /// The maximum number of branches that a list is compared with. If a store has more contradictions than this,
-        /// each further one becomes a separate branch.
+        /// The maximum number of branches that a list is compared with. Beyond this limit, each contradicting list
+        /// becomes a separate branch.
         const COMPARED: u32 = 4;
         let from = from as usize;
         let others = self.store.branches.get(&key).map_or(0, Vec::len) as u32;

@@ -6,7 +6,7 @@ use crate::Finding;
 use crate::graph::{Cycle, Hop, Kinds};
 use crate::history::words::counted;
 
-/// The maximum number of transactions described. For a longer cycle, the rest are only counted.
+/// The maximum number of transactions to describe. In a longer cycle, the remaining transactions are only counted.
 const SHOWN: usize = 8;
 
 /// The key and values that order two transactions.
@@ -58,7 +58,7 @@ pub(crate) trait Explain {
             .iter()
             .filter_map(|hop| self.evidence(hop))
             .map(|evidence| evidence.key);
-        // The finding has a key only if all edges involve the same one.
+        // The finding has a key only if all edges involve the same key.
         let key = keys.next().filter(|first| keys.all(|key| key == *first));
         let ids: Vec<Id> = hops.iter().map(|hop| hop.from).collect();
         store.finding(&cycle.name(), key, &ids, descriptions.join("; "))

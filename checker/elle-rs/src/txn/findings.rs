@@ -22,7 +22,8 @@ impl Store {
         numbers.iter().map(value).collect()
     }
 
-    /// Returns the list that a step read, which is the elements from other transactions followed by its own.
+    /// Returns the list that a step read: the elements from other transactions, followed by the transaction's own
+    /// appends.
     pub(crate) fn list_read(&self, id: Id, nth: usize) -> Option<Vec<i64>> {
         let steps = self.steps_of(id);
         let step = steps.get(nth)?;
@@ -171,13 +172,13 @@ impl Store {
     }
 }
 
-/// Collects findings, keeping the first of each anomaly per key and a limited number per anomaly.
+/// Collects findings. Keeps only the first finding per anomaly and key, and limits the total number per anomaly.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub all: Vec<Finding>,
 }
 
-/// The maximum number of findings per anomaly, because a store with a bug may show it constantly.
+/// The maximum number of findings per anomaly. A buggy store may trigger the same anomaly constantly.
 const ONE_ANOMALY_MAX: usize = 16;
 
 impl Findings {

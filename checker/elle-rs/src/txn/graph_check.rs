@@ -1,4 +1,4 @@
-//! Checks an isolation level using the dependency graph, by finding either an order that respects it or cycles.
+//! Checks an isolation level by finding either an order that respects the dependency graph or cycles in the graph.
 
 use super::explain::Explain;
 use super::findings::Findings;
@@ -13,15 +13,15 @@ pub(crate) struct CheckResult {
     pub proof: Proof,
 }
 
-/// Returns the orders that a level respects in addition to data dependencies.
+/// Returns the orderings (process or real-time) that a level respects in addition to data dependencies.
 pub(crate) fn orders(level: Level) -> Kinds {
     let orders = level.orders().iter();
     orders.fold(Kinds::NONE, |all, &order| all.with(order))
 }
 
 /// Checks the graph of the transactions that took effect. `findings` holds the forbidden anomalies that were found
-/// without the graph. `order` searches for an order of the states that explains every read. If that search `may_miss`
-/// an order and finds none, [`conclude`] decides.
+/// without the graph. `order` searches for an order of the states that explains every read. If that search is
+/// incomplete (`may_miss`) and finds no order, the decision is left to [`conclude`].
 pub(crate) fn check_graph(
     explanation: &impl Explain,
     graph: &Graph<'_>,
@@ -96,9 +96,9 @@ pub(crate) fn ambiguous(findings: Findings, reason: &str) -> CheckResult {
     }
 }
 
-/// Returns the outcome for the level, running an exhaustive search if the graph was inconclusive. `doubt` is the
-/// reason why it was. For a level that requires a total order, the proof is kept only if that order `explains` every
-/// read.
+/// Returns the outcome for the level, running an exhaustive search if the graph check was inconclusive. `doubt` is the
+/// reason why it was inconclusive. For a level that requires a total order, the proof is kept only if `explains` is
+/// set, meaning that the order explains every read.
 pub(crate) fn conclude(
     result: CheckResult,
     check: &LevelCheck<'_>,
@@ -146,8 +146,9 @@ fn decide(check: &LevelCheck<'_>, doubt: Option<&str>, budget: u64) -> CheckResu
     CheckResult { decision, proof }
 }
 
-/// Builds a proof from the transactions in the order of their states. For levels that require no total order of
-/// transactions or of starts and commits, this order determines the version order but does not explain the reads.
+/// Builds a proof that lists the transactions in the order of their states. If the level does not require a total order
+/// (of transactions, or of starts and commits), the listed order determines the version order but does not explain the
+/// reads.
 pub(crate) fn proof(store: &Store, view: View<'_>, order: &[u32], took_effect: &[bool]) -> Proof {
     let index = |node: u32| u64::from(store.invoke[node as usize]);
     let counts = |&state: &u32| {

@@ -1,5 +1,5 @@
-//! Handles reads that contradict their own transaction. At levels that allow them, they are treated as reads of other
-//! transactions' writes.
+//! Handles reads that contradict their own transaction. If the level allows such reads, they are treated as reads of
+//! other transactions' writes.
 
 use std::borrow::Cow;
 
@@ -25,7 +25,7 @@ impl Store {
         }
     }
 
-    /// Returns the transactions as seen by a level. If the level allows contradicting reads, they are included.
+    /// Returns the store to check at the given level. It includes contradicting reads if the level allows them.
     pub(crate) fn at_level(&self, level: Level) -> Cow<'_, Store> {
         if self.contradicts() && !level.forbids("internal") {
             Cow::Owned(self.with_every_read())

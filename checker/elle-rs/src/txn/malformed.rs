@@ -1,6 +1,6 @@
 //! The error for events that cannot be paired into transactions.
 
-/// An error in the structure of a history that prevents its events from being paired into transactions.
+/// A structural error that prevents the events of a history from being paired into transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A completion by a process without an open transaction.

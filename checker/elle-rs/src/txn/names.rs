@@ -5,11 +5,11 @@ use rustc_hash::FxHashMap;
 
 use crate::history::stream::{Shape, Symbols, Token, Value};
 
-/// Names are numbered from `i64::MIN` up to this limit. An integer in the history that is below the limit is numbered
-/// like a name, so that it cannot collide with one.
+/// Names are numbered from `i64::MIN` up to this limit. Integers below the limit are renumbered as if they were names,
+/// so that they cannot collide with real names.
 const END: i64 = i64::MIN + (1 << 32);
 
-/// The decimal prefix that the numbers of all names share.
+/// The decimal prefix shared by all numbers assigned to names.
 const PREFIX: &str = "-922337";
 
 #[derive(Clone, Default)]
@@ -61,7 +61,7 @@ impl Names {
         self.written.get(nth).map(String::as_str)
     }
 
-    /// Replaces the numbers of names in a text with the names.
+    /// Replaces each assigned number in a text with the name that it represents.
     pub fn restored(&self, text: String) -> String {
         if self.written.is_empty() || !text.contains(PREFIX) {
             return text;

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-/// Numbers from this one up encode an index into `large`.
+/// Numbers at or above this threshold encode an index into `large`.
 const LARGE: u32 = 1 << 31;
 
 /// The value of a register before the first write.

@@ -61,7 +61,7 @@ pub fn read_from(reader: Reader, lists: bool) -> Result<Transactions, Transactio
     feed(reader, lists, false)
 }
 
-/// Reads transactions on counters, which are either register steps or maps of the values read.
+/// Reads transactions on counters. Each transaction is either a list of register steps or a map of the values read.
 pub(crate) fn read_counters(reader: Reader) -> Result<Transactions, TransactionsError> {
     feed(reader, false, true)
 }
@@ -115,21 +115,21 @@ fn feed(mut reader: Reader, lists: bool, maps: bool) -> Result<Transactions, Tra
 struct Feeder {
     builder: Builder,
     lists: bool,
-    /// Whether responses may be maps of values, and whether they are.
+    /// Whether responses are allowed to be maps of values (`maps`), and whether they actually are (`seen_only`).
     maps: bool,
     seen_only: Option<bool>,
     names: Names,
     /// The numbers of skipped completions and of skipped invocations.
     others: [u64; 2],
     first_line: Option<u64>,
-    /// Whether findings refer to lines, which they do if the first event has no time.
+    /// Whether findings refer to line numbers. They do if the first event has no time.
     lines: Option<bool>,
     /// The lines of the latest completion and of the latest invocation.
     latest_lines: [u64; 2],
-    /// Whether two invocations or two completions share a line, in which case lines cannot identify them.
+    /// Whether two invocations or two completions share a line. If they do, line numbers cannot identify transactions.
     is_line_shared: bool,
     latest_time: u64,
-    /// A buffer for the key of a step with its object.
+    /// A buffer for the `[object key]` pair of a step.
     pair: Vec<Token>,
     /// Whether a process invoked a transaction while another was open, or completed one that it never invoked.
     is_out_of_turn: bool,
@@ -137,7 +137,8 @@ struct Feeder {
 
 impl Feeder {
     fn moments(&self) -> TimeUnit {
-        // No real history fits in one millisecond, so a clock that stays below this must use a different unit.
+        // No real history fits in one millisecond, so if all times are below this limit, they must be in a unit other
+        // than nanoseconds.
         const SHORT_NS: u64 = 1_000_000;
         match self.lines {
             Some(true) if self.is_line_shared => TimeUnit::Entries,
@@ -323,8 +324,8 @@ pub(crate) fn with_fields(error: TransactionsError, reader: &Reader) -> Transact
     }
 }
 
-/// Adds the line and the client name to an error, if the history has them. An error that is not about the current
-/// entry is about the first entry.
+/// Adds the line number and the client name to an error, if the history has them. An error refers either to the current
+/// entry or to the first entry.
 fn at_line(error: Malformed, entry: &Entry<'_>, first_line: u64) -> TransactionsError {
     let (index, process) = match error {
         Malformed::NotInvoked { index, process }

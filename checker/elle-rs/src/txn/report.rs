@@ -79,8 +79,8 @@ pub struct Because {
     pub kind: &'static str,
     /// The key, if the edge is a data dependency.
     pub key: Option<i64>,
-    /// The value that the first transaction wrote (`ww`, `wr`) or last read (`rw`). `None` if it read the initial
-    /// state.
+    /// The value that the first transaction wrote (`ww`, `wr`) or last read (`rw`). `None` if the transaction read the
+    /// initial state.
     pub value: Option<i64>,
     /// The value that the second transaction wrote (`ww`, `rw`).
     pub next: Option<i64>,

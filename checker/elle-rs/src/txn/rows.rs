@@ -16,7 +16,7 @@ impl<T: Copy> Rows<T> {
             at[key] += at[key - 1];
         }
         let mut rows = vec![filler; at.last().copied().unwrap_or(0) as usize];
-        // Filling a row moves its start to its end.
+        // Filling a row advances its start offset until it equals the row's end offset.
         for (key, item) in items {
             let slot = &mut at[key as usize + 1];
             rows[*slot as usize] = item;

@@ -1,7 +1,7 @@
 //! Stores all transactions of a history as columns of numbers.
 //!
 //! For each key, the store keeps the longest list that was read, and represents each read as a prefix length. The few
-//! reads that contradict this list are stored as another *branch*, or in full.
+//! reads that contradict this list are either stored as an alternative list (a *branch*) or stored in full.
 
 use rustc_hash::FxHashMap;
 
@@ -100,8 +100,8 @@ pub(crate) enum TimeUnit {
 /// The transactions of a history.
 #[derive(Clone, Default)]
 pub struct Store {
-    // Indexed by transaction. These are the indexes of its events, and `complete` is [`NONE`] unless it was
-    // acknowledged.
+    // Indexed by transaction. `invoke` and `complete` hold the indexes of its events. `complete` is [`NONE`] unless the
+    // transaction was acknowledged.
     pub(crate) invoke: Vec<u32>,
     pub(crate) complete: Vec<u32>,
     /// Real time in ticks. The clock advances at each invocation that follows a completion, so `a` completed before
@@ -127,7 +127,7 @@ pub struct Store {
     /// Whether the keys hold lists rather than registers.
     pub(crate) are_lists: bool,
     pub(crate) processes: Vec<i64>,
-    /// The names of processes that have one.
+    /// The names of the named processes.
     pub(crate) clients: FxHashMap<i64, String>,
     pub(crate) numbers: Numbers,
     /// The original names of the numbered keys and values.

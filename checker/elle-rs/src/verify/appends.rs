@@ -1,8 +1,8 @@
 //! Converts appends to register updates, using the prefixes of the strings that were read.
 //!
-//! If several operations put or append the same fragment, it is unknown which of them wrote a given occurrence. But
-//! if the occurrence follows a string that existed only once, exactly one of them wrote it. A synthetic operation
-//! with unknown times represents that write.
+//! If several operations put or append the same fragment, it is unknown which of them wrote a given occurrence. But if
+//! the occurrence follows a string that existed only once, exactly one operation wrote that occurrence. A synthetic
+//! operation with unknown times represents this write.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -66,7 +66,7 @@ pub(super) fn as_updates(
     }
     // The reads are sorted. If two disagree about what precedes a fragment, the first one wins.
     for (full_text, seen) in reads {
-        // A string with a suffix that no operation wrote keeps its own number, which has no writer.
+        // If no operation wrote the rest of the string, the string keeps its own number, which has no writer.
         let (mut rest, mut now) = (full_text, TextId::Once(NIL));
         while !rest.is_empty() {
             let is_put = |id: &usize| matches!(operations[*id].did, Effect::Write(_));
@@ -83,7 +83,8 @@ pub(super) fn as_updates(
             };
             now = match (&ids[..], now) {
                 (&[id], _) => {
-                    // Any observed prefix of the fragment is a valid constraint, so one is enough.
+                    // Any string that a read shows before the fragment is a valid constraint, so recording one is
+                    // enough.
                     following.entry(id).or_insert(now);
                     TextId::Once(number(id))
                 }

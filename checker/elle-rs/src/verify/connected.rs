@@ -1,5 +1,5 @@
-//! Splits registers into groups that share no transaction. Orders of the groups combine into an order of the entire
-//! history.
+//! Splits registers into groups such that no transaction spans two groups. Orders of the groups can be combined into an
+//! order of the entire history.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use rustc_hash::FxHashMap;
 
 use super::operation::{Effect, NIL, Number, Operation};
 
-/// Returns the operations of each group, keyed by its first register. Returns `None` if there is only one group, or
-/// if a transaction uses no register or one named `nil`.
+/// Returns the operations of each group, keyed by the group's first register. Returns `None` if there is only one
+/// group, or if some transaction uses either no register at all or a register named `nil`.
 pub(super) fn split(operations: &[Operation]) -> Option<FxHashMap<Number, Vec<usize>>> {
     // The adjacency lists of registers that share a transaction. The groups are the connected components.
     let mut same: BTreeMap<Number, Vec<Number>> = BTreeMap::new();

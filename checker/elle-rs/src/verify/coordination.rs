@@ -132,7 +132,7 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
     }
 }
 
-/// Searches all orders of the operations up to the response to `culprit`, and succeeds if none is valid.
+/// Searches all orders of the operations until `culprit` completes, and succeeds if no order is valid.
 fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Result<String, String> {
     let end = operations
         .iter()

@@ -133,7 +133,8 @@ impl<'a> Set<'a> {
         Ok(size < surely.count() || size > perhaps.count())
     }
 
-    /// Returns whether more elements were added between two operations than their sizes differ by.
+    /// Returns whether the number of elements added between two operations exceeds the difference between the sizes
+    /// that they report.
     fn are_sizes_apart(&self, first: usize, then: usize) -> Result<bool, String> {
         let ((less, not_yet), (more, seen)) = (self.size(first)?, self.size(then)?);
         let (first, then) = (&self.operations[first], &self.operations[then]);
@@ -152,7 +153,8 @@ impl<'a> Set<'a> {
         Ok((between > 0 || before(first, then)) && less.saturating_add(between) > more)
     }
 
-    /// Returns whether the responses prove that `first` took effect, and did so before `then` if `then` took effect.
+    /// Returns whether the responses prove that `first` took effect, and that it preceded `then` if `then` also took
+    /// effect.
     fn must_precede(&self, first: usize, then: usize) -> Result<bool, String> {
         Ok(
             match (&self.operations[first].did, &self.operations[then].did) {
@@ -213,7 +215,8 @@ pub(super) fn counter(
         ("replaced-twice", &[one, other]) => {
             let all_have_sign = |up: i128| adds().all(|add| counted(add).0.signum() == up);
             let both_add = [one, other].iter().all(|&id| is_add(&&operations[id]));
-            // A monotonic counter has each value only once, so two additions can't have started from the same value.
+            // A monotonic counter never holds the same value twice, so two additions can't have started from the same
+            // value.
             Ok(both_add
                 && (all_have_sign(1) || all_have_sign(-1))
                 && before_after(one)?.0 == before_after(other)?.0)

@@ -42,7 +42,8 @@ impl History {
     }
 }
 
-/// The interpretations of the values that fit the history so far, and the reason why the last one was ruled out.
+/// The interpretations of the values that fit the history so far, and the reason why the most recently rejected one was
+/// ruled out.
 struct Interpretations {
     open: Vec<(Interpretation, History)>,
     reason: String,
@@ -63,8 +64,8 @@ impl Interpretations {
         });
     }
 
-    /// Decides whether values are versioned. If any response has a version, all values have one. Otherwise, `nil` is
-    /// part of the value.
+    /// Decides whether values are versioned. If any response has a version, all values have one. Otherwise, a leading
+    /// `nil` is part of the value rather than a missing version.
     fn settle(&mut self) {
         let has_versions = self.open.iter().any(|(_, history)| history.has_versions);
         let plain = self.open.iter().any(|(way, _)| !way.versions);
@@ -240,7 +241,8 @@ impl History {
         }
     }
 
-    /// Splits each dequeue of a list into consecutive dequeues of its elements, unless lists were enqueued.
+    /// Splits each dequeue that returned a list into one dequeue per element, unless the enqueued values are themselves
+    /// lists.
     fn split_batches(&mut self) {
         let values = &mut self.values;
         let list = |values: &Numbers, number: Number| {
@@ -545,8 +547,8 @@ impl History {
 
 type Steps = Vec<(bool, Number, Number)>;
 
-/// Returns the steps of a transaction. The inner `None` means that it wrote nothing and its reads are unknown. The
-/// keys belong to the object named by `field` or by the value that precedes the steps.
+/// Returns the steps of a transaction. The inner `None` means that the transaction wrote nothing and its reads are
+/// unknown. The keys belong to the object that is identified by `field`, or by the value that precedes the steps.
 fn transaction(
     values: &mut Numbers,
     field: Option<Value<'_>>,

@@ -1,7 +1,7 @@
 //! Determines which object an operation uses, independently of the checkers.
 //!
-//! A history has a key field, or wraps every value as `[key value]`, or has no keys. To distinguish the last two
-//! cases, the verifier tries both and drops the one that contradicts an operation.
+//! A history either has a key field, wraps every value as `[key value]`, or has no keys. To distinguish the last two
+//! cases, the verifier tries both interpretations and drops the one that contradicts an operation.
 
 use crate::history::stream::{Shape, Symbol, Token, Value, known};
 
@@ -171,7 +171,7 @@ fn split_key<'a>(
             (Some(known::CAS), Some([first, second])) => {
                 second.pair().is_some() && first.pair().is_none() && !first.is_nil()
             }
-            // The response repeats the key of the request and replaces its second half.
+            // The response is a pair that repeats the request's key and replaces the second element with a boolean.
             (Some(known::ADD | known::REMOVE | known::CONTAINS), Some([first, second])) => {
                 let returned = output.and_then(Value::pair);
                 returned.is_some_and(|[same, result]| {

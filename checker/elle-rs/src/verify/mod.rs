@@ -131,7 +131,7 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
     if keys.len() != certified {
         return Err("a key appears twice in the certificate".to_owned());
     }
-    // A part without acknowledged operations needs no witness.
+    // A part without acknowledged operations doesn't need a witness.
     let needed = history
         .parts()
         .filter(|operations| operations.iter().any(|op| op.ok));

@@ -41,7 +41,7 @@ pub(super) fn refute(
         "mutex" => return Err(unknown(pattern)),
         _ => {
             let resolved = match (pattern, &ids[..]) {
-                // One drain may have taken a value twice.
+                // The two dequeues may belong to the same drain.
                 ("taken-twice", &[Some(first), Some(second)]) => vec![first, second],
                 _ => named(&ids)?,
             };
@@ -203,8 +203,8 @@ impl<'a> Queue<'a> {
         Ok(one_is_taken_later || unseen < stayed.len())
     }
 
-    /// Checks that whenever the culprit could take effect, one of the values in `there` is in the queue and makes its
-    /// result impossible.
+    /// Checks that at every time at which the culprit could take effect, one of the values in `there` is in the queue
+    /// and makes the culprit's result impossible.
     fn never_free(
         &self,
         culprit: usize,
@@ -261,7 +261,7 @@ impl<'a> Queue<'a> {
         Ok(true)
     }
 
-    /// Ranks the enqueues of values without a known dequeue by completion time.
+    /// Takes the enqueues whose values have no known dequeue, and ranks them by completion time.
     fn ranks(&self) -> Result<FxHashMap<usize, usize>, String> {
         let mut left = Vec::new();
         for (value, puts) in &self.puts {
@@ -283,9 +283,9 @@ impl<'a> Queue<'a> {
 
     /// Returns the time until which a value is definitely in the queue.
     ///
-    /// A value without a known dequeue may have been taken by an indeterminate one. In a priority queue, any of them
-    /// may have taken it. Otherwise, the nth such value is assigned to the nth indeterminate dequeue, because any
-    /// other assignment keeps values in the queue for longer.
+    /// A value without a known dequeue may have been taken by an indeterminate dequeue. In a priority queue, any
+    /// indeterminate dequeue may have taken it. In other queues, the nth such value is assigned to the nth
+    /// indeterminate dequeue, because any other assignment keeps values in the queue for longer.
     fn until(&self, value: Number, put: usize, ranks: &FxHashMap<usize, usize>) -> u64 {
         let takes = self.takes.get(&value).into_iter().flatten();
         if let Some(&first) = takes.min_by_key(|&&id| self.operations[id].invoked) {

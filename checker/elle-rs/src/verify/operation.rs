@@ -34,7 +34,7 @@ pub(super) enum Effect {
     DequeueUnseen,
     /// Added to a counter.
     Plus(i64),
-    /// Added the first number to a counter, which resulted in the second.
+    /// Added the first number to a counter. The second number is the resulting value.
     PlusTo(i64, i64),
     Count(i64),
 }

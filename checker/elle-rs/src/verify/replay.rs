@@ -22,7 +22,7 @@ pub(super) enum Object {
     Fifo(VecDeque<Number>),
     /// The number of copies of each value.
     Bag(BTreeMap<Number, usize>),
-    /// The number of copies of each number.
+    /// A priority queue, as the count of each number that it contains.
     Greatest(BTreeMap<i64, usize>),
 }
 
@@ -234,8 +234,8 @@ pub(super) fn step(object: &mut Object, did: &Effect, history: &History, initial
     }
 }
 
-/// An unordered queue in which indeterminate dequeues take unknown values. Their values are assigned when the queue
-/// is found empty, and at the end of the witness.
+/// An unordered queue in which indeterminate dequeues take unknown values. Values are assigned to those dequeues
+/// whenever the queue is found empty, and at the end of the witness.
 #[derive(Default)]
 struct Unseen {
     /// For each remaining value, the positions of its enqueues in the witness.

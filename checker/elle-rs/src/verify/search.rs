@@ -1,4 +1,4 @@
-//! A simple breadth-first search that confirms that conflicting operations have no valid order. The problem is
+//! A simple breadth-first search to confirm that the conflicting operations have no valid order. The problem is
 //! co-NP-complete in general, so the search is bounded, and a proof that exceeds the bound is rejected.
 
 use std::collections::HashSet;
@@ -18,9 +18,8 @@ type SearchState = (Vec<usize>, Object);
 /// Verifies a proof that was found by search.
 ///
 /// The first operation of the proof is the one with the impossible response. The proof must list every other update
-/// that was invoked before that response, except updates of values that no listed operation uses. This is sound
-/// because a linearizable history stays linearizable if reads, later operations, or all operations on a value are
-/// removed.
+/// that was invoked before that response, unless no listed operation uses the update's values. This is sound because a
+/// linearizable history stays linearizable after removing reads, later operations, or all operations on a value.
 pub(super) fn refute(
     certificate: &Certificate,
     history: &History,
@@ -97,8 +96,8 @@ fn is_apart(model: &str, left_out: &[&Operation], named: &[&Operation]) -> bool 
         (false, Effect::Update(old, new)) => stays(old) && stays(new),
         (true, Effect::Enqueue(value) | Effect::Dequeue(Some(value))) => stays(value),
         (true, Effect::Dequeue(None)) => true,
-        // An indeterminate dequeue may have taken an omitted value. It then takes nothing in the reduced history,
-        // which is possible only if it never completed.
+        // An indeterminate dequeue may have taken an omitted value. In the reduced history it would then take nothing,
+        // which is possible only if the dequeue never completed.
         (true, Effect::DequeueUnseen) => operation.completed.is_none(),
         _ => false,
     };
@@ -133,7 +132,7 @@ fn is_possible(
         });
         before.is_none_or(|before| is_done(done, before) || !open.contains(&before))
     };
-    // Applying a read as early as possible rules out no other choice.
+    // Applying a read as early as possible never rules out another choice.
     let apply_reads = |way: SearchState, looking: &[usize], open: &[usize]| -> SearchState {
         let (mut done, mut object) = way;
         for &id in looking {
@@ -208,7 +207,7 @@ fn is_possible(
     Ok(true)
 }
 
-/// Returns the sorted strings that operations read or compare with.
+/// Returns, in sorted order, the strings that operations read or compare against.
 fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
     let found = operations
         .iter()
@@ -225,8 +224,8 @@ fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
 /// A byte that no string starts with.
 const UNOBSERVABLE: u8 = 0xfe;
 
-/// Replaces a string with a placeholder unless it is a prefix of an expected string. No operation can observe such a
-/// string, whatever is appended to it, so these states can be merged.
+/// Replaces a string with a placeholder unless it is a prefix of an expected string. No operation can observe a
+/// replaced string, no matter what is appended to it, so all such states can be merged.
 fn forget(object: &mut Object, texts: &[Vec<u8>]) {
     let Object::Text(Some(text)) = object else {
         return;

@@ -1,8 +1,8 @@
 //! Verifies the patterns that prove a register history with unique values non-linearizable.
 //!
 //! Every value that was read has exactly one writer. A read therefore comes after that writer and before the next
-//! write, and an update comes directly after the value that it replaced. Values linked by updates form a chain, which
-//! can't be interleaved with the operations of another chain.
+//! write, and an update comes directly after the operations on the value that it replaced. Values linked by updates
+//! form a chain, whose operations can't be interleaved with those of another chain.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -20,7 +20,7 @@ struct Register<'a> {
     in_effect: Vec<bool>,
     /// The values read by operations that took effect.
     seen: FxHashSet<Number>,
-    /// The number of the empty string, which reads the same as an absent value.
+    /// The ID of the empty string, which a read cannot distinguish from an absent value.
     like_initial: Option<Number>,
 }
 
@@ -209,7 +209,8 @@ fn register<'a>(
             );
         }
     }
-    // If a value was read, its writer took effect, and so did the writer of the value that it replaced.
+    // If a value was read, its writer took effect. If that writer was an update, the writer of the replaced value took
+    // effect too.
     let mut waiting: Vec<usize> = (0..operations.len())
         .filter(|&id| operations[id].ok)
         .collect();

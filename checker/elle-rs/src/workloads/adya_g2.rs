@@ -1,7 +1,8 @@
-//! The `adya-g2` workload. Of two transactions that each insert a row unless they find one, at most one may succeed.
+//! The `adya-g2` workload. Two transactions each insert a row unless they find an existing one. At most one of them may
+//! succeed.
 //!
-//! Both read with a predicate, so the later one must observe the other's row. If both were acknowledged, that is
-//! Adya's G2, an anti-dependency cycle.
+//! Both transactions use a predicate read, so the later one must observe the other's row. If both inserts were
+//! acknowledged, the history has an anti-dependency cycle, which is Adya's G2.
 
 use super::Options;
 use super::error::WorkloadError;

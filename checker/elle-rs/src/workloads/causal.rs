@@ -78,8 +78,8 @@ pub(super) fn check_object(
         );
         return Ok(verdict);
     }
-    // If a client writes the initial value, a read of it has two possible sources. A violation must not depend on
-    // which one is assumed.
+    // If a client writes the initial value, a read of that value has two possible sources: the write and the initial
+    // state. A reported violation must hold for both.
     let is_initial = |value: Value<'_>| {
         let value = value.pair().map_or(value, |[_key, value]| value);
         value.token() == Token::Int(options.initial)
@@ -290,7 +290,7 @@ impl<'a> Registers<'a> {
         Err(circle)
     }
 
-    /// Finds reads of values that a causally earlier write had already replaced.
+    /// Finds reads that returned a value even though a write that causally precedes the read had already replaced it.
     fn find_replaced(&self, object: &Object<'_>, clocks: &[Vec<u32>], verdict: &mut ObjectVerdict) {
         // The writes to each register, by session.
         let mut writes: BTreeMap<(usize, usize), Vec<usize>> = BTreeMap::new();

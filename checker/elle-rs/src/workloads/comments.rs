@@ -1,4 +1,4 @@
-//! The `comments` workload. If a read of several tables returns a row, it must also return all rows that were
+//! The `comments` workload. If a read of several tables returns a row, it must also return every row whose insert was
 //! acknowledged before that row was inserted.
 
 use super::Options;

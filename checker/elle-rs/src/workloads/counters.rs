@@ -6,8 +6,8 @@
 //! like Jepsen's `checker/counter`. `eventual-counter` applies it only to the last reads, because earlier reads may
 //! miss any addition. The value of a last read must also be the sum of a subset of the additions.
 //!
-//! If some reads are marked `:final?`, they are used instead of the last reads, and a single wrong one is a
-//! violation.
+//! If some reads are marked `:final?`, they are used instead of the last reads, and it is a violation if any of them is
+//! wrong.
 
 use std::ops::RangeInclusive;
 

@@ -1,12 +1,12 @@
-//! The `eventual-set` workload. The last read of a set must return all elements that were acknowledged before it, and
-//! none that were not added.
+//! The `eventual-set` workload. The last read of a set must return every element that was acknowledged before the read,
+//! and must not return any element that was never added.
 //!
-//! Earlier reads may return anything. If several overlapping reads could be the last, it is a violation only if all
-//! of them are wrong, and inconclusive if only some are. An acknowledged element that none of them contains is
-//! inconclusive if it was added while they ran.
+//! Earlier reads may return anything. If several overlapping reads could be the last, the history is violated only if
+//! all of them are wrong, and inconclusive if only some are. The result is also inconclusive if all of them miss an
+//! acknowledged element that was added while they ran.
 //!
-//! If some reads are marked `:final?`, they are used instead of the last reads, and a single wrong one is a
-//! violation.
+//! If some reads are marked `:final?`, they are used instead of the last reads, and it is a violation if any of them is
+//! wrong.
 
 use super::Options;
 use super::error::WorkloadError;
@@ -15,7 +15,7 @@ use super::object_verdict::{Anomaly, ObjectVerdict};
 use super::sets::{Element, Read, Sets};
 use crate::history::words::counted;
 
-/// What is wrong with a read. Either an element is missing, or it contains one that cannot be there.
+/// What is wrong with a read: it either misses an element or contains an impossible one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Lost(usize),

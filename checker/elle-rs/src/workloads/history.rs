@@ -17,7 +17,7 @@ pub(super) struct Recorded {
     pub symbols: Symbols,
     pub entries: u64,
     pub torn: Option<Torn>,
-    /// Whether a response contains a number from a request in the other form, that is, with quotes added or removed.
+    /// Whether a response returns a number from a request with quotes added or removed.
     pub has_other_form: bool,
 }
 
@@ -281,8 +281,8 @@ enum Keys {
 pub(super) enum Naming {
     /// There is one object, or the model reads the keys itself.
     Single,
-    /// Objects have keys if the history has them. The function identifies the operations that take no value argument.
-    /// If those operations name a key, all values are `[key value]`.
+    /// The history may or may not have keys. The predicate identifies the operations that take no value argument. If
+    /// those operations specify a key, all values are `[key value]`.
     IfNamed(fn(&str) -> bool),
     /// All values are `[key value]`.
     Always,

@@ -20,12 +20,12 @@ pub struct Tally {
 /// A violation of the workload's definition.
 pub(super) struct Anomaly {
     pub name: &'static str,
-    /// The key, if one object of the model has several.
+    /// The key, for models in which one object spans several keys.
     pub key: Option<String>,
     /// The operations of the pattern, in the order that certificates require.
     pub ops: Vec<Option<u64>>,
     pub explanation: String,
-    /// Whether a later operation could explain the anomaly, in which case it is ignored in a truncated history.
+    /// Whether a later operation could explain the anomaly. If so, the anomaly is ignored in a truncated history.
     pub needs_end: bool,
 }
 
@@ -34,8 +34,8 @@ pub(super) struct ObjectVerdict {
     pub anomalies: Vec<Anomaly>,
     /// If set, the reason why the object cannot be called valid although no anomaly was found.
     pub undecided: Option<String>,
-    /// If set, the reason why no response for the object could have been wrong. It matters only if all objects have
-    /// one.
+    /// If set, the reason why no response for the object could have been wrong. It affects the verdict only if it is
+    /// set for every object.
     pub silent: Option<String>,
     pub tallies: BTreeMap<&'static str, Tally>,
 }

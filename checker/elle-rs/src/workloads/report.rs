@@ -24,7 +24,7 @@ use super::{
 pub struct Report {
     /// The model that was checked.
     pub model: Model,
-    /// The verdict. It is never `valid` for a history that is truncated, has no reads, or whose last read came too
+    /// The verdict. It is never `valid` if the history is truncated or has no reads, or if the last read came too
     /// early.
     pub decision: Decision,
     /// The key of each finding in EDN.

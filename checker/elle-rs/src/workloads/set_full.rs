@@ -1,10 +1,10 @@
 //! The `set-full` workload. An element that was added to a set, or observed in it, must stay there.
 //!
-//! Reads may be stale. An absence therefore counts only in a read that started when the element was definitely
-//! present, because its addition was acknowledged or a read had returned it. The element is *lost* if such a read
-//! started after every read containing the element had completed, and *stale* if a later read returns it again. If
-//! these reads overlap, either could be the last, and the result is inconclusive. It is also inconclusive if no read
-//! could have observed the element. A read with `:final?` must not be stale.
+//! Reads may be stale, so a missing element matters only if the read started when the element was definitely present,
+//! that is, after its addition was acknowledged or another read had returned it. The element is *lost* if such a read
+//! started after every read containing the element had completed, and *stale* if a later read returns it again. If the
+//! reads with and without the element overlap, either could be the last, and the result is inconclusive. The result is
+//! also inconclusive if no read could have observed the element. A read with `:final?` must not be stale.
 
 use super::Options;
 use super::error::WorkloadError;
@@ -18,9 +18,10 @@ enum Fate<'o, 'a> {
     /// No operation shows that the element was ever present.
     Unknown,
     Stable,
-    /// The operation that shows the element, and the last read without it. Later reads return it.
+    /// The operation that proves the element was present, and the last read that missed it. Later reads return the
+    /// element.
     Stale(&'o Operation<'a>, &'o Operation<'a>),
-    /// The operation that shows the element, and the read that shows its loss.
+    /// The operation that proves the element was present, and the read that proves it was lost.
     Lost(&'o Operation<'a>, &'o Operation<'a>),
     NeverRead,
     /// Overlapping reads contradict each other.
@@ -106,7 +107,7 @@ pub(super) fn check_object(
     Ok(verdict)
 }
 
-/// Returns the first read to complete among those that contain the element.
+/// Returns the earliest-completing read that contains the element.
 fn first_seen<'o, 'a>(sets: &Sets<'o, 'a>, element: &Element<'_, '_>) -> Option<&'o Operation<'a>> {
     let reads = element.seen.iter().map(|&read| &sets.reads[read as usize]);
     let first = reads.min_by_key(|read| read.completed);

@@ -1,8 +1,8 @@
-//! The `total-queue` workload. Each acknowledged value must be dequeued at least once.
+//! The `total-queue` workload. Each value whose enqueue was acknowledged must be dequeued at least once.
 //!
-//! A value that was not dequeued may still be in the queue. It is lost only if a dequeue or drain that started after
-//! its acknowledgement found the queue empty, and no indeterminate operation could have removed it. An indeterminate
-//! dequeue may have removed one value, and an indeterminate drain any number.
+//! A value that was not dequeued may still be in the queue. It is lost only if a dequeue or drain started after the
+//! enqueue was acknowledged and found the queue empty, and no indeterminate operation could have removed the value. An
+//! indeterminate dequeue may have removed one value, and an indeterminate drain may have removed any number.
 
 use rustc_hash::FxHashMap;
 
@@ -210,7 +210,7 @@ fn messages<'a>(
     }
 }
 
-/// Finds an operation that dequeued the value and completed before any enqueue of it started.
+/// Finds an operation that dequeued the value but completed before any enqueue of the value had started.
 fn too_early<'o, 'a>(message: &Message<'o, 'a>) -> Option<&'o Operation<'a>> {
     let end = |taker: &&Operation<'_>| taker.completed.unwrap_or(u64::MAX);
     let first = *message.taken.iter().min_by_key(|&taker| end(taker))?;
@@ -232,7 +232,8 @@ fn unexpected(object: &Object<'_>, value: Value<'_>, taker: &Operation<'_>) -> A
     }
 }
 
-/// Returns one finding per lost value, or a single finding if indeterminate dequeues may have removed some of them.
+/// Returns one finding per lost value, or a single finding if indeterminate dequeues may have removed some of the
+/// values.
 fn lost(
     object: &Object<'_>,
     missing: &[&Operation<'_>],

@@ -14,7 +14,7 @@ pub(super) fn check_object(
 ) -> Result<ObjectVerdict, WorkloadError> {
     let mut verdict = ObjectVerdict::default();
     verdict.count("attempts", object.operations.len());
-    // For each ID, the first operation that received it, and how many operations did.
+    // For each ID, the first operation that received it, and the number of operations that received it.
     let mut given: FxHashMap<_, (&Operation<'_>, u32)> = FxHashMap::default();
     for operation in &object.operations {
         if operation.function != "generate" {

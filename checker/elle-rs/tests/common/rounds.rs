@@ -1,4 +1,4 @@
-//! The number of random histories that a comparison with exhaustive search generates.
+//! The number of random histories to generate when comparing a checker with an exhaustive search.
 
 /// Returns `default`, or ten times as many under `./test --slow`. `KEYQUAKE_ROUNDS` overrides both.
 pub fn rounds(default: u32) -> u32 {

@@ -52,7 +52,8 @@ pub enum Store {
     Strict,
     /// Each transaction takes effect atomically at an arbitrary time.
     Serial,
-    /// Each transaction reads from a snapshot and commits later, unless the keys that it writes have changed.
+    /// Each transaction reads from a snapshot and commits later, unless another transaction has changed a key that it
+    /// writes.
     Snapshot,
     /// Like `Snapshot`, but conflicting transactions also commit.
     Careless,

@@ -39,10 +39,10 @@ fn verdict(report: &Report) -> Option<bool> {
 
 #[derive(Clone, Copy, Debug)]
 enum Act {
-    /// Holds the fence in the response.
+    /// An acquire, with the fencing token from its response.
     Acquire(Option<i64>),
     Release,
-    /// Holds the version and the value.
+    /// A read, with the version and the value that it returned.
     Read(i64, i64),
     Write(i64, i64),
     Cas(i64, i64, i64),

@@ -1,5 +1,5 @@
-//! Handwritten cases for each non-cycle anomaly. Each gets a certificate that verifies, and that is rejected once any
-//! part of it is changed.
+//! Handwritten cases for each non-cycle anomaly. Each case must produce a certificate that verifies, and changing any
+//! part of the certificate must make verification fail.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -108,7 +108,7 @@ fn cyclic_versions_are_certified() {
     }
 }
 
-/// A history that the level allows but no order explains has no certificate, and the report gives the reason.
+/// If the level allows a history but no order explains it, there is no certificate, and the report gives the reason.
 #[test]
 fn missing_certificate_has_a_reason() {
     let text = history(&[

@@ -70,7 +70,7 @@ fn verdicts_on_random_registers_are_certified() {
     assert!(valid > 500 && violated > 200);
 }
 
-/// Corpus histories that have a cycle or an order get a certificate that verifies.
+/// If the check of a corpus history finds a cycle or an order, the resulting certificate verifies.
 #[test]
 fn verdicts_on_the_corpus_are_certified() {
     let corpus = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/list-append");

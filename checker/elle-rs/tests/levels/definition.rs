@@ -1,12 +1,12 @@
-//! Decides levels by their definition (Adya 1999). A history is valid if some choice of pending transactions that
-//! took effect, and some version order for each key, give a graph without a forbidden cycle.
+//! Decides levels by their definition (Adya 1999). A history is valid if its graph has no forbidden cycle for some
+//! choice of which pending transactions took effect and some version order for each key.
 
 use elle_rs::history::Kind;
 
 use crate::draw::{KEYS, Order};
 use crate::transactions::{Model, Step, Transaction};
 
-/// The kinds of edges that must not form a cycle, in addition to process or real-time edges.
+/// The kinds of data edges that must not form a cycle, either alone or together with process or real-time edges.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Edges {
     /// G0.

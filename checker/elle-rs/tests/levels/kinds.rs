@@ -1,5 +1,5 @@
-//! Compares the `rmw`, `long-fork` and `monotonic` models with an exhaustive search, at the levels that are defined
-//! by a single order of transactions or of starts and commits.
+//! Compares the `rmw`, `long-fork` and `monotonic` models with an exhaustive search. It covers the levels that are
+//! defined by a single total order, either of transactions or of starts and commits.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model as Checked, check_from};

@@ -29,7 +29,7 @@ pub fn edn(all: &[Transaction]) -> String {
     transactions::edn(all, Objects::List)
 }
 
-/// Corrupts one transaction's reads, step order or outcome.
+/// Corrupts the reads, the step order or the outcome of one transaction.
 pub fn damage(rng: &mut ChaCha8Rng, transactions: &mut [Transaction]) {
     let at = rng.random_range(0..transactions.len());
     let foreign = rng.random_range(0..60);

@@ -54,8 +54,8 @@ fn broken(wanted: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Transaction
     );
 }
 
-/// Returns (transaction, step) for each read of at least `at_least` elements by an acknowledged read-only transaction
-/// that reads the key only once.
+/// Returns (transaction, step) for each read of at least `at_least` elements. Only acknowledged read-only transactions
+/// that read the key exactly once are considered.
 fn reads(transactions: &[Transaction], at_least: usize) -> Vec<(usize, usize)> {
     let mut reads = Vec::new();
     for (at, transaction) in transactions.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Histories that have no cycle among the known edges, but that no order explains either.
+//! Histories that have no valid order, even though the known edges contain no cycle.
 
 use elle_rs::levels::Level;
 
@@ -105,8 +105,8 @@ fn reports_only_the_conflicting_transactions() {
     assert_eq!(findings[0].ops, [600, 601, 602, 603, 604, 605]);
 }
 
-/// Both transactions append to key 2, so one must commit before the other starts. The later one then has to see the
-/// earlier one's append to the key that it reads.
+/// Both transactions append to key 2, so one must commit before the other starts. Each reads a key that the other
+/// appends to, so the later transaction must see the earlier one's append.
 #[test]
 fn conflicting_writers_cannot_miss_each_other() {
     let text = together(&[
@@ -127,7 +127,7 @@ fn conflicting_writers_cannot_miss_each_other() {
     assert_eq!(anomalies(&report), ["valid"]);
 }
 
-/// If a value was written twice, the order determines which write was read.
+/// If a value was written twice, the order determines which of the writes a read observed.
 #[test]
 fn value_written_twice() {
     let mut all = vec![

@@ -17,7 +17,7 @@ pub struct Orders<'a> {
 }
 
 impl Orders<'_> {
-    /// Returns whether a transaction's reads match if it starts with these lists.
+    /// Returns whether a transaction's reads are consistent with starting from these lists.
     fn explains(&self, at: usize, lists: &Lists) -> bool {
         let transaction = &self.all[at];
         let mut view = lists.clone();

@@ -62,8 +62,8 @@ fn truth(all: &[Transaction], model: Model, level: Level) -> bool {
     orders.satisfy(level)
 }
 
-/// Returns whether the history has reads that read uncommitted allows but that imply no version order: reads of
-/// failed writes, lists of which neither is a prefix of the other, and reordered appends.
+/// Returns whether the history has reads that are legal under read uncommitted but imply no version order. These are
+/// reads of failed writes, two lists where neither is a prefix of the other, and reordered appends.
 fn is_dirty(all: &[Transaction]) -> bool {
     let reads = || {
         let ok = all.iter().filter(|transaction| transaction.is_ok());
@@ -102,7 +102,7 @@ fn compare(model: Model, small: Small, level: Level, seed: u64, rounds: u32) {
             continue;
         }
         let expected = truth(&all, model, level);
-        // Most histories are valid at weak levels, so keep only a quarter of the valid ones.
+        // Most histories are valid at weak levels, so keep only a quarter of the valid histories.
         if expected && edges(level).is_some() && rng.random_range(0..4) > 0 {
             continue;
         }
@@ -203,7 +203,7 @@ fn own_writes_read() {
     }
 }
 
-/// Histories that only the long runs generate.
+/// Covers rare histories that only long random runs generate.
 #[test]
 fn rare_reads_of_own_appends_are_certified_violations() {
     let shorter_second_read = "

@@ -45,7 +45,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Generated {
     }
     for (at, uses) in uses.iter_mut().enumerate() {
         for (key, used) in uses.iter_mut().enumerate() {
-            // Stop before the transaction's own append, which would be a future read.
+            // Stop before the transaction's own append, because reading it would be a future read.
             let most = lists[key]
                 .iter()
                 .position(|&by| used.appends && by == at)

@@ -35,8 +35,8 @@ fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed]) {
     *seen[index] = text;
 }
 
-/// Generates `count` operations on a correct map, then corrupts `changes` responses. An operation overlaps the starts
-/// of up to about `longest` others.
+/// Generates `count` operations on a correct map, then corrupts `changes` responses. Up to about `longest` other
+/// operations start while each one is running.
 fn history(rng: &mut ChaCha8Rng, count: u64, longest: u64, changes: u32) -> Vec<Timed> {
     let texts = rng.random_range(2..=TEXTS.len());
     let (puts, pending) = (rng.random_range(0.0..0.3), rng.random_range(0.0..0.3));
@@ -113,7 +113,8 @@ fn duplicate_fragments_match_exhaustive_search() {
     assert!(without_search > of_several / 4 && without_search < of_several);
 }
 
-/// No pattern or choice of operations can prove that a linearizable history is violated.
+/// The verifier rejects every claim that a linearizable history is violated, whichever pattern and operations the claim
+/// names.
 #[test]
 fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(9);
@@ -127,7 +128,7 @@ fn rejects_claims_against_linearizable_histories() {
     assert!(tried > 50_000, "{tried}");
 }
 
-/// Longer histories are linearizable if intact, and have a certificate that verifies either way.
+/// Longer histories are linearizable unless they were corrupted, and their certificates verify in both cases.
 #[test]
 fn longer_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(10);

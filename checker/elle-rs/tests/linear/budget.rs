@@ -16,7 +16,8 @@ fn crowd(key: u32, writers: u32) -> String {
             &format!("{{:type :invoke, :process {process}, :f :write, :value [{key} {value}]}}\n");
     }
     let reads = process(writers);
-    // Reading 3 five times with other values in between needs five writes of 3, but 20 writers provide only four.
+    // Reading 3 five times, with other values in between, requires five writes of 3, but the 20 writers provide only
+    // four.
     for value in [3, 4, 3, 4, 3, 4, 3, 4, 3] {
         text += &format!("{{:type :invoke, :process {reads}, :f :read, :value [{key} nil]}}\n");
         text += &format!("{{:type :ok, :process {reads}, :f :read, :value [{key} {value}]}}\n");

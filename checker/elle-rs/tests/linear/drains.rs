@@ -1,5 +1,5 @@
-//! Compares the verdicts on small random histories with drains against all orders of the drains' dequeues, and
-//! verifies the certificates.
+//! Compares the verdicts on small random histories that contain drains with an exhaustive search over the drains'
+//! dequeues, and verifies the certificates.
 
 use elle_rs::linear::{ModelName, Outcome};
 use rand::{RngExt, SeedableRng};
@@ -79,7 +79,8 @@ fn every_queue() {
     QUEUES.into_par_iter().for_each(compare);
 }
 
-/// No pattern or choice of operations can prove that a linearizable history is violated.
+/// The verifier rejects every claim that a linearizable history is violated, whichever pattern and operations the claim
+/// names.
 #[test]
 fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(14);
@@ -118,7 +119,7 @@ fn indeterminate_drain_may_have_taken_more() {
     }
 }
 
-/// Two concurrent drains take more values than a search could handle.
+/// Two concurrent drains are checked even though they take more values than a search could handle.
 #[test]
 fn long_queues_are_drained() {
     let mut text = String::new();

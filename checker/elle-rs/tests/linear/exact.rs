@@ -46,7 +46,7 @@ fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, amount: i64, read_rati
     }
 }
 
-/// Corrupts the result of one operation by copying that of another or changing it slightly.
+/// Corrupts the result of one operation, either by copying another operation's result or by changing it slightly.
 fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed], amount: i64) {
     let (at, other) = (
         rng.random_range(0..operations.len()),
@@ -149,7 +149,7 @@ fn searched(model: ModelName, operations: &[Timed]) -> Option<bool> {
     if model == ModelName::Mutex {
         return searched_mutex(operations);
     }
-    // Append operations that nothing observes but that make the exact algorithms inapplicable.
+    // Append operations that are never observed but prevent the exact algorithms from being used.
     let (twice, amounts) = match model {
         ModelName::Set => (Act::Add(1_000, None), [1_000, 1_000]),
         ModelName::Counter => (Act::Plus(0), [7, 8]),
@@ -251,7 +251,8 @@ fn longer_histories_match_the_general_search() {
     }
 }
 
-/// No pattern or choice of operations can prove that a linearizable history is violated.
+/// The verifier rejects every claim that a linearizable history is violated, whichever pattern and operations the claim
+/// names.
 #[test]
 fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(5);

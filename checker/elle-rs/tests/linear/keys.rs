@@ -55,7 +55,7 @@ fn compare(model: ModelName) {
         let report = checked(&text, model);
         let is_informative = !expected || observes_state(&operations);
         if is_informative && is_open(&report) {
-            // No invocation disambiguates the history, and the key is a pair, which a value could also be.
+            // No invocation disambiguates the history, and the key is a pair, so it could also be a plain value.
             assert!(keys.iter().any(|key| key.starts_with('[')), "{text}");
             open += 1;
             continue;
@@ -104,7 +104,7 @@ fn pairs_may_be_values() {
                 continue;
             }
             let text = edn_with(&operations, |_, value| match value.parse::<i64>() {
-                // The first halves differ, so misreading them as keys would split the object.
+                // The first elements of the pairs differ, so misreading them as keys would split the object.
                 Ok(number) => format!("[{number} 5]"),
                 Err(_) => value,
             });
@@ -144,7 +144,7 @@ fn keyed_set_reads_may_be_wrapped_or_bare() {
     }
 }
 
-/// If the value may be the name of a lock, the verdict depends on whether there is one lock or two.
+/// If a value might be the name of a lock, the verdict depends on whether the history has one lock or two.
 #[test]
 fn an_ambiguous_key_is_undecided() {
     let text = entries(&[

@@ -61,8 +61,8 @@ fn is_silent(report: &Report) -> bool {
     report.certificate().is_none() && reasons.iter().any(|message| reason.contains(message))
 }
 
-/// Compares the verdict on a history with `expected`, and verifies its certificate. Returns `false` if the history is
-/// vacuous, after checking that the report recognizes that.
+/// Compares the verdict on a history with `expected`, and verifies its certificate. If the history is vacuous, checks
+/// that it is reported as such and returns `false`.
 fn confirmed(report: &Report, operations: &[Timed], text: &str, expected: bool) -> bool {
     if expected && !observes_state(operations) {
         assert!(is_silent(report), "{text}{report:#?}");

@@ -153,8 +153,8 @@ pub fn disturb(rng: &mut ChaCha8Rng, act: &mut Act) {
     }
 }
 
-/// Returns the time at which an operation takes effect, and the operation, which starts at `start` and lasts at most
-/// `longest`.
+/// Returns an operation that starts at `start` and lasts at most `longest`, preceded by the time at which it takes
+/// effect.
 pub fn timed(
     rng: &mut ChaCha8Rng,
     start: u64,
@@ -172,8 +172,8 @@ pub fn timed(
     (rng.random_range(start..=finish), timed)
 }
 
-/// Runs the operations on a correct object, each at its time, and fills in the results. An impossible operation is
-/// marked as failed with probability `fails`.
+/// Runs the operations on a correct object, each at the time at which it takes effect, and fills in the results. An
+/// impossible operation is marked as failed with probability `fails`.
 pub fn play(
     rng: &mut ChaCha8Rng,
     model: ModelName,

@@ -53,7 +53,8 @@ fn compare(name: &str, seed: u64, rounds: u32, generate: impl Fn(&mut ChaCha8Rng
     assert!(valid > rounds / 20 && valid < rounds - rounds / 20);
 }
 
-/// Generates operations with random results from the existing values, which covers nearly every structure.
+/// Generates operations whose results are chosen at random from the existing values. This covers nearly every shape of
+/// history.
 fn random_results(rng: &mut ChaCha8Rng, unique: bool) -> Vec<Timed> {
     let count = rng.random_range(1..=6);
     let operations = (1..=count).map(|own| {

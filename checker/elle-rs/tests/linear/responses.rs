@@ -209,7 +209,7 @@ fn counters_and_sets_may_start_as_nil() {
     ]);
 }
 
-/// As with the rows of a table, each object has its own columns.
+/// Each object has its own registers, just as each row of a table has its own columns.
 #[test]
 fn transactions_may_be_on_one_of_several_objects() {
     let wrapped = |read: &str| {

@@ -8,9 +8,9 @@ use elle_rs::linear::ModelName;
 pub enum Act {
     Read(Option<i64>),
     Write(i64),
-    /// Holds the expected value, the new value, and whether the swap happened.
+    /// A compare-and-set, with the expected value, the new value, and whether the swap happened.
     Cas(i64, i64, bool),
-    /// Holds the new value and the old value.
+    /// A swap, with the new value and the old value.
     Swap(i64, Option<i64>),
     Get(String),
     Put(String),
@@ -20,19 +20,19 @@ pub enum Act {
     Transaction(Vec<(bool, i64, Option<i64>)>),
     Acquire,
     Release,
-    /// Holds the element and, if the response reports it, whether the element was absent.
+    /// An insertion, with the element and, if the response reports it, whether the element was absent.
     Add(i64, Option<bool>),
     Remove(i64, Option<bool>),
     Contains(i64, bool),
     Elements(Vec<i64>),
     Size(i64),
     Plus(i64),
-    /// Holds the amount and the resulting sum.
+    /// An addition, with the amount and the resulting sum.
     PlusTo(i64, i64),
     Count(i64),
     Enqueue(i64),
     Dequeue(Option<i64>),
-    /// Holds the values that were dequeued in turn until the queue was empty.
+    /// A drain, with the values that it dequeued, in order, until the queue was empty.
     Drain(Vec<i64>),
 }
 
@@ -231,8 +231,8 @@ fn search(model: ModelName, steps: &[Step], done: u32, state: &State) -> bool {
     })
 }
 
-/// Returns whether some response observes the object, and the object was ever non-empty. Otherwise the history is
-/// vacuous.
+/// Returns whether some response observes the object, and the object was non-empty at some point. If not, the history
+/// is vacuous.
 pub fn observes_state(operations: &[Timed]) -> bool {
     let acknowledged = || {
         operations

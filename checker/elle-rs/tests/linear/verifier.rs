@@ -69,7 +69,8 @@ pub fn assert_rejects_claims(rng: &mut ChaCha8Rng, text: &str, model: ModelName)
     CLAIMS
 }
 
-/// No pattern or choice of operations can prove that a linearizable history is violated.
+/// The verifier rejects every claim that a linearizable history is violated, whichever pattern and operations the claim
+/// names.
 #[test]
 fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);

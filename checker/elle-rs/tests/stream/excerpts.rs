@@ -1,4 +1,4 @@
-//! Excerpts of longer histories. The earlier events are unknown, so their absence is not a violation.
+//! Tests of excerpts from longer histories. The earlier events are unknown, so their absence is not a violation.
 
 use elle_rs::levels::Level;
 use elle_rs::linear::{self, ModelName, Options, Outcome};

@@ -92,7 +92,7 @@ fn reports_torn_tail() {
         assert_eq!(torn.is_none(), is_clean, "cut at {end}: {torn:?}");
         let line = 1 + usize::from(end >= events[0].len());
         assert!(torn.is_none_or(|torn| torn.contains(&format!("on line {line}"))));
-        // A vector is missing its closing bracket wherever it is truncated.
+        // No matter where a vector is truncated, its closing bracket is missing, so it is always reported as torn.
         let vector = format!("[{}", &text[..end]);
         let (edn, torn) = to_edn(reader(&vector, Some(Format::Edn)).unwrap()).unwrap();
         assert_eq!(

@@ -55,7 +55,8 @@ fn rejects_misnamed_fields_with_a_hint() {
         let error = reader(text, None).and_then(to_edn).unwrap_err().to_string();
         assert!(error.contains(message), "{text}: {error}");
     }
-    // Such fields are ignored if the real field is also present, in nemesis entries, and if they carry no data.
+    // Misnamed fields are ignored if the real field is also present, if they are in a nemesis entry, or if they carry
+    // no data.
     for text in [
         "{:type :ok, :process 1, :f :txn, :value [], :ops [1], :client 4, :op :x}",
         "{:type :info, :process :nemesis, :f :kill, :result 5}",

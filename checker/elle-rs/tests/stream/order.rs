@@ -111,7 +111,8 @@ fn decreasing_times_are_undecided() {
         digits.replace(", :process", ".5Z\", :process")
     };
     assert!(register(&dated(&accuses)).contains("goes backward on line 5"));
-    // Times can also decrease in valid histories, so the history is decided if both orders agree.
+    // Times can decrease even in valid histories, so there is a verdict as long as line order and time order agree on
+    // it.
     let same = accuses.replace(":value 32", ":value 31");
     assert_eq!(register(&same.replace(":time 3,", ":time 4,")), "valid");
 }
@@ -166,7 +167,7 @@ fn transactions_are_ordered_too() {
     assert_eq!(lists(&text(":time"), Level::Serializable), "valid");
 }
 
-/// Reordering reopens a file, and buffers input from a pipe.
+/// To reorder a history, the reader reopens a file or buffers the input from a pipe.
 #[test]
 fn compressed_files_are_ordered_too() {
     let mut lines = entries(":index", AFTER);
@@ -197,7 +198,7 @@ fn completions_alone_are_violated_only_for_all_invocation_times() {
     // The read may have started before 32 was written.
     let reason = register(&[&write[..], &other, &read].concat());
     assert!(reason.contains("no invocations"), "{reason}");
-    // It can't have started that early if the same client had already read 32.
+    // The read can't have started that early if the same client had already read 32.
     let newer = ok(2, ":f :read, :value 32");
     let broken = [&write[..], &other, &newer, &read].concat();
     assert_eq!(register(&broken), "violated");

@@ -23,7 +23,7 @@ const KEYS: [&str; 12] = [
     "123456789012345678901234567890",
 ];
 
-/// Each list has one element. If two keys were conflated, a read would have to return two.
+/// Each list has one element. If two keys were conflated, a read would have to return two elements.
 #[test]
 fn distinct_keys_never_collide() {
     let append = |(value, key)| {

@@ -111,7 +111,8 @@ fn checks_completions_without_invocations() {
     );
 }
 
-/// If a process completes twice in a row, the second operation can't have started before the history did.
+/// If a process has two completions in a row, the second operation can't have been invoked before the start of the
+/// history, so its invocation is missing.
 #[test]
 fn one_completion_without_its_invocation_is_an_error() {
     let options = Options::new(Model::RwRegister, Level::Serializable);

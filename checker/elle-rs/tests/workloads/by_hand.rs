@@ -52,7 +52,7 @@ fn element_is_stale_while_reads_miss_it() {
     );
 }
 
-/// Once an element has been read, it must stay, even if its add was never acknowledged.
+/// Once an element has been read, it must stay in the set, even if its add was never acknowledged.
 #[test]
 fn observed_element_of_indeterminate_add_can_be_lost() {
     let seen = "0 invoke add 5\n0 info add 5\n1 invoke read nil\n1 ok read #{5}\n";

@@ -16,8 +16,8 @@ fn rounds() -> u32 {
     crate::rounds::rounds(10_000)
 }
 
-/// Compares the verdicts on generated histories with those of a definition. Each verdict must be frequent, and each
-/// pattern must occur.
+/// Compares the checker's verdicts on generated histories with those of a reference definition. Each verdict must be
+/// frequent, and each pattern must occur.
 pub fn compare(
     options: &Options,
     patterns: &[&str],

@@ -36,7 +36,7 @@ fn error_value_of_a_failure_is_not_a_result() {
     }
     let send = "0 invoke send [[:send 1 7]]\n0 info send :timeout\n1 invoke poll [[:poll]]\n1 ok poll [[:poll {1 [[0 7]]}]]";
     expect(Model::Kafka, "valid", "", send);
-    // A keyword that a client enqueued is a message.
+    // A keyword that a client enqueued is treated as a message, not as an error.
     let taken = "0 invoke enqueue :a\n0 ok enqueue :a\n1 invoke dequeue nil\n1 info dequeue :a\n2 invoke drain nil\n2 ok drain []";
     expect(Model::TotalQueue, "valid", "", taken);
 }

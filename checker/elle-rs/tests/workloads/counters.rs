@@ -75,7 +75,7 @@ fn reads(operations: &[Timed]) -> Vec<&Timed> {
     reads.collect()
 }
 
-/// Returns the sums of all subsets of the additions that include the required ones.
+/// Returns the sum of every subset of the additions that contains all required additions.
 fn sums(operations: &[Timed], read: &Timed, may_lag: bool) -> Vec<i64> {
     let additions = operations
         .iter()

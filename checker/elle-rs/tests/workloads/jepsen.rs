@@ -160,7 +160,8 @@ fn a_causal_register() {
     expect(Model::Causal, "violated", "CyclicCO: ", circle);
 }
 
-/// The missing tail could have contained the element again, but could not have made a duplicate ID unique.
+/// The truncated tail could have contained a read that returns the missing element, but nothing in it could undo a
+/// duplicate ID.
 #[test]
 fn torn_history_reports_only_irreparable_anomalies() {
     let check_torn = |model, lines: &str| {

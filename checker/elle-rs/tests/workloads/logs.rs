@@ -324,7 +324,7 @@ fn is_shared(events: &[Event], at: usize) -> bool {
     last.is_some_and(|event| event.timed.function == "subscribe")
 }
 
-/// Gives each acknowledged send without an offset the one that all polls agree on.
+/// For each acknowledged send without an offset, fills in the offset that all polls agree on.
 fn with_polled_offsets(events: &[Event]) -> Vec<Event> {
     let got = got(events);
     let mut inferred = events.to_vec();

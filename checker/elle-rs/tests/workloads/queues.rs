@@ -127,7 +127,7 @@ fn defined(operations: &[Timed]) -> &'static str {
             .into_iter()
             .filter(|one| one.is_ok())
             .collect();
-        // Take the largest loss that any observation of an empty queue proves.
+        // Each observation of an empty queue proves some loss. Take the largest.
         let shown = empty.iter().map(|empty| {
             let before = acknowledged.iter().filter(|put| put.is_before(empty));
             before.count().saturating_sub(times)

@@ -1,4 +1,4 @@
-//! Small histories of timed operations, and all orders in which they can have taken effect.
+//! Small histories of timed operations, and all orders in which the operations could have taken effect.
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -100,7 +100,7 @@ pub fn edn(operations: &[Timed]) -> String {
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// Returns the operations that come last in some order that respects real time, by trying all orders.
+/// Tries all orders that respect real time, and returns each operation that comes last in at least one of them.
 pub fn last_in_some_order<'t>(operations: &[&'t Timed]) -> Vec<&'t Timed> {
     fn walk<'t>(left: &[&'t Timed], last: Option<&'t Timed>, found: &mut Vec<&'t Timed>) {
         if left.is_empty() {

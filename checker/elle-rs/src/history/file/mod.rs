@@ -94,7 +94,7 @@ pub enum ReadError {
         /// The version in the file's header.
         found: u32,
     },
-    /// A chunk other than the last is corrupt, so events are missing from the history.
+    /// A chunk before the final one is corrupt, so events are missing from the history.
     #[error(
         "{}: corrupt chunk at byte {offset} ({reason}); more chunks follow, so the file is damaged rather than \
          truncated; restore it from a backup",

@@ -11,7 +11,7 @@ use crate::history::Event;
 /// The incomplete end of a history, left by a writer that crashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TornTail {
-    /// The offset of the torn chunk. Everything before it is intact.
+    /// The offset of the incomplete chunk. Everything before it is intact.
     pub offset: u64,
     /// The number of bytes discarded, from `offset` to the end of the file.
     pub bytes: u64,
@@ -26,7 +26,7 @@ pub struct Reader<R = BufReader<File>> {
     next_offset: u64,
     packed: Vec<u8>,
     raw: Vec<u8>,
-    /// The number of bytes of `raw` that have been read as events.
+    /// The number of bytes of `raw` that have been decoded into events.
     taken: usize,
     unpacker: zstd::bulk::Decompressor<'static>,
     torn: Option<TornTail>,
@@ -121,7 +121,7 @@ impl<R: Read> Reader<R> {
             Ok(header) => header,
             Err(reason) => return self.torn_or_corrupt(&head, reason),
         };
-        // Use `take` rather than `resize`, so that a corrupt length cannot allocate more memory than the file's size.
+        // Use `take` rather than `resize`, so that a corrupt length cannot cause an allocation larger than the file.
         let mut packed = std::mem::take(&mut self.packed);
         let read = (&mut self.input)
             .take(u64::from(header.length))

@@ -13,7 +13,7 @@ use crate::sort::sort_by_number;
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
     /// The position among all calls in invocation order, starting at 0. Calls are yielded in completion order, and
-    /// those that never completed come last.
+    /// calls that never completed come last.
     pub number: u64,
     /// The number of the client.
     pub process: i64,
@@ -75,7 +75,7 @@ impl Open {
     }
 }
 
-/// A stream of the calls of a history in completion order, excluding those of the nemesis. If a history contains only
+/// A stream of the calls in a history, in completion order and excluding nemesis calls. If a history contains only
 /// completions, each call starts and completes on a single line.
 pub struct Calls {
     reader: Reader,

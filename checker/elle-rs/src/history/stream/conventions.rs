@@ -1,5 +1,5 @@
-//! Model-independent conventions of clients: errors recorded as values, `false` for a rejection, and quoted numbers.
-//! Both the checkers and the verifiers interpret them through this module.
+//! Client conventions that apply to every model: errors recorded as values, `false` for a rejection, and quoted
+//! numbers. Both the checkers and the verifiers interpret these conventions through this module.
 
 use rustc_hash::FxHashSet;
 
@@ -13,7 +13,8 @@ pub(super) struct Conventions {
     /// Whether `add` inserts an element into a set.
     is_set: bool,
     has_invocations: bool,
-    /// The symbols seen in arguments so far. Any other symbol in the value of a failure describes the error.
+    /// The symbols seen in arguments so far. If the value of a failed operation has any other symbol, that symbol
+    /// describes the error.
     arguments: FxHashSet<Symbol>,
     has_boolean_arguments: bool,
 }
@@ -87,13 +88,13 @@ fn word(token: Token) -> Option<Symbol> {
     }
 }
 
-/// Returns the outcome of an operation that was acknowledged with `false`, or `None` if `false` is an ordinary result
-/// for it.
+/// Returns the outcome of an operation whose response is `false`, or `None` if `false` is an ordinary result for that
+/// operation.
 pub(crate) fn meaning_of_false(function: &str, is_set: bool) -> Option<Kind> {
     match function {
         // The store rejected the operation, so it had no effect.
         "acquire" | "release" | "enqueue" | "dequeue" | "insert" => Some(Kind::Fail),
-        // A set returns whether the element was new.
+        // Adding to a set returns whether the element was new.
         "add" if is_set => None,
         // The meaning is ambiguous, so the store may have applied the operation.
         "write" | "put" | "append" | "delete" | "swap" | "add" | "inc" | "dec" | "generate" => {
@@ -115,8 +116,8 @@ pub(crate) fn integer(value: Value<'_>, symbols: &Symbols) -> Option<i64> {
 
 /// Returns whether the value or the error of a failed dequeue means that the queue was empty.
 ///
-/// Jepsen's clients record `:empty` or `:exhausted`. An error with any other subject, such as "connection pool
-/// exhausted", proves nothing about the queue.
+/// Jepsen's clients record `:empty` or `:exhausted`. An error about anything else, such as "connection pool exhausted",
+/// proves nothing about the queue.
 pub(crate) fn indicates_empty(values: [Value<'_>; 2], symbols: &Symbols) -> bool {
     const EMPTY: [&str; 2] = ["empty", "exhausted"];
     const NEUTRAL: [&str; 9] = [

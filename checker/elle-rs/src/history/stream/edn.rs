@@ -16,7 +16,7 @@ const DELIMITER: u8 = 2;
 /// The class of bytes that are skipped between forms.
 const PASSED: u8 = 4;
 
-/// The classes of each byte.
+/// The character classes of each byte value.
 const CLASS: [u8; 256] = {
     let mut class = [0; 256];
     let blanks = b", \t\r\n\x0c";
@@ -146,7 +146,7 @@ impl<R: Read> Edn<R> {
                 Ok(())
             }
             Some(b'\\') => {
-                // In a character literal, the first byte after the backslash always belongs to it.
+                // In a character literal, the first byte after the backslash is always part of the literal.
                 let ends = |byte: u8| CLASS[byte as usize] & DELIMITER != 0;
                 self.window.peek_at(1).ok_or(SyntaxError::Ends)?;
                 self.window.pass(1);
@@ -249,7 +249,7 @@ pub(super) fn quoted<R: Read>(
     Ok(symbol)
 }
 
-/// Finishes a collection by storing the number of tokens that it contains in its opening token.
+/// Finishes a collection by storing its token count in its opening token.
 #[inline(always)]
 pub(super) fn close_compound(
     tape: &mut [Token],

@@ -13,8 +13,8 @@ pub(super) struct EdnEvents<R> {
     /// The closing brackets of the open top-level collections that contain events.
     within: Vec<u8>,
     has_events: bool,
-    /// The first bare symbol at the top level. A history may have such notes between operations, but an input that
-    /// contains nothing else is not a history.
+    /// The first bare symbol at the top level. Such symbols are allowed as notes between operations, but an input that
+    /// contains only notes is not a history.
     note: Option<String>,
 }
 

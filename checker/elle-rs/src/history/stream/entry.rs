@@ -75,11 +75,11 @@ pub(super) struct Fields {
     pub key: (usize, usize),
     pub value: (usize, usize),
     pub error: (usize, usize),
-    /// For each role, the name of a field in this entry that other tools use for that role.
+    /// For each role, the alternative field name (as used by other tools) that appears in this entry, if any.
     like: [Option<Symbol>; Role::ALL.len()],
     /// The non-empty fields seen in any entry so far that are not part of the operation format.
     pub unlisted: Vec<Unlisted>,
-    /// The fields of `unlisted` in this entry, as a bit set.
+    /// A bit set of the `unlisted` fields that this entry has.
     has_unlisted: u8,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct Unlisted {
     pub in_response: bool,
 }
 
-/// The maximum number of unlisted fields to remember. Errors about missing values list them.
+/// The maximum number of unlisted fields to remember for error messages about missing values.
 const UNLISTED_MAX: usize = 8;
 
 impl Fields {
@@ -137,7 +137,7 @@ impl Fields {
         };
     }
 
-    /// Returns the time of the entry, which is comparable only within the same history.
+    /// Returns the time of the entry. Times are comparable only within the same history.
     #[inline]
     pub fn moment(&self) -> Option<Timestamp> {
         match self.time_ns {
@@ -350,7 +350,7 @@ impl Fields {
     }
 }
 
-/// Returns the integer in a token, whether or not it is quoted.
+/// Returns the integer in a token, whether or not the integer is quoted.
 #[inline]
 fn whole(token: Token, symbols: &Symbols) -> Option<i64> {
     match token {

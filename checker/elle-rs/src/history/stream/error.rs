@@ -1,4 +1,4 @@
-//! Errors from reading histories, and truncation.
+//! Types that describe read errors and truncated histories.
 
 use std::path::PathBuf;
 use std::{fmt, io};

@@ -56,8 +56,8 @@ fn meaningful(start: &[u8]) -> impl Iterator<Item = u8> + '_ {
         .filter(|byte| !byte.is_ascii_whitespace() && *byte != b',')
 }
 
-/// Detects the format. An input that starts with a map or vector whose first element is a string is JSON. An input
-/// that starts with neither may be a log.
+/// Detects the format. An input is JSON if it starts with a map or vector whose first element is a string. If it starts
+/// with neither a map nor a vector, it may be a log.
 pub(super) fn format_of(start: &[u8]) -> Format {
     let mut bytes = meaningful(start);
     match bytes.next() {
@@ -67,7 +67,8 @@ pub(super) fn format_of(start: &[u8]) -> Format {
         },
         None | Some(b'(') => Format::Edn,
         Some(_) if lines::is_one(start) => Format::Porcupine,
-        // A comment or a Markdown fence before JSON is reported by the JSON reader, with its line.
+        // Treat JSON that follows a comment or a Markdown fence as JSON, so that the JSON reader reports the offending
+        // line.
         Some(_)
             if start
                 .split(|&byte| byte == b'\n')

@@ -121,7 +121,7 @@ impl<R: Read> Json<R> {
 
     fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, SyntaxError> {
         let length = self.window.run(|byte| !is_delimiter(byte))?;
-        // Either this is inside an object, which is then truncated, or the token is the entire input, which is
+        // A bare token at the end of the input is either inside a truncated object, or is the entire input, which is
         // rejected anyway.
         if self.window.ends_after(length) {
             return Err(SyntaxError::Ends);

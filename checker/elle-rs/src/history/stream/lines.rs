@@ -21,7 +21,7 @@ use super::numbers::{number, whole};
 use super::token::{Symbol, Symbols, Token, known};
 use super::window::{SyntaxError, Window};
 
-/// The loggers that log operations. The second is used since Jepsen 0.3.12.
+/// The names of the loggers that record operations. Jepsen 0.3.12 and later use the second one.
 const LOGGERS: [&[u8]; 2] = [b"jepsen.util", b"jepsen.print"];
 
 /// The common prefix of the loggers' names.
@@ -225,7 +225,7 @@ fn head_at(line: &[u8], at: usize, is_porcupine: bool) -> Option<Head<'_>> {
 }
 
 fn function(token: &[u8], symbols: &mut Symbols) -> Result<Symbol, SyntaxError> {
-    // Most lines have one of these, and comparing is faster than validating and hashing.
+    // Most lines use one of these functions, and comparing bytes is faster than validating and hashing them.
     Ok(match token {
         b"read" => known::READ,
         b"write" => known::WRITE,
@@ -284,7 +284,7 @@ fn is_complete(value: &[Token]) -> bool {
     )
 }
 
-/// Returns whether an unterminated last line that has no operation could be a truncated operation.
+/// Returns whether an unterminated last line with no recognizable operation could be the start of a truncated one.
 fn may_be_torn(line: &[u8]) -> bool {
     let tokens: Vec<&[u8]> = line
         .split(u8::is_ascii_whitespace)

@@ -29,7 +29,8 @@ struct LoadedEntry {
     client: Option<i64>,
 }
 
-/// The position of an entry, and whether to replay it as a synthetic invocation of the operation that it completes.
+/// The position of an entry, and a flag. If the flag is set, the entry (a completion) is replayed as a synthetic
+/// invocation of its operation.
 type Turn = (usize, bool);
 
 impl Loaded {

@@ -17,7 +17,7 @@ pub(super) enum Field {
     Error,
     /// `:final?`, with which Maelstrom marks the last read of each node.
     Final,
-    /// A field name that some tools use instead of one of the above.
+    /// An alternative name that some tools use for one of the fields above.
     Like(Role, Symbol),
     /// An unknown name.
     Unlisted(Symbol),

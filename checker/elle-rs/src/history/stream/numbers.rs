@@ -1,6 +1,6 @@
 //! Parses the numbers and timestamps in histories.
 
-/// A timestamp as an integer part and billionths. It is meaningful only for comparison.
+/// A timestamp as an integer part and a fractional part in billionths. It is meaningful only for comparison.
 pub(super) type Timestamp = (i64, u32);
 
 /// Parses an integer that fits in 64 bits. Accepts the `N` suffix that Clojure adds to big integers.

@@ -3,12 +3,12 @@
 //! positions in this order.
 //!
 //! The reader records whether an index or a time ever decreases, so a sorted history is checked in a single streaming
-//! pass. Any other history is read again, into memory. Without a usable index, line order takes precedence over time,
-//! because time can go backward even in a correct history. However, if sorting by time (or by an incomplete index)
-//! changes the verdict, the result is inconclusive.
+//! pass. An unsorted history is read a second time and loaded into memory. Without a usable index, line order takes
+//! precedence over time, because time can go backward even in a correct history. However, if sorting by time (or by an
+//! incomplete index) changes the verdict, the result is inconclusive.
 //!
-//! An excerpt of a longer history may start with completions of earlier invocations. The initial values are then
-//! unknown, so no reported anomaly may depend on them.
+//! An excerpt of a longer history may start with completions of operations that were invoked before the excerpt. The
+//! initial values are then unknown, so an anomaly that depends on them must not be reported.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) trait Verdict: Sized {
         false
     }
 
-    /// Makes the anomalies that assume empty initial values inconclusive, with the given reason.
+    /// Downgrades anomalies to inconclusive, with the given reason, if they assume that objects were initially empty.
     fn without_beginning(self, _reason: &str) -> Self {
         self
     }
@@ -107,7 +107,7 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
         }
     };
     for (order, reason) in suspect.other_orders() {
-        // An order that makes the history malformed can't be the real one, so it contradicts no verdict.
+        // An order that makes the history malformed can't be the real order, so it doesn't cast doubt on the verdict.
         let replay = Replay::new(&suspect.loaded, &order);
         if let Ok(other) = check(Reader::replay(replay)) {
             verdict = verdict.undecided_unless(&other, &reason);
@@ -129,7 +129,7 @@ pub(crate) const OTHER_FORM: &str = "a read returned a value that was written in
 const NO_INVOCATIONS: &str = "the history has no invocations, and the verdict depends on when the operations \
      started; record invocations too or, for transactions, check a level that ignores real time, such as serializable";
 
-/// Reads a history in index order if it has one, for checks that don't depend on time.
+/// Reads a history in index order if its entries are indexed. This is for checks that don't depend on time.
 pub(crate) fn by_index<T, E: From<ReadError>>(
     reader: Reader,
     read: impl Fn(Reader) -> Result<T, E>,
@@ -197,7 +197,7 @@ impl Suspect {
         })
     }
 
-    /// Returns the other plausible orders, each with the reason to report if its verdict differs.
+    /// Returns the other plausible orders, each with the reason to report if that order yields a different verdict.
     fn other_orders(&self) -> Vec<(Vec<usize>, String)> {
         let mut orders = Vec::new();
         if self.has_index {

@@ -86,7 +86,7 @@ pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> 
         bytes: Vec::new(),
         text: Cursor::new(Vec::new()),
     };
-    // The format is detected from the start, so that must be decoded too.
+    // Format detection uses the first bytes, so they must be decoded too.
     text.by_ref().take(DETECTION_BYTES).read_to_end(start)?;
     Ok(Box::new(text))
 }
@@ -98,7 +98,7 @@ pub(crate) fn utf8(text: &[u8]) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The number of bytes inspected to detect the format. It leaves space for a long leading comment.
+/// The number of bytes inspected to detect the format. It is large enough to see past a long leading comment.
 pub(super) const DETECTION_BYTES: u64 = 64 * 1024;
 
 /// Decodes UTF-16 to UTF-8.

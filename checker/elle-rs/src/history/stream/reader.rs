@@ -106,7 +106,8 @@ impl Reader {
         self
     }
 
-    /// Normalizes numbers to strings instead, for objects to which text is appended.
+    /// If values are compared as text, normalizes them to strings rather than numbers. This is for objects that support
+    /// appending text.
     pub(crate) fn of_texts(mut self) -> Reader {
         self.spelling = self.spelling.map(|_| Spelling::Texts);
         self
@@ -428,7 +429,7 @@ impl Reader {
     }
 }
 
-/// A reader that fails once and is then empty.
+/// A reader that returns one error and then end of input.
 struct Failing(Option<io::Error>);
 
 impl Read for Failing {

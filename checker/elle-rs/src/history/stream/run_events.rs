@@ -21,7 +21,7 @@ pub(super) fn event(event: &Event, symbols: &mut Symbols, fields: &mut Fields) -
     true
 }
 
-/// Converts a value to a token. All workloads use values below 2⁶³, and larger ones become [`Token::Word`]s.
+/// Converts a value to a token. All workloads use values below 2⁶³. Larger values become [`Token::Word`]s.
 fn number(value: Value, symbols: &mut Symbols) -> Token {
     match i64::try_from(value) {
         Ok(number) => Token::Int(number),

@@ -33,7 +33,7 @@ fn is_nothing(spelling: &str) -> bool {
 pub(super) enum Spelling {
     /// Strings and keywords that spell an integer become that integer. All other keywords become strings.
     Numbers,
-    /// Everything becomes a string, for objects to which text is appended.
+    /// Everything becomes a string. This is for objects that support appending text.
     Texts,
 }
 

@@ -52,7 +52,7 @@ pub struct Symbols {
 
 impl Default for Symbols {
     fn default() -> Self {
-        // Each history starts with these, and copying them is faster than interning them again.
+        // Every history starts with the predefined symbols, and copying them is faster than interning them again.
         static KNOWN: LazyLock<Symbols> = LazyLock::new(|| {
             let mut symbols = Symbols {
                 text: String::new(),

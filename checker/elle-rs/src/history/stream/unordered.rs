@@ -39,7 +39,7 @@ pub(super) fn sort(within: &mut [Token], shape: Shape) {
     within.copy_from_slice(&sorted);
 }
 
-/// Sorts all maps and sets in a value recursively, for use after its tokens have changed.
+/// Recursively sorts all maps and sets in a value. Call this after changing the value's tokens.
 pub(super) fn sort_all(value: &mut [Token]) {
     let Some(&Token::Open(shape, _)) = value.first() else {
         return;

@@ -1,4 +1,4 @@
-//! Parses a single value, such as that of an option.
+//! Parses a single value, such as the value of an option.
 
 use super::edn::Edn;
 use super::json::Json;

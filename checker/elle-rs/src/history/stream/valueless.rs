@@ -17,7 +17,7 @@ pub(crate) struct Valueless {
 
 impl Valueless {
     /// Records a call. `add_needs_value` is true for sets and counters. `is_chosen` returns whether the store chose the
-    /// value of a write, so that only the response has it.
+    /// value of a write, in which case only the response contains the value.
     #[inline]
     pub fn learn(
         &mut self,

@@ -1,11 +1,11 @@
-//! Tracks whether the entries of a history are in order while it is read.
+//! Tracks, while a history is being read, whether its entries are in order.
 
 use super::entry::{Fields, client};
 use super::numbers::Timestamp;
 use super::token::{Symbols, Token};
 use crate::history::Kind;
 
-/// A summary of whether the index and the time have only increased so far.
+/// A summary of whether indexes and times have been monotonic so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Watch {
     first_index: Option<i64>,
@@ -49,8 +49,8 @@ impl Watch {
         }
     }
 
-    /// Records whether a client entry is an invocation. This is called only until the first invocation, which is the
-    /// first entry of nearly every history.
+    /// Records whether a client entry is an invocation. Calls stop after the first invocation, which is the first entry
+    /// of nearly every history.
     fn note_kind(&mut self, fields: &Fields, symbols: &Symbols) {
         if client(fields.process.unwrap_or(Token::Int(0)), symbols).is_some() {
             self.invoked = fields.kind == Some(Kind::Invoke);
@@ -58,8 +58,8 @@ impl Watch {
         }
     }
 
-    /// Returns the index of the first entry if it shows that earlier entries are missing. This requires that all
-    /// entries are numbered consecutively.
+    /// Returns the index of the first entry if that index implies that earlier entries are missing. This applies only
+    /// if all entries are numbered consecutively.
     pub fn cut_at(&self) -> Option<i64> {
         let first = self.first_index.filter(|&first| first > 1)?;
         let is_contiguous = !self.unindexed && self.index_back.is_none();

@@ -41,7 +41,7 @@ pub(super) struct Window<R> {
     at: usize,
     end: usize,
     ended: bool,
-    /// An I/O error. It looks like the end of the input until `take_failure` is called.
+    /// A pending I/O error. It is indistinguishable from the end of the input until `take_failure` is called.
     failure: Option<io::Error>,
     line: u64,
 }
@@ -128,8 +128,8 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// Fast path for small integers, which most values in a history are. Parses an integer that is followed by a byte
-    /// that `ends` accepts. Signs, fractions and very long numbers are left to the general parser.
+    /// Fast path for small integers, the most common values in a history. Parses an integer if `ends` accepts the byte
+    /// after it. Signs, fractions and very long numbers are left to the general parser.
     #[inline]
     pub fn pass_number(&mut self, ends: impl Fn(u8) -> bool) -> Option<i64> {
         // This many digits always fit in 64 bits.
@@ -208,7 +208,7 @@ impl<R: Read> Window<R> {
     /// must already have been skipped.
     #[inline]
     pub fn quoted(&mut self) -> Result<(usize, bool), SyntaxError> {
-        // Most strings are short, and a search that is fast on long ones has a higher fixed cost.
+        // Most strings are short, and a search optimized for long strings has a higher fixed cost.
         const SHORT: usize = 16;
         let start = self.bytes[self.at..self.end].iter().take(SHORT);
         let plain = start
@@ -251,7 +251,8 @@ impl<R: Read> Window<R> {
         if self.ended {
             return false;
         }
-        // An input that did not fill the buffer is probably at its end, so a larger buffer would be wasted.
+        // If the last read did not fill the buffer, the input is probably exhausted, so a larger buffer would be
+        // wasted.
         let was_full = self.end == self.bytes.len();
         self.bytes.copy_within(self.at..self.end, 0);
         self.end -= self.at;

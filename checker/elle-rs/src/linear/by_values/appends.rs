@@ -1,15 +1,16 @@
-//! Reduces a string with appends to a register.
+//! Translates the operations on an appendable string to register operations.
 //!
-//! A *piece* is a string that an operation put or appended. If no piece is a prefix of another, a string that was
-//! read reveals its pieces and their order. An append whose piece was read is then an update from the preceding
-//! string to that string plus the piece. Any other append is a write of a value that is never read, because no read
-//! can show a later append either until the next put.
+//! A *piece* is a string that an operation put or appended. If no piece is a prefix of another, the result of a read
+//! can be split uniquely into pieces, which reveals their order. An append whose piece was read then becomes an update
+//! from the preceding string to that string plus the piece. Any other append becomes a write of a value that is never
+//! read, because later appends also remain unobserved until the next put.
 //!
-//! A piece that several operations put or append cannot be attributed to one of them. However, a piece with a single
-//! writer makes the string that precedes it unique. That string existed during a single interval, as if it had been
-//! written by an indeterminate update invoked at the start of the history. The ambiguous operations are omitted.
-//! Every linearization of all operations contains one of the remaining operations, so if the remainder is not
-//! linearizable, neither is the history. A linearization of the remainder alone proves nothing.
+//! If several operations put or append the same piece, an occurrence of it cannot be attributed to one of them.
+//! However, a piece with a single writer makes the string that precedes it unique. That string existed during a single
+//! interval, as if it had been written by an indeterminate update invoked at the start of the history. The ambiguous
+//! operations are omitted. Any linearization of the full history also linearizes the remaining operations, so if those
+//! are not linearizable, neither is the history. The converse does not hold: linearizing the remaining operations
+//! proves nothing.
 
 use rustc_hash::FxHashMap;
 
@@ -53,8 +54,8 @@ pub(super) struct Effects {
     pub each: Vec<Option<Effect>>,
     /// Synthetic effects that replace some of the omitted operations.
     pub others: Vec<Effect>,
-    /// Whether the effects capture everything that the reads show. A piece that was read after several different
-    /// prefixes is assigned to one of them. That is sound but incomplete, so a linearization then proves nothing.
+    /// Whether the effects capture everything that the reads reveal. If a piece was read after several different
+    /// prefixes, only one prefix is used. This is sound but incomplete, so finding a linearization then proves nothing.
     pub is_all: bool,
 }
 
@@ -91,7 +92,7 @@ pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effect
         }
         same
     });
-    // After sorting, a piece directly precedes the pieces that it is a prefix of.
+    // After sorting, a piece that is a prefix of other pieces comes directly before them.
     let follows = |pair: &[Fragment]| pair[1].text.starts_with(pair[0].text);
     if fragments
         .first()
@@ -138,14 +139,14 @@ struct Joined {
     /// The parse of each string that was read. A string that cannot be split into pieces keeps its own value ID,
     /// which no operation writes.
     whole: FxHashMap<ValueId, Prefix>,
-    /// For each operation, the prefix that precedes its piece, if a read shows it.
+    /// For each operation, the prefix that precedes its piece, if a read revealed that prefix.
     before: Vec<Option<Prefix>>,
     others: Vec<Effect>,
-    /// Whether each piece was read after only one prefix.
+    /// Whether all reads agree on the prefix that precedes each piece.
     agree: bool,
 }
 
-/// Splits the strings that were read into pieces. They are sorted, so a common prefix is parsed only once.
+/// Splits the result of each read into pieces. The reads are sorted, so a common prefix is parsed only once.
 fn join(fragments: &[Fragment], reads: &[(&[u8], ValueId)], operations: u32) -> Joined {
     let mut together = Joined {
         whole: FxHashMap::default(),
@@ -168,7 +169,7 @@ fn join(fragments: &[Fragment], reads: &[(&[u8], ValueId)], operations: u32) -> 
             if rest.is_empty() {
                 break true;
             }
-            // The only possible prefix of the rest is the last piece that does not sort after it.
+            // The only piece that can be a prefix of `rest` is the last one that sorts at or before `rest`.
             let index = fragments.partition_point(|fragment| fragment.text <= rest);
             let found = index.checked_sub(1).map(|index| &fragments[index]);
             let fits = |fragment: &&Fragment| {

@@ -1,4 +1,4 @@
-//! Groups operations into clusters and blocks, which the values alone force to be adjacent.
+//! Groups operations into clusters and blocks, whose members must be adjacent because of their values alone.
 //!
 //! A *cluster* consists of the single write of a value and all reads of that value. An update that observed `a` and
 //! wrote `b` links the cluster of `b` directly after the cluster of `a`. The resulting chains are *blocks*, and the
@@ -26,7 +26,7 @@ pub(super) enum Cause {
     ReplacedTwice { first: Id, second: Id },
     /// These updates form a cycle in which each replaced a value that another wrote.
     Circle { updates: Vec<Id> },
-    /// The values force `first` before `then`, but `then` completed before `first` started.
+    /// The values require `first` to precede `then`, but `then` completed before `first` started.
     Backwards { first: Id, then: Id },
     /// Two blocks must each precede the other, because `a_first` completed before `b_last` started, and `b_first`
     /// completed before `a_last` started.
@@ -36,11 +36,11 @@ pub(super) enum Cause {
         b_first: Id,
         a_last: Id,
     },
-    /// A value that was read was written twice, and the read may have observed either write.
+    /// A read returned a value that was written twice, so it may have observed either write.
     Ambiguous { value: Value },
 }
 
-/// The operation that wrote a value. It is the only one unless `many` is set.
+/// The operation that wrote a value. It is the only writer unless `many` is set.
 #[derive(Clone, Copy)]
 struct Writer {
     operation: Id,
@@ -49,7 +49,7 @@ struct Writer {
     many: bool,
 }
 
-/// The writer and readers of one value, and the value that an update replaced it with.
+/// The writer and readers of one value, and a link to the value that replaced it in an update.
 pub(super) struct Cluster {
     /// `NONE` for the initial `nil`.
     pub writer: Id,
@@ -88,8 +88,9 @@ pub(super) fn clusters(operations: &[Operation]) -> Result<Clusters, Cause> {
     let mut writers = writers(operations, &mut clusters, &mut of_operation);
     let mut ambiguous = None;
 
-    // Every value that was read needs its writer. If the writer is an indeterminate compare-and-set, it observed its
-    // expected value, which needs a writer too. The worklist computes the smallest such set of writers.
+    // For every value that was read, its writer must have taken effect. If that writer is an indeterminate
+    // compare-and-set, it observed its expected value, so the writer of that value must have taken effect too. The
+    // worklist computes the smallest such set of writers.
     let mut waiting: Vec<(Id, Value)> = Vec::new();
     for (id, operation) in operations.iter().enumerate() {
         let seen = match operation.effect {
@@ -128,7 +129,7 @@ pub(super) fn clusters(operations: &[Operation]) -> Result<Clusters, Cause> {
     Ok(clusters)
 }
 
-/// Adds reads to their clusters, and links each cluster to the one that an update replaced it with.
+/// Adds reads to their clusters. For each update, links the cluster of the old value to the cluster of the new value.
 fn glue(
     operations: &[Operation],
     writers: &FxHashMap<Value, Writer>,
@@ -297,8 +298,8 @@ impl Block {
     }
 }
 
-/// Finds a cycle of clusters. Any cluster that belongs to no block is part of a chain without a head, which is a
-/// cycle.
+/// Finds a cycle of clusters. A cluster that is not in any block belongs to a chain without a head, and such a chain is
+/// a cycle.
 fn circle(clusters: &[Cluster], blocks: &[Block]) -> Cause {
     let mut seen = vec![false; clusters.len()];
     for block in blocks {

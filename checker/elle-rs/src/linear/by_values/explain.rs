@@ -67,7 +67,7 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
             Vec::new(),
         ),
     };
-    // Tools that consume findings for history files depend on these names. Findings for runs use more specific ones.
+    // Tools that consume findings for history files depend on these names. Findings for runs use more specific names.
     let anomaly = match cause {
         _ if describe.is_of_run() => anomaly,
         Cause::Circle { .. } => "circular-update",
@@ -77,8 +77,8 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
     describe.finding(anomaly, &ids, explanation)
 }
 
-/// Builds the finding for an operation whose result is impossible, because the register could hold only the values in
-/// `held` at that point.
+/// Builds the finding for an operation with an impossible result. `held` lists the only values that the register could
+/// have held at that point.
 pub(in crate::linear) fn unexplained(
     describe: &Describe<'_>,
     culprit: u32,
@@ -124,7 +124,7 @@ pub(in crate::linear) fn unexplained(
     describe.finding(anomaly, &ids, explanation)
 }
 
-/// Formats a value. The values that represent appended strings are formatted as numbers.
+/// Formats a value. Synthetic values that stand for appended strings are formatted as numbers.
 pub(super) fn value(describe: &Describe<'_>, value: u64) -> String {
     ValueId::try_from(value).map_or_else(|_| value.to_string(), |value| describe.value(value))
 }
@@ -156,13 +156,14 @@ impl Explain<'_> {
         id != NONE && self.describe.op(id).verb == OpKind::Read
     }
 
-    /// Formats the value that an operation wrote, or otherwise the value that it read.
+    /// Formats the value that an operation wrote or, if it wrote none, the value that it read.
     fn value(&self, id: Id) -> String {
         let op = self.describe.op(id);
         self.describe.value(op.puts().unwrap_or(op.a))
     }
 
-    /// Formats the value that an operation observed. Returns `None` for an append, whose response does not reveal it.
+    /// Formats the value that an operation observed. Returns `None` for an append, because its response contains no
+    /// value.
     fn observed(&self, id: Id) -> Option<String> {
         let op = self.describe.op(id);
         match op.verb {
@@ -243,12 +244,14 @@ impl Explain<'_> {
         ("stale-read", explanation, ids)
     }
 
-    /// Explains two blocks `a` and `b` that must each precede the other. `ids` holds the first operation of `a` to
-    /// finish, the last of `b` to start, the first of `b` to finish, and the last of `a` to start.
+    /// Explains why blocks `a` and `b` must each precede the other. `ids` holds, in order: the operation that finished
+    /// first in `a`, the one that started last in `b`, the one that finished first in `b`, and the one that started
+    /// last in `a`.
     fn crossed(&self, ids: [Id; 4]) -> Explained {
         let [a_first, b_last, b_first, a_last] = ids;
         let start = |id: Id| self.describe.part.place(id);
-        // A stale read is the easiest case to understand, so prefer a read. If both are reads, explain the later one.
+        // A stale read is the easiest case to understand, so prefer to explain a read. If both operations are reads,
+        // explain the later one.
         let later = start(b_last) > start(a_last);
         if (self.is_read(b_last), later) > (self.is_read(a_last), !later) && a_first != NONE {
             return self.crossed_from_a([b_first, a_last, a_first, b_last]);

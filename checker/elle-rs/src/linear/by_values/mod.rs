@@ -1,8 +1,8 @@
-//! Checks registers with unique writes exactly, in O(n log n) time at any concurrency.
+//! An exact checker for registers with unique writes. It runs in O(n log n) time regardless of concurrency.
 //!
 //! The values force some operations to be adjacent (`blocks`), and real time determines whether the resulting blocks
 //! can be ordered (`zones`). Failed compare-and-sets are then inserted into that order (`refused`, `repair`). If they
-//! don't fit, or if a value that was read was written twice, the general search takes over.
+//! don't fit, or if a read returned a value that was written twice, the general search takes over.
 
 mod appends;
 mod blocks;
@@ -88,8 +88,8 @@ fn order(register: &[Operation]) -> Result<Vec<Id>, Cause> {
     Ok(zones::witness(register, &clusters, &blocks))
 }
 
-/// Translates a part with appends to register operations. Also returns whether they capture everything that the reads
-/// show.
+/// Translates a part with appends to register operations. Also returns whether the translation captures everything that
+/// the reads reveal.
 fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, bool)> {
     let effects = appends::effects(part, describe.operations)?;
     let operations = (0..).zip(part.entries.iter().zip(effects.each)).map(
@@ -118,7 +118,8 @@ fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, boo
     Some((operations.chain(others).collect(), effects.is_all))
 }
 
-/// Returns whether a cause involves only operations from the history, and none that `appended` added.
+/// Returns whether a cause involves only operations from the history, and none of the synthetic ones added by
+/// `appended`.
 fn names_only(cause: &Cause, operations: usize) -> bool {
     let is_known = |&id: &Id| id == NONE || (id as usize) < operations;
     explain::pattern(cause).1.iter().all(is_known)

@@ -1,10 +1,10 @@
 //! Inserts failed compare-and-sets into a witness.
 //!
-//! A failed compare-and-set changes nothing, and shows only that the value was *not* the expected one. It fits into
-//! any gap of the witness that real time allows and in which the register has a different value. The operations are
-//! processed in start order and each takes the earliest such gap, which leaves the most options for later ones. If an
-//! operation has no gap, the surrounding order is searched again in windows of increasing size. If that also fails,
-//! this algorithm gives no verdict, because a completely different order might still work.
+//! A failed compare-and-set changes nothing, and shows only that the value was *not* the expected one. It can go into
+//! any gap in the witness, provided that real time allows it and the register holds a different value there. The
+//! operations are processed in start order and each takes the earliest such gap, which leaves the most options for
+//! later ones. If no gap fits, the surrounding operations are reordered, in windows of increasing size. If that also
+//! fails, this algorithm gives no verdict, because a completely different order might still work.
 
 use super::blocks::Id;
 use super::register::{BEGINNING, Effect, Operation};
@@ -38,7 +38,8 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
             .max(after.gap_before(operation.start));
         let mut gap = gaps.without(expected, earliest);
         if gap > gaps.latest(operation.finish) {
-            // Real time allows a gap but the values don't, so `repair` must search for another order.
+            // Real time allows some gaps, but none of them has a suitable value, so `repair` must search for another
+            // order.
             gap = earliest;
             misplaced.insert(id);
         }
@@ -65,9 +66,9 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
 
 /// The gaps of a witness. Gap g directly precedes operation g.
 struct Gaps {
-    /// Pairs of a finish time and 1 + the highest position of any operation finished by then, sorted by time.
+    /// For each finish time, in ascending order: one more than the highest position of any operation finished by then.
     finished: Vec<(Time, usize)>,
-    /// Pairs of a start time and the lowest position of any operation that starts then or later, sorted by time.
+    /// For each start time, in ascending order: the lowest position of any operation that starts then or later.
     started: Vec<(Time, usize)>,
     /// The value in each gap, and the next gap with a different value.
     values: Vec<Option<Value>>,

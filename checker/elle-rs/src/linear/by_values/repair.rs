@@ -1,7 +1,7 @@
 //! Reorders the operations around failed compare-and-sets that don't fit into an order.
 //!
-//! Any window of the order may be permuted, as long as it respects real time within the window and leaves the value
-//! that the following operations read.
+//! Any window of the order may be permuted, as long as the permutation respects real time and ends with the value that
+//! the operations after the window read.
 
 use std::ops::Range;
 
@@ -91,8 +91,8 @@ impl Repair<'_> {
             .iter()
             .filter(|&&id| matches!(self.operation(id).effect, Effect::Refused { .. }))
             .count();
-        // An indeterminate write may join the window if it started before some operation in the window did, because
-        // no operation after the window can have finished by then.
+        // An indeterminate write may be added to the window if it started before some operation in the window started,
+        // because no operation after the window can have finished by then.
         let latest = candidates
             .iter()
             .map(|&id| self.operation(id).start)

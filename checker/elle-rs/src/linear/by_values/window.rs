@@ -1,7 +1,7 @@
 //! A depth-first search for a different order of a few operations.
 //!
-//! It tries the operations in their current order, so it is fast if only a few must move. Its budget is small, so a
-//! failure does not prove that no order exists.
+//! The search tries the operations in their current order, so it is fast if only a few must move. Its budget is small,
+//! so a failure does not prove that no order exists.
 
 use rustc_hash::FxHashSet;
 
@@ -17,7 +17,7 @@ pub(super) struct Search<'a> {
     asked: Vec<Id>,
     /// For each operation, the bit set of operations that finished before it started.
     earlier: Vec<u128>,
-    /// The operations that the order must contain, which are all except the indeterminate ones.
+    /// The operations that must appear in the order, that is, all except the indeterminate ones.
     required: u128,
     after: Option<Option<Value>>,
     steps: u64,
@@ -100,7 +100,7 @@ impl<'a> Search<'a> {
         done & (1 << index) == 0 && self.earlier[index] & !done == 0
     }
 
-    /// Places all reads that are currently possible. It loops because each read may unblock others.
+    /// Places all reads that are currently possible. This needs a loop, because each read may unblock others.
     fn apply_reads(&mut self, done: &mut u128, value: Option<Value>) {
         let mut before = None;
         while before != Some(*done) {
@@ -119,8 +119,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the value that an operation writes, if it can come next and no remaining operation needs the current
-    /// value.
+    /// Returns the value that an operation writes, provided that the operation can come next and no remaining operation
+    /// needs the current value.
     fn may_put(&self, index: usize, done: u128, value: Option<Value>) -> Option<Value> {
         if !self.is_free(index, done) {
             return None;

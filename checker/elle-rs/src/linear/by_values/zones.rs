@@ -52,8 +52,8 @@ pub(super) fn order(
     Ok(blocks)
 }
 
-/// Selects the four operations that demonstrate a conflict. For a block that started too late, it picks the first
-/// late operation in the forced order, because the later ones merely follow it.
+/// Selects the four operations that demonstrate a conflict. For a block that started too late, this picks the first
+/// late operation in the block's forced order, because the other late operations merely follow that one.
 fn crossed(operations: &[Operation], clusters: &Clusters, a: &Block, b: &Block) -> Cause {
     let first_after = |block: &Block, timestamp: Time| {
         let mut at = block.head;

@@ -1,8 +1,9 @@
 //! Checks counters.
 //!
-//! If all additions have the same amount, they are interchangeable. Each read then reveals how many additions
-//! preceded it, and an addition that returns the new value reveals its own position. With different amounts the
-//! problem is subset sum, which is NP-hard, so only results outside the range of all possible sums are detected.
+//! If all additions have the same amount, they are interchangeable. Each read then reveals how many additions preceded
+//! it, and an addition that returns the new value reveals its own position. With different amounts, the problem is
+//! subset sum, which is NP-hard. In that case, the algorithm detects only results that lie outside the range of
+//! possible sums.
 
 use super::growing::{self, Blocked, Role};
 use super::{Decision, broken};
@@ -44,7 +45,7 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     Counter::new(part, count, describe).map_or_else(|broken| broken, |counter| counter.decide())
 }
 
-/// Finds a result that is lower or higher than any choice of additions can produce.
+/// Finds a result that is too low or too high for any subset of the additions to produce.
 fn out_of_bounds(
     part: &Part,
     number: impl Fn(&Entry) -> i128,
@@ -107,7 +108,7 @@ struct Counter<'a> {
     /// The kind of the addition at each position. An addition with a known position has a unique kind, and all others
     /// have kind 0.
     kinds: Vec<u32>,
-    /// The additions with a known position, and those positions, indexed by kind minus one.
+    /// Each addition with a known position, paired with that position. The list is indexed by `kind - 1`.
     numbered: Vec<(u32, u32)>,
 }
 
@@ -193,8 +194,9 @@ impl<'a> Counter<'a> {
         }
     }
 
-    /// Explains an operation whose result is stale. Either it started after an operation with a higher result had
-    /// completed (counting the additions that definitely happened in between), or too many additions preceded it.
+    /// Explains an operation whose result is stale. Either it started after the completion of an operation with a
+    /// higher result (once the additions that definitely happened in between are added), or too many additions preceded
+    /// it.
     fn too_late(&self, id: u32) -> Decision {
         let entries = &self.part.entries;
         let then = &entries[id as usize];
@@ -214,7 +216,8 @@ impl<'a> Counter<'a> {
         let mut numbers: Vec<u32> = self.numbered.iter().map(|&(_, number)| number).collect();
         numbers.sort_unstable();
         let up_to = |number: u32| numbers.partition_point(|&other| other <= number);
-        // Counts the additions that definitely happened after a time at which the counter had seen `with` additions.
+        // Counts the additions that definitely happened after `timestamp`, by which time `with` additions had taken
+        // effect.
         let between = |timestamp: Time, with: u32| {
             let unnumbered = adds.len() - adds.partition_point(|&start| start < timestamp);
             unnumbered + up_to(before).saturating_sub(up_to(with))

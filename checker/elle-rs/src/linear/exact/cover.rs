@@ -41,7 +41,8 @@ impl Cover {
     }
 }
 
-/// Returns a small set of items such that at least one is definitely present at every point of the interval.
+/// Returns a small set of items that cover the interval, meaning that at every point in it, at least one of the items
+/// is definitely present.
 pub(super) fn covering<'a>(
     items: impl Iterator<Item = &'a Item>,
     from: Time,

@@ -2,11 +2,12 @@
 //! Sezgin and Vafeiadis (CONCUR 2013).
 //!
 //! Value `a` must precede value `b` if the enqueue of `a` completed before the enqueue of `b` started, or if the
-//! dequeue of `a` completed before the enqueue or the dequeue of `b` started. These are interval orders, and a
-//! shortest cycle in them has two values, so it is enough to check pairs.
+//! dequeue of `a` completed before the enqueue or the dequeue of `b` started. These relations are interval orders, so a
+//! shortest cycle involves only two values, and it is enough to check pairs.
 //!
-//! A dequeue that found the queue empty needs a time at which no value is definitely present. At that time, every
-//! value has either left the queue or not yet entered it. The values that can have left by then are ordered first.
+//! A dequeue that found the queue empty must take effect at a time when no value is definitely present. At that time,
+//! every value has either left the queue or not yet entered it. The values that could have left by then are ordered
+//! first.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -35,15 +36,15 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     };
     match in_order(&items.items) {
         Some(order) => Decision::Order(witness(part, &items, &order, &timestamps)),
-        // Unreachable if the reasoning at the top is right.
+        // Unreachable if the reasoning in the module documentation is correct.
         None => {
             Decision::Nothing("the exact algorithm found no value that can come next".to_owned())
         }
     }
 }
 
-/// Finds a value that was enqueued before another value's enqueue started, but was still in the queue when the other
-/// value was dequeued.
+/// Finds a value that was overtaken: it was enqueued before another value's enqueue started, but was still in the queue
+/// when the other value was dequeued.
 fn overtaken(
     part: &Part,
     items: &Items,
@@ -69,7 +70,7 @@ fn overtaken(
         let stayed: Vec<u32> = if has_response {
             vec![last.put]
         } else {
-            // List one more value than indeterminate dequeues could have removed by then.
+            // List one value more than the number that indeterminate dequeues could have removed by then.
             let start = |&&id: &&u32| part.entries[id as usize].start < item.take_finish;
             let unseen = items.unseen.iter().take_while(start).count();
             let left = left.iter().take(unseen + 1);
@@ -178,7 +179,7 @@ fn witness(part: &Part, items: &Items, order: &[u32], timestamps: &[(Time, u32)]
         }
     }
     for (position, &(timestamp, id)) in (0..).zip(timestamps) {
-        // All values that can have left by this time precede the first empty dequeue at this time.
+        // All values that could have left the queue by this time precede the first empty dequeue at this time.
         let preceding = timestamps.partition_point(|&(other, _)| other < timestamp);
         placements.push(((timestamp, preceding as u32, EMPTY, position), id));
     }

@@ -1,8 +1,8 @@
 //! Checks grow-only objects, such as counters and sets. A response reveals the number of additions that preceded the
 //! operation, and other responses may reveal the kind of the addition at a given position.
 //!
-//! The algorithm applies additions as late as possible, and within one kind it applies the addition that completes
-//! first. Any valid order stays valid when two additions of the same kind are swapped into that order, so the
+//! The algorithm applies additions as late as possible. Among additions of the same kind, it picks the one that
+//! completes first. Swapping two additions of the same kind into completion order keeps a linearization valid, so the
 //! algorithm finds a linearization if one exists. It runs in O(n log n).
 
 use std::cmp::Reverse;
@@ -30,8 +30,8 @@ pub(super) enum Role {
 /// An operation whose result is impossible.
 pub(super) struct Blocked {
     pub id: u32,
-    /// The number of additions that had taken effect. If the response shows fewer, it is stale. Otherwise, no
-    /// addition of the next kind is in progress.
+    /// The number of additions that had taken effect. If the response implies fewer, the response is stale. Otherwise,
+    /// the operation is blocked because no addition of the required kind is in progress.
     pub reached: u32,
 }
 
@@ -61,9 +61,9 @@ struct Walk<'a> {
     taken: Vec<bool>,
     /// The additions in progress for each kind, ordered by completion time.
     open: Vec<BinaryHeap<Reverse<(Time, u32)>>>,
-    /// The operations in progress, by the number of additions that their response reveals.
+    /// The operations in progress, keyed by the number of additions that their response reveals.
     counting: FxHashMap<u32, Vec<u32>>,
-    /// The operations in progress, by the addition that they observed.
+    /// The operations in progress, keyed by the addition that they observed.
     finding: FxHashMap<u32, Vec<u32>>,
 }
 
@@ -114,8 +114,8 @@ impl Walk<'_> {
         self.order.push(id);
     }
 
-    /// Applies one more addition on behalf of the operation `returning`, followed by all operations that were waiting
-    /// for it.
+    /// Applies one more addition on behalf of the operation `returning`, and then applies all operations that were
+    /// waiting for that addition.
     fn add(&mut self, returning: u32) -> Result<(), Blocked> {
         let kind = self.kinds.get(self.now as usize).copied().unwrap_or(0);
         let Some(Reverse((_, add))) = self.open[kind as usize].pop() else {

@@ -27,7 +27,7 @@ pub(super) struct Item {
 }
 
 impl Item {
-    /// Returns the earliest time by which the value can have been both enqueued and dequeued.
+    /// Returns the earliest time by which the value could have been both enqueued and dequeued.
     pub fn gone(&self) -> Time {
         self.put_start.max(self.take_start)
     }
@@ -41,7 +41,7 @@ pub(super) struct Items {
     pub unseen: Vec<u32>,
 }
 
-/// Pairs enqueues with dequeues by value, or finds a value that is an anomaly on its own. An indeterminate enqueue
+/// Pairs enqueues with dequeues by value, or finds an anomaly that involves only one value. An indeterminate enqueue
 /// whose value was never dequeued is omitted, because any valid order stays valid without it.
 pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decision> {
     let mut all = Items {
@@ -130,9 +130,10 @@ impl Items {
         left
     }
 
-    /// Assigns the remaining values to indeterminate dequeues, matching both in chronological order. Of two values,
-    /// the one enqueued first is definitely present for longer, and in a queue it constrains other values at least as
-    /// much. Any valid order therefore stays valid when two assignments are swapped into this order.
+    /// Assigns the remaining values to indeterminate dequeues, taking both lists in chronological order. This is safe
+    /// because, of two values, the one enqueued first is definitely present for longer, and in a queue it constrains
+    /// other values at least as much. Swapping two assignments into chronological order therefore keeps a linearization
+    /// valid.
     pub fn give_unseen(&mut self, part: &Part) {
         for (at, &unseen) in self.left().into_iter().zip(&self.unseen) {
             let item = &mut self.items[at];
@@ -143,7 +144,8 @@ impl Items {
     }
 }
 
-/// Builds the violation for a dequeue whose result is impossible because some value was present throughout it.
+/// Builds the violation for a dequeue whose result is impossible because some value was present for the dequeue's
+/// entire duration.
 pub(super) fn never_free(describe: &Describe<'_>, id: u32, chain: &[&Item]) -> Decision {
     let puts: Vec<u32> = chain.iter().map(|item| item.put).collect();
     let explanation = format!(

@@ -1,6 +1,6 @@
-//! Polynomial algorithms for objects with unique values or equal additions. Each returns either a linearization or a
-//! few operations that rule one out. If an algorithm cannot decide, it returns a reason, and the general search takes
-//! over.
+//! Polynomial-time algorithms for objects with unique values or with additions of equal amounts. Each algorithm returns
+//! either a linearization or a few operations that prove that none exists. If an algorithm cannot decide, it returns a
+//! reason, and the general search takes over.
 //!
 //! [`crate::certificate`] describes the patterns. The verifier checks each of them with independent code.
 

@@ -48,8 +48,9 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     Decision::Order(order)
 }
 
-/// Finds a time window that ends when the culprit completes and has too few operations of the opposite kind. Any two
-/// acquires need a release between them, and any two releases need an acquire.
+/// Finds a time window that ends when the culprit completes and contains too few operations of the opposite kind
+/// (releases for an acquire, and vice versa). Any two acquires need a release between them, and any two releases need
+/// an acquire.
 fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
     let entry = |id: u32| -> &Entry { &part.entries[id as usize] };
     let end = entry(culprit).finish;
@@ -82,7 +83,7 @@ fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
             );
         }
     }
-    // In a window that starts with the history, every release needs a preceding acquire.
+    // If the window starts at the beginning of the history, every release needs a preceding acquire.
     if verb == OpKind::Release && others.len() < within.len() {
         let ids = std::iter::once(None).chain(within.iter().copied().map(Some));
         return shown(ids.collect(), &within, others.len(), describe);

@@ -1,11 +1,12 @@
 //! Checks max-priority queues and unordered queues with unique values in O(n log n).
 //!
-//! A dequeue needs a time at which no greater value is definitely present and its own value can be present, which is
-//! after both its enqueue and its dequeue started. This condition is also sufficient. Pick the earliest such time for
-//! each dequeue, and consider two values. If the greater value can have left by the smaller value's time, its own
-//! time is no later. If it cannot, its enqueue can be delayed until that time, because the value is not definitely
-//! present then. Every enqueue is therefore delayed as long as possible, up to the time at which its value can leave.
-//! A dequeue that found the queue empty is treated as a dequeue of a value smaller than all others.
+//! A dequeue must take effect at a time when no greater value is definitely present and its own value can be present,
+//! that is, after both the enqueue and the dequeue have started. This condition is also sufficient. To see why, pick
+//! the earliest such time for each dequeue, and consider two values. If the greater value could have left by the time
+//! picked for the smaller one, the time picked for the greater value is no later. Otherwise, the enqueue of the greater
+//! value can be delayed until that time, because the value is not definitely present then. Every enqueue is therefore
+//! delayed as long as possible, up to the time at which its value can leave. A dequeue that found the queue empty is
+//! treated as a dequeue of a value smaller than all others.
 
 use super::cover::{Cover, covering};
 use super::items::{Item, Items, items, never_free};
@@ -65,8 +66,8 @@ struct Queue<'a> {
     left_until: Time,
 }
 
-/// The order of operations that share a time. Enqueues of values that can leave by then come first, followed by
-/// dequeues (greatest value first), empty dequeues, and enqueues of other values.
+/// The order of operations that take effect at the same time. Enqueues of values that can leave by then come first,
+/// followed by dequeues (greatest value first), empty dequeues, and enqueues of other values.
 const PUT: u8 = 0;
 const TAKE: u8 = 1;
 const EMPTY: u8 = 2;

@@ -1,9 +1,9 @@
 //! Checks grow-only sets with unique elements, in O(n log n) plus the total size of all reads.
 //!
 //! Each read must contain all elements of the previous read, so reads of the entire set divide the order into blocks.
-//! Within a block, elements are interchangeable, except where a lookup constrains them. An element that a lookup
-//! found had been added by then, and one that it did not find was added later. A size reveals how many elements were
-//! added before it.
+//! Within a block, elements are interchangeable, except where a lookup constrains them. If a lookup found an element,
+//! the element was added before the lookup. Otherwise, it was added afterward. A size query reveals how many elements
+//! were added before it.
 
 use rustc_hash::FxHashMap;
 
@@ -17,10 +17,10 @@ use crate::linear::ops::OpKind;
 use crate::linear::part::{Entry, Part};
 use crate::linear::values::ValueId;
 
-/// Either the additions first observed by the same read, or the reads with the same result.
+/// Either a group of additions that the same read was the first to observe, or a group of reads with the same result.
 type Group = Vec<u32>;
 
-/// The addition of each element.
+/// Maps each element to the operation that added it.
 type Adds = FxHashMap<ValueId, u32>;
 
 pub(super) fn decide(part: &Part, set: &SetModel, describe: &Describe<'_>) -> Decision {
@@ -82,8 +82,8 @@ pub(super) fn decide(part: &Part, set: &SetModel, describe: &Describe<'_>) -> De
     }
 }
 
-/// Returns the part with each addition's interval narrowed to what the lookups of its element allow, or `None` if
-/// there are no lookups.
+/// Returns the part with each addition's interval narrowed to be consistent with the lookups of its element, or `None`
+/// if there are no lookups.
 fn narrowed(
     part: &Part,
     adds: &Adds,
@@ -136,8 +136,8 @@ fn roles(part: &Part, set: &SetModel, adds: &Adds) -> Vec<Role> {
     part.entries.iter().map(role).collect()
 }
 
-/// Returns the order that the reads of the entire set imply. The groups alternate between the elements added since
-/// the previous read and the reads that observed them. The last group holds the acknowledged additions that no read
+/// Returns the order implied by the reads of the entire set. The groups alternate between the elements added since the
+/// previous read and the reads that observed them. The last group holds the acknowledged additions that no read
 /// observed.
 fn groups(
     part: &Part,

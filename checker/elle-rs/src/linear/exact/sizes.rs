@@ -1,7 +1,9 @@
-//! Explains why the sizes reported by a grow-only set are not linearizable although its reads and lookups are.
+//! Explains why a grow-only set is not linearizable when its reads and lookups are consistent but its reported sizes
+//! are not.
 //!
-//! Two responses imply a difference in size. It is a contradiction if, according to real time or to reads of the
-//! entire set, more elements than that were definitely absent at the first response and present at the second.
+//! Two responses imply that the set grew by a certain number of elements. This is a contradiction if more elements than
+//! that were definitely absent at the first response and present at the second, according to real time or to reads of
+//! the entire set.
 
 use super::growing::{Blocked, Role};
 use super::{Decision, broken};
@@ -74,7 +76,8 @@ impl Sizes<'_> {
 
     fn too_small(&self, id: u32, size: u32) -> Option<Decision> {
         let start = self.entry(id).start;
-        // The additions that had completed by then, by start time and by the first read that observed them.
+        // Collect the start times of the additions that had completed by then, and count those additions by the first
+        // read that observed them.
         let mut starts: Vec<Time> = Vec::new();
         let mut by_read: Vec<usize> = vec![0; self.groups.len() / 2 + 1];
         let mut reads: Vec<(Time, u32, u32)> = Vec::new();
@@ -112,7 +115,7 @@ impl Sizes<'_> {
                 return Some(stale(Some(first), more));
             }
         }
-        // Additions that neither this read nor an earlier one observed happened after it.
+        // Additions that neither this read nor an earlier one observed must have happened after this read.
         let mut more = starts.len();
         for (kind, pair) in (1..).zip(self.groups.chunks_exact(2)) {
             more -= by_read[kind];

@@ -11,12 +11,12 @@ use crate::linear::values::{NIL, ValueId, Values};
 pub struct SetModel {
     /// The sorted elements of each read.
     reads: FxHashMap<ValueId, Vec<ValueId>>,
-    /// The results of the reads that returned a size.
+    /// The size returned by each read that returned a size instead of elements.
     sizes: FxHashMap<ValueId, u32>,
 }
 
 impl SetModel {
-    /// Creates the model for a history with these operations.
+    /// Creates the model for a history that consists of the given operations.
     pub fn new(ops: impl Iterator<Item = Op>, values: &mut Values) -> Self {
         let mut reads = FxHashMap::default();
         let mut sizes = FxHashMap::default();

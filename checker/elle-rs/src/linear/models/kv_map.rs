@@ -1,8 +1,8 @@
 //! The model of one key in a map of strings with appends.
 //!
-//! A state is a string, but only prefixes of the strings in responses matter. No other string can be observed again
-//! until it is overwritten. A state is therefore represented as an index into the sorted list of observed strings
-//! (the first string with this prefix) and the length of the prefix.
+//! A state is a string, but the only strings that matter are prefixes of the strings in responses. If the key holds any
+//! other string, no read can observe it until it is overwritten. A state is therefore represented as a prefix length
+//! and an index into the sorted list of observed strings, which identifies the first string with that prefix.
 
 use rustc_hash::FxHashMap;
 
@@ -34,8 +34,8 @@ pub struct KvMapModel {
     initial: Text,
 }
 
-/// Returns the bytes of a string. Other values are encoded as their EDN text, prefixed with a byte that no string
-/// starts with.
+/// Returns the bytes of a string. Other values are encoded as their EDN text, prefixed with a byte that cannot start a
+/// string.
 fn text_of(value_id: ValueId, values: &Values, symbols: &Symbols) -> Box<[u8]> {
     match values.value(value_id).token() {
         Token::Text(text) => symbols.spelling(text).as_bytes().into(),
@@ -47,7 +47,7 @@ fn text_of(value_id: ValueId, values: &Values, symbols: &Symbols) -> Box<[u8]> {
 }
 
 impl KvMapModel {
-    /// Creates the model for a history with these operations.
+    /// Creates the model for a history that consists of the given operations.
     pub fn new(ops: impl Iterator<Item = Op> + Clone, values: &Values, symbols: &Symbols) -> Self {
         let mut texts: FxHashMap<ValueId, Box<[u8]>> = FxHashMap::default();
         let mut observed: Vec<Box<[u8]>> = Vec::new();

@@ -32,7 +32,7 @@ impl Model for RegisterModel {
         matches!(op.verb, OpKind::Read | OpKind::Refused)
     }
 
-    /// Merges all values that no operation reads or expects into a single value.
+    /// Replaces all values that are never read or expected with a single placeholder.
     fn simplify(&self, ops: &mut [Op]) {
         let is_read = |op: &&Op| matches!(op.verb, OpKind::Read | OpKind::Refused | OpKind::Update);
         // The list is short, so sorting it is faster than hashing every value.
@@ -118,7 +118,7 @@ impl Model for MutexModel {
 
 /// A counter that starts at 0.
 pub struct CounterModel<'a> {
-    /// The numbers in requests and responses.
+    /// The value table, used to look up the numbers in requests and responses.
     pub values: &'a Values,
 }
 

@@ -37,7 +37,7 @@ impl Model for FifoQueueModel {
 
 /// A queue that is initially empty and returns the greatest number first.
 pub struct PriorityQueueModel<'a> {
-    /// The numbers in requests and responses.
+    /// The value table, used to look up the numbers in requests and responses.
     pub values: &'a Values,
 }
 

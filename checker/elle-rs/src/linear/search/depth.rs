@@ -8,7 +8,8 @@ use crate::linear::model::Operation;
 
 pub(super) enum Outcome {
     Order(Vec<u32>),
-    /// All orders were tried. This is not a proof, because the visited set stores only hashes.
+    /// All orders were tried without success. This does not prove that none exists, because the visited set stores only
+    /// hashes.
     Nothing,
     Exhausted,
 }
@@ -26,8 +27,8 @@ enum Change {
     TookPending(u32, u32),
 }
 
-/// A choice of what takes effect next. This is an operation or, for values from `PENDING` up, a class of pending
-/// operations.
+/// The choice of what takes effect next. Values below `PENDING` identify an operation, and the others identify a class
+/// of pending operations.
 #[derive(Clone, Copy)]
 struct Choice(u32);
 const PENDING: u32 = 1 << 31;
@@ -60,7 +61,8 @@ struct Search<'s, 'a> {
     next: Vec<u32>,
     previous: Vec<u32>,
     taken: Vec<bool>,
-    /// For each class, its pending operations in invocation order, how many were invoked, and how many were used.
+    /// For each class: its pending operations in invocation order, the number invoked so far, and the number used so
+    /// far.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     used: Vec<u32>,
@@ -172,7 +174,7 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Advances to the next completion of an operation that has not taken effect. Returns `true` at the end of the
+    /// Advances to the next completion whose operation has not taken effect yet. Returns `true` at the end of the
     /// history.
     fn forward(&mut self) -> bool {
         while let Some(&event) = self.events.get(self.at) {

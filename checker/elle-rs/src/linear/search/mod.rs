@@ -4,7 +4,8 @@
 //! Both searches walk the history event by event and apply operations *just in time*, that is, only when an operation
 //! completes without having taken effect. A configuration therefore consists only of the state and the set of *open*
 //! operations that have taken effect, rather than the entire past. Read-only operations take effect as soon as they
-//! can, which rules out no other choice. Among equal operations, the one that completes first goes first.
+//! can, since this never rules out another choice. Among equal operations, the one that completes first is applied
+//! first.
 //!
 //! - [`depth_first`](depth) follows one order at a time, and is fast if a linearization exists. Its visited set
 //!   stores only hashes, so its failure proves nothing.
@@ -28,7 +29,7 @@ use space::{Space, States};
 pub enum Found {
     /// A linearization that explains all results, as indexes of operations.
     Order(Vec<u32>),
-    /// No linearization exists. Whatever takes effect before `culprit`, it cannot produce its result.
+    /// No linearization exists. `culprit` cannot produce its result, no matter which operations take effect before it.
     Impossible {
         /// The index of the operation.
         culprit: u32,
@@ -66,7 +67,7 @@ fn events(operations: &[Operation]) -> Vec<Event> {
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// Returns the budget of the first depth-first attempt, which is enough to find an easy linearization.
+/// Returns the budget for the first depth-first attempt. It is large enough to find a linearization in easy cases.
 fn first_descent(operations: usize) -> u64 {
     100 + 8 * operations as u64
 }
@@ -94,7 +95,7 @@ pub(crate) fn search_with_states<M: Model>(
     (found, states.with(possible))
 }
 
-/// A model with its state type erased, so that the code that uses it is compiled only once for all models.
+/// A model with its state type erased, so that callers are compiled once rather than once per model.
 pub(super) trait Searchable {
     /// See [`search`].
     fn search(&self, question: &Question<Op>, budget: u64) -> Found;

@@ -7,7 +7,7 @@ use crate::linear::model::Model;
 /// The operation is impossible in this state.
 pub(super) const NONE: u32 = u32::MAX;
 const UNKNOWN: u32 = u32::MAX - 1;
-/// Values from this one up encode an index into `Space::branches`.
+/// Values at or above this threshold encode an index into `Space::branches`.
 const BRANCHES: u32 = 1 << 31;
 
 /// The size limit of the transition table. Further transitions are stored in a hash map.

@@ -11,8 +11,8 @@ use crate::linear::model::Operation;
 /// The maximum number of concurrent acknowledged operations. Each needs one bit.
 const SLOTS: usize = u128::BITS as usize;
 
-/// The maximum number of configurations that a new one is compared with. Comparing with all would be quadratic, and
-/// is not needed for correctness.
+/// The maximum number of configurations that a new one is compared with. Comparing it with all of them would take
+/// quadratic time, and is not needed for correctness.
 const COMPARED: usize = 64;
 
 /// A configuration of the search.
@@ -20,9 +20,9 @@ const COMPARED: usize = 64;
 struct State {
     /// The open operations that have taken effect, as a bit set of slots.
     taken: u128,
-    /// The number of the state in the space.
+    /// The ID of the object's state in the state space.
     state: u32,
-    /// The pending operations used so far, as the number of a list in [`PendingUses`].
+    /// The pending operations used so far, as the ID of a list in [`PendingUses`].
     used: u32,
 }
 
@@ -81,7 +81,7 @@ impl PendingUses {
         more
     }
 
-    /// Returns whether `less` uses at most as many operations of every class as `more`.
+    /// Returns whether, for every class, `less` uses no more operations than `more`.
     fn covers(&self, less: u32, more: u32) -> bool {
         less == more
             || self.lists[less as usize]
@@ -103,7 +103,7 @@ struct Visited {
     used: FxHashMap<(u128, u32), UsedSets>,
 }
 
-/// The numbers of the lists of pending operations with which a configuration was reached. There is usually only one.
+/// The IDs of the lists of pending operations that were used to reach a configuration. There is usually only one.
 struct UsedSets {
     first: u32,
     others: Vec<u32>,
@@ -161,22 +161,22 @@ struct Sweep<'s, 'a> {
     open: Vec<usize>,
     layer: Vec<Reached>,
     used: PendingUses,
-    /// For each class, its pending operations in invocation order, and how many were invoked.
+    /// For each class: its pending operations in invocation order, and the number invoked so far.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     active: Vec<u32>,
     /// The configurations visited on the way to the current completion.
     seen: Visited,
     there: Visited,
-    /// The orders of all configurations, as a tree of (parent node, operation). A pending operation is encoded as
-    /// `PENDING` plus its class.
+    /// The orders that lead to the configurations, stored as a tree of (parent node, operation). A pending operation is
+    /// encoded as `PENDING` plus its class.
     trail: Vec<(u32, u32)>,
 }
 
 const PENDING: u32 = 1 << 31;
 const NO_WAY: u32 = u32::MAX;
 
-/// The number of operations scanned per budget step. Most are impossible, which is cheap to detect.
+/// The number of operations scanned per budget step. Most of them cannot be applied, which is cheap to detect.
 const SCANNED_PER_STEP: usize = 64;
 
 enum Stop {
@@ -280,7 +280,7 @@ impl Sweep<'_, '_> {
     }
 
     fn complete(&mut self, id: u32, steps: &mut u64) -> Result<(), Stop> {
-        // The slot exists, because the events are sorted and the invocation came first.
+        // The operation must have a slot, because the events are sorted and its invocation came first.
         let Some(slot) = self.slots.iter().position(|&open| open == Some(id)) else {
             return Ok(());
         };
@@ -409,8 +409,8 @@ impl Sweep<'_, '_> {
         Ok(kept)
     }
 
-    /// Extends the trail with an operation and the reads that took effect after it, which are the bits set in `after`
-    /// but not in `before`.
+    /// Extends the trail with an operation and the reads that took effect after it. Those reads are the bits set in
+    /// `after` but not in `before`.
     fn way_of(&mut self, way: u32, what: u32, before: u128, after: u128) -> Result<u32, Stop> {
         let mut way = self.go(way, what)?;
         let mut applied_reads = after & !before;
@@ -424,7 +424,7 @@ impl Sweep<'_, '_> {
         Ok(way)
     }
 
-    /// Returns whether an equal open operation completes earlier, in which case that operation must go first.
+    /// Returns whether an equal open operation completes earlier, in which case that operation must be applied first.
     fn has_earlier_equal(&self, taken: u128, index: usize, class: u32) -> bool {
         self.open[..index].iter().any(|&other| {
             taken & (1 << other) == 0
@@ -432,7 +432,8 @@ impl Sweep<'_, '_> {
         })
     }
 
-    /// Removes configurations that differ from another only in using more pending operations.
+    /// Removes dominated configurations, which match another configuration except that they use more pending
+    /// operations.
     fn prune(&mut self) {
         if self
             .layer
@@ -524,8 +525,8 @@ impl Sweep<'_, '_> {
         Ok(at)
     }
 
-    /// Returns the order of a configuration. Each pending operation is resolved to the earliest unused one of its
-    /// class.
+    /// Returns the order of operations that leads to a configuration. Each pending operation is resolved to the
+    /// earliest unused one of its class.
     fn way(&self, mut at: u32) -> Vec<u32> {
         let mut way = Vec::new();
         while let Some(&(before, what)) = self.trail.get(at as usize) {

@@ -1,13 +1,14 @@
-//! A heuristic search for an order of transactions that explains every read. It is needed if the graph alone does not
-//! determine one, because of blind writes or writes that were never read.
+//! A heuristic search for an order of transactions that explains every read. The search is needed when blind writes, or
+//! writes that were never read, keep the graph from determining such an order.
 //!
-//! The search schedules states as the graph allows. It schedules a write only after all reads of the version that it
-//! overwrites, and prefers the write that completed first. If no state can be scheduled, the latest write that blocks
-//! the others was scheduled too early. That write is undone along with everything after it, and is placed after the
-//! waiting state. If this does not help, increasingly long stretches of the order are redone in different ways
-//! (`retry`).
+//! The search schedules states as the graph allows. It schedules a write only after all reads of the version that the
+//! write replaces, and prefers the write that completed first. If no state can be scheduled, the most recent blocking
+//! write must have been scheduled too early. That write is undone along with everything after it, and is placed after
+//! the state that it blocked. If this does not help, increasingly long stretches of the order are redone in different
+//! ways (`retry`).
 //!
-//! An order that is found explains the history. A failure proves nothing, and [`complete`] then decides.
+//! Any order that the search finds explains the history. Failing to find one proves nothing, so the decision is then
+//! left to [`complete`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -26,14 +27,15 @@ use retry::RetryState;
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Use {
     pub key: u32,
-    /// The number of the version, which is less than the total number of versions, or [`INITIAL`].
+    /// Either [`INITIAL`] or the index of the version, which is less than the total number of versions.
     pub version: u32,
     pub is_write: bool,
 }
 
 pub(crate) const INITIAL: u32 = u32::MAX;
 
-/// The limit on undone states, which guarantees termination. It consists of a fixed minimum and an amount per state.
+/// The limit on the number of undone states, which guarantees termination. It is a fixed minimum plus an allowance per
+/// state.
 const UNDONE_MIN: usize = 20_000;
 const UNDONE_PER_STATE: usize = 12;
 
@@ -284,9 +286,9 @@ impl Scheduler<'_> {
         }
     }
 
-    /// When no state can be scheduled, finds a waiting state and the state that was scheduled too early for it. It
-    /// prefers a pair that is certain, because the waiting state precedes a reader of the blocking version. Otherwise
-    /// it picks the latest pair.
+    /// When no state can be scheduled, finds a waiting state and the state that blocks it by having been scheduled too
+    /// early. Prefers a pair that is certainly misordered, meaning that the waiting state precedes a reader of the
+    /// blocking version. Otherwise, picks the latest pair.
     fn too_early(&self) -> Option<(bool, u32, u32)> {
         /// The maximum number of waiting states to examine.
         const EXAMINED_MAX: usize = 8;
@@ -315,8 +317,8 @@ impl Scheduler<'_> {
                 };
                 let is_open = |state: u32| self.place[state as usize] == NONE;
                 let is_sure = self.leads_to(last, None, is_open, is_reader);
-                // The transaction that holds the key may be correctly placed. In that case, the writer of the version
-                // that it read was scheduled too early.
+                // The transaction that has locked the key may be correctly placed. In that case, the mistake was
+                // scheduling the writer of the version that this transaction read too early.
                 if is_sure && by != NONE {
                     early = by - u32::from(self.view.apart);
                 }
@@ -337,7 +339,7 @@ impl Scheduler<'_> {
         best.map(|(is_sure, _, waits, early)| (is_sure, waits, early))
     }
 
-    /// Returns the state that blocks a waiting state, and the state that it would have to follow.
+    /// Returns the state that blocks a waiting state, and the state after which the blocker would have to be scheduled.
     fn in_the_way(&self, key: u32, waiting: u32) -> (u32, u32) {
         let by = self.current[key as usize].1;
         if self.view.apart && self.starts(waiting) {
@@ -350,7 +352,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns the completion time of a state's transaction, or its start time if it has none.
+    /// Returns the completion time of a state's transaction, or the start time if it has no completion time.
     fn over_at(&self, state: u32) -> u32 {
         let node = self.view.node(state) as usize;
         match self.store.ended[node] {

@@ -1,5 +1,5 @@
-//! The fallback for when no state can be scheduled and none was clearly scheduled too early. It undoes a stretch of
-//! the order, along with the guesses about it, and redoes it differently.
+//! The fallback for when no state can be scheduled and none was clearly scheduled too early. It undoes a stretch of the
+//! order, discards the guessed edges for that stretch, and schedules it again differently.
 //!
 //! The mistake is usually recent, because a waiting transaction overlaps with the one that blocks it. The stretch
 //! therefore starts short and grows, and the priorities of the next states are perturbed slightly. The perturbation
@@ -18,9 +18,9 @@ const TRIES_MAX: u32 = 200;
 /// The state of the retries.
 #[derive(Default)]
 pub(super) struct RetryState {
-    /// The length of the longest order at which the search got stuck.
+    /// The greatest length that the order had reached when the search got stuck.
     farthest: usize,
-    /// The number of retries since the search last got farther.
+    /// The number of retries since the search last made progress.
     tries: u32,
     /// The seed of the perturbation, or 0 for none.
     salt: u64,
@@ -68,7 +68,7 @@ impl Scheduler<'_> {
         true
     }
 
-    /// Returns the position after the state that blocks the first waiting state.
+    /// Returns the position just after the state that blocks the first waiting state.
     fn stuck_at(&self) -> usize {
         let waiting = self.parked.iter().flat_map(|(&key, parked)| {
             let open = |&&state: &&u32| self.place[state as usize] == NONE;

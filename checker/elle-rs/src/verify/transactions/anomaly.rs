@@ -155,7 +155,8 @@ fn lost_update([a, b]: [&Transaction; 2], key: i64) -> bool {
     a.invoked != b.invoked && both && alike
 }
 
-/// Returns whether each transaction overwrote the version of another, so that no version can be the first.
+/// Returns whether each transaction overwrote a version written by one of the others, so that no version can come
+/// first.
 fn has_version_cycle(history: &History, round: &[&Transaction], key: i64) -> bool {
     round.iter().all(|t| {
         let writes = |step: &Step| step.key == key && matches!(step.did, Access::Write(_));
@@ -202,7 +203,8 @@ fn of_others(transaction: &Transaction, key: i64) -> impl Iterator<Item = &[i64]
     })
 }
 
-/// Returns whether each reader saw a different one of two writes and missed the other. Each key must be written once.
+/// Returns whether one reader saw only the first of two writes and the other reader saw only the second. Each key must
+/// be written once.
 fn fork(history: &History, [a, b]: [&Transaction; 2], [first, second]: [i64; 2]) -> bool {
     let saw = |t: &Transaction, key: i64| t.reads(key).others.map(|read| !read.is_empty());
     let alone = |t: &Transaction, seen: i64, missed: i64| {

@@ -103,7 +103,7 @@ fn holds(history: &History, level: Level, hop: &Hop) -> Result<(), String> {
     }
 }
 
-/// Returns whether any of a transaction's reads of a key satisfies a condition. Every read counts, because some
+/// Returns whether any of a transaction's reads of a key satisfies a condition. All reads are considered, because some
 /// levels allow the reads of one transaction to differ.
 fn some_read(transaction: &Transaction, key: i64, is_such: impl Fn(&Access) -> bool) -> bool {
     let mut steps = transaction.steps.iter().filter(|step| step.key == key);

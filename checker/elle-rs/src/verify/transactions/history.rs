@@ -240,8 +240,8 @@ fn step_of(
 }
 
 pub(super) struct Reads<'a> {
-    /// What the transaction read from other transactions: a list without its own trailing appends, or a register's
-    /// value if it had one. For a register, this is the first read before any write.
+    /// What the transaction read from other transactions. For a list, this excludes the transaction's own trailing
+    /// appends. For a register, it is the value (if any) returned by the first read before any write.
     pub others: Option<&'a [i64]>,
     /// The position of that read among the steps.
     pub at: usize,

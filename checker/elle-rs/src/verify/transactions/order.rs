@@ -88,7 +88,7 @@ pub(super) fn check_complete(
     Ok(())
 }
 
-/// Checks that an order respects time. No transaction may have completed before one that is ordered earlier started.
+/// Checks that an order respects time: if one transaction completed before another started, it must come first.
 #[derive(Default)]
 pub(super) struct Clock {
     latest_invoked: u64,
@@ -152,8 +152,8 @@ struct Running {
     commits: Vec<(i64, u64)>,
 }
 
-/// Replays starts and commits. A transaction reads the state at its start, and can commit only if no other
-/// transaction has since committed to a key that it writes.
+/// Replays starts and commits. A transaction reads the state as of its start, and can commit only if no other
+/// transaction has since committed a write to any key that it writes.
 pub(super) fn apart(history: &History, level: Level, events: &[i64]) -> Result<String, String> {
     let is_snapshot = level.name().ends_with("snapshot-isolation");
     if !is_snapshot {

@@ -1,5 +1,5 @@
-//! Searches all orders of a small set of transactions. If no order explains what they read from each other, no order
-//! of the entire history does.
+//! Searches all orders of a small set of transactions. If no order explains what they read from each other, then no
+//! order of the entire history can explain it either.
 
 use std::collections::{BTreeMap, HashSet};
 

@@ -1,8 +1,8 @@
 //! Verifies an order of transactions for levels that allow reads to miss writes.
 //!
-//! An order of transactions implies a version order for each key. The check fails if a list has a different order or
-//! a read returned an invalid value. Success proves that there is no write cycle (G0). At read committed, it also
-//! proves that there is no cycle of writes and reads (G1c), no aborted read (G1a) and no intermediate read (G1b).
+//! An order of transactions implies a version order for each key. The check fails if a list contradicts that version
+//! order or a read returned an invalid value. Success proves that there is no write cycle (G0). At read committed, it
+//! also proves that there is no cycle of writes and reads (G1c), no aborted read (G1a) and no intermediate read (G1b).
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,7 +17,7 @@ type Version = (i64, i64);
 struct Written {
     /// The non-failed transactions that wrote the value, with their positions in the order.
     by: Vec<(u64, Option<usize>)>,
-    /// Whether the value is the last that its transaction wrote to the key.
+    /// Whether this is the last value that its transaction wrote to the key.
     is_last: bool,
 }
 
@@ -154,9 +154,9 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Checks that the writers in the longest read of each key are in order, that every other read is a prefix of it,
-    /// and that unread appends come later. Below read committed, it is enough that one of the longest reads is in
-    /// order.
+    /// Checks three things for each key: the writers in the longest read are in order, every other read is a prefix of
+    /// the longest read, and unread appends come later. Below read committed, it is enough for one of the longest reads
+    /// to be in order.
     fn lists(&self, longest: &HashMap<i64, Vec<&[i64]>>) -> Result<(), String> {
         for (&key, candidates) in longest {
             let mut wrong = Err(String::new());

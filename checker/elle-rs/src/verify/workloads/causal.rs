@@ -87,9 +87,9 @@ impl<'s> Causes<'s> {
 
     /// Visits the operations in causal order, and checks each read against the writes that precede it.
     ///
-    /// A chain is either the acknowledged operations of one process or a single indeterminate write. The frontier of
-    /// an operation is a vector clock: for each chain, it holds the start of the latest operation that precedes or
-    /// equals it.
+    /// A chain is either the acknowledged operations of one process or a single indeterminate write. The frontier of an
+    /// operation is a vector clock. For each chain, it holds the start time of the latest operation in that chain that
+    /// is either the operation itself or one of its causal predecessors.
     fn check_reads(&self) -> Result<(), String> {
         let mut chains: HashMap<(i64, Option<u64>), usize> = HashMap::new();
         let mut chain_of: HashMap<u64, usize> = HashMap::new();

@@ -6,8 +6,8 @@ use super::Definition;
 use super::operations::{ObjectOperations, Operation};
 use crate::history::stream::conventions::integer;
 
-/// The maximum number of disjoint ranges of sums. It exceeds the checker's limit so that every violation can be
-/// confirmed.
+/// The maximum number of disjoint ranges of sums. It is higher than the checker's limit, so that every violation the
+/// checker finds can be confirmed.
 const RANGES_MAX: usize = 1 << 17;
 
 /// The value of an acknowledged read, and the bounds on its possible values.
@@ -25,7 +25,7 @@ struct Read {
 pub struct Counter {
     reads: Vec<Read>,
     initial: i128,
-    /// The start, acknowledgement and amount of each addition that did not fail.
+    /// The start time, acknowledgement time and amount of each addition that did not fail.
     additions: Vec<(u64, u64, i128)>,
     /// The time at which the last nonzero addition was acknowledged.
     added_until: u64,
@@ -239,8 +239,8 @@ impl Definition for Counter {
         Some(is_impossible || (self.is_eventual && !named.is_empty() && are_last && are_wrong))
     }
 
-    /// In an `eventual-counter`, a read that no subset of the additions explains is always wrong. A stale last read
-    /// could still be followed by a correct one.
+    /// In an `eventual-counter`, a read is always wrong if no subset of the additions explains it. A last read that is
+    /// merely stale could still be followed by a correct one.
     fn is_final(&self, _: &str) -> bool {
         self.is_eventual && self.reads.iter().all(|read| is_in(read, read.any))
     }

@@ -28,7 +28,7 @@ pub struct Logs<'s> {
     /// The consumers whose logs the store may reassign to other consumers.
     shared: HashSet<(i64, u32)>,
     all_acknowledged: bool,
-    /// The starts of the indeterminate transactions that had one of their messages polled.
+    /// The start times of the indeterminate transactions with at least one polled message.
     committed: HashSet<u64>,
 }
 
@@ -196,8 +196,8 @@ impl<'s> Logs<'s> {
             let consumer = (one.operation.process, &*one.message.0, one.epoch);
             (last.insert(consumer, one), one)
         });
-        // Skip records without offsets. In an unacknowledged operation, only records of the same response are
-        // ordered.
+        // Skip records without offsets. In an unacknowledged operation, records are ordered only within a single
+        // response.
         let steps = steps.filter(|(from, to)| {
             let is_known = to.offset.is_some() && from.is_none_or(|from| from.offset.is_some());
             let at_once = from.is_some_and(|from| from.batch == to.batch);
@@ -216,8 +216,8 @@ impl<'s> Logs<'s> {
         from.offset < to.offset || (from.batch != to.batch && self.is_shared(to))
     }
 
-    /// Returns whether a consumer that received these two records must also have received a record of `send` that
-    /// lies between them.
+    /// Returns whether a consumer that received `from` and `to` must also have received a record that `send` placed
+    /// between them.
     fn must_have_received(
         &self,
         (from, to): (Option<&Record<'_>>, &Record<'_>),

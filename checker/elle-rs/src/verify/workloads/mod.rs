@@ -31,7 +31,7 @@ trait Definition {
         operations: &[Option<&Operation>],
     ) -> Option<bool>;
 
-    /// Returns whether the pattern depends on the end of the history, so that operations missing from a truncated
+    /// Returns whether the pattern depends on the end of the history. If so, operations missing from a truncated
     /// history could explain it.
     fn is_final(&self, pattern: &str) -> bool {
         pattern == "lost"

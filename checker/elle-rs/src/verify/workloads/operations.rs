@@ -42,7 +42,7 @@ pub struct ObjectOperations<'h> {
 #[derive(Clone, Copy)]
 pub enum Keys {
     Never,
-    /// All values have the form `[key value]` if these functions are invoked with `[key nil]`.
+    /// If the listed functions are invoked with `[key nil]`, all values have the form `[key value]`.
     If(&'static [&'static str]),
     Always,
 }
@@ -169,7 +169,7 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
     }))
 }
 
-/// Converts `"19"` to 19, provided that clients send either only numbers or only quoted numbers.
+/// Converts `"19"` to 19, unless clients send a mix of quoted and unquoted numbers.
 fn unquote(operations: &mut [Operation], symbols: &Symbols) {
     let number = |token: &Token| {
         let Token::Text(text) = token else {

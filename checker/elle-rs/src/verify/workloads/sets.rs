@@ -64,7 +64,7 @@ impl<'s> Sets<'s> {
         adds.filter(|add| add.is_ok()).map(|add| add.stop).min()
     }
 
-    /// Returns whether a read contains an element that no operation had started to add when the read completed.
+    /// Returns whether a read contains an element whose addition had not started by the time the read completed.
     fn has_unexpected(&self, read: &Read<'_>) -> bool {
         read.elements.keys().any(|element| {
             let mut adds = self.adds.get(element).into_iter().flatten();
@@ -187,8 +187,8 @@ impl Definition for SetFull<'_> {
 pub struct EventualSet<'s>(pub Sets<'s>);
 
 impl<'s> EventualSet<'s> {
-    /// Returns the reads marked `:final?`. If there are none, returns the reads that completed after all others had
-    /// started.
+    /// Returns the reads marked `:final?`. If there are none, returns the reads that completed after all other reads
+    /// had started.
     fn last(&self) -> Vec<&Read<'s>> {
         let finals = Vec::from_iter(self.0.reads.iter().filter(|read| read.operation.is_final));
         if !finals.is_empty() {
@@ -289,7 +289,8 @@ impl Definition for Comments<'_> {
             if self.0.has_unexpected(read) {
                 return Err("a read contains a row that was never written".to_owned());
             }
-            // The read must contain every row whose write completed before the write of its newest row started.
+            // Take the read's newest row. The read must also contain every row whose write completed before the write
+            // of that row started.
             let last_start = read.elements.keys().filter_map(|row| {
                 let writes = self.0.adds.get(row)?.iter();
                 writes.map(|write| write.start).min()

@@ -12,8 +12,8 @@
 //! | `int-nonmonotonic-poll`, `nonmonotonic-poll` | a consumer moved backward, or received a message again |
 //! | `int-nonmonotonic-send`, `nonmonotonic-send` | a process sent two messages, and the later one has the lower offset |
 //!
-//! If the store assigns the logs (`:subscribe`), a consumer's progress between two responses proves nothing, because
-//! other consumers may have owned the log in between.
+//! If the store assigns logs to consumers (`:subscribe`), a change in a consumer's position between two responses
+//! proves nothing, because other consumers may have owned the log in between.
 
 mod reading;
 mod records;
@@ -36,9 +36,9 @@ struct Logs<'r, 'o, 'a> {
     records: &'r Records<'a>,
     /// The sends of each message, including failed ones.
     sends: FxHashMap<Message<'a>, Vec<&'r Send<'a>>>,
-    /// The messages that any consumer received.
+    /// The messages received by at least one consumer.
     polled: FxHashSet<Message<'a>>,
-    /// For each log and offset, the message that is definitely there, and an operation that shows it.
+    /// For each log and offset, the message that is definitely stored there, and an operation that proves it.
     offsets: Vec<BTreeMap<i64, (Message<'a>, usize)>>,
     verdict: ObjectVerdict,
 }
@@ -267,8 +267,8 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         }
     }
 
-    /// Checks the progress of all consumers. Returns the number of acknowledged messages that no consumer received
-    /// but that are not provably lost.
+    /// Checks the progress of all consumers. Returns the number of acknowledged messages that were never received but
+    /// cannot be proven lost.
     fn check_consumers(&mut self) -> usize {
         let moves = moves(self.object, self.records);
         let is_acknowledged = |by: &usize| self.operation(*by).is_ok();

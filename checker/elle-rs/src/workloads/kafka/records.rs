@@ -33,7 +33,7 @@ pub(super) struct Records<'a> {
     pub polled: Vec<Polled<'a>>,
     /// The positions of all operations that poll, including failed ones.
     pub pollers: Vec<usize>,
-    /// Whether an acknowledged poll has no records, not even an empty map.
+    /// Whether some acknowledged poll has no records at all, not even an empty map.
     pub missing_records: bool,
     batches: usize,
 }
@@ -53,7 +53,8 @@ impl<'a> Records<'a> {
             match operation.function {
                 "send" | "poll" | "txn" => {}
                 function if is_known(function) || function.starts_with("debug") => continue,
-                // Under any other name, an operation with data may send or poll, so it must not be skipped.
+                // An operation with an unknown name may still send or poll if it carries data, so it must not be
+                // skipped.
                 _ if operation.input.parts().is_some() || operation.output.parts().is_some() => {}
                 _ => continue,
             }
@@ -125,7 +126,8 @@ impl<'a> Records<'a> {
                     let reported = response
                         .and_then(|response| response.parts()?.nth(2))
                         .and_then(Value::pair);
-                    // A response is `[offset value]`. In a history of completions, the value appears only there.
+                    // A response is `[offset value]`. In a history with only completions, the value appears only in the
+                    // response.
                     let (value, offset) = match reported {
                         Some([offset, same]) if same == value || is_alone || request.is_empty() => {
                             (same, read_offset(offset, symbols)?)
@@ -176,7 +178,7 @@ impl<'a> Records<'a> {
         Some(())
     }
 
-    /// Returns the number of a log. JSON encodes all map keys as strings, even numeric ones.
+    /// Returns the ID of a log. JSON encodes all map keys as strings, even numeric ones.
     fn number(
         &mut self,
         key: Value<'_>,
@@ -212,7 +214,7 @@ fn steps(value: Value<'_>) -> Option<Vec<Value<'_>>> {
     }
 }
 
-/// Returns `Some(None)` for `nil`, and `None` for an offset whose order is unknown.
+/// Returns `Some(None)` for `nil`, and `None` for an offset that cannot be ordered.
 fn read_offset(value: Value<'_>, symbols: &Symbols) -> Option<Option<i64>> {
     let offset = integer(value, symbols);
     (offset.is_some() || value.is_nil()).then_some(offset)

@@ -1,12 +1,12 @@
 //! The exhaustive search, which runs if neither a cycle nor an order was found. Groups of transactions that share no
 //! keys are checked separately, each by [`search`] and within a step budget.
 //!
-//! This split is sound if only data dependencies order the transactions. It is also sound with real-time order, by
-//! the same argument as for linearizability (Herlihy and Wing 1990). Each part's order assigns times to its events,
-//! and the parts are merged by these times. The argument does not hold for process order, so in that case all
+//! This split is sound if only data dependencies order the transactions. It is also sound with real-time order, by the
+//! same argument as for linearizability (Herlihy and Wing 1990): the order of each part assigns times to the part's
+//! events, and the parts are merged by these times. The argument does not hold for process order, so in that case all
 //! transactions of a process are kept in one part.
 //!
-//! A part that has no order is reduced to a few transactions that have none either.
+//! If a part has no valid order, it is shrunk to a few transactions that still have no valid order.
 
 mod part;
 mod search;
@@ -22,16 +22,18 @@ use crate::txn::store::{Id, Store};
 use part::Part;
 use search::{Found, Rules, search};
 
-/// The default budget of the search for an order of transactions. It takes a few seconds and a few hundred megabytes.
+/// The default budget of the search for an order of transactions. Exhausting it takes a few seconds and a few hundred
+/// megabytes of memory.
 pub(crate) const BUDGET: u64 = 20_000_000;
 
 pub(crate) struct LevelCheck<'a> {
     pub store: &'a Store,
     /// A level that requires a total order of transactions, or of starts and commits.
     pub level: Level,
-    /// Whether the greater of two values is the later version.
+    /// Whether a greater value is always a later version.
     pub grows: bool,
-    /// For each transaction, whether it was acknowledged, or is indeterminate and has a write that was read.
+    /// For each transaction, whether it took effect. This is true if it was acknowledged, or if it is indeterminate and
+    /// one of its writes was read.
     pub took_effect: &'a [bool],
     /// Whether ambiguous writers make it unclear which indeterminate transactions took effect.
     pub is_ambiguous: bool,
@@ -203,7 +205,8 @@ impl LevelCheck<'_> {
             .finding(&anomaly, part.only_key(&few), &ids, explanation)
     }
 
-    /// Returns the worst anomaly that a set of transactions without an order shows, and the rules that it breaks.
+    /// For a set of transactions with no valid order, returns the worst anomaly that they exhibit and the rules that
+    /// they break.
     fn name(&self, part: &Part<'_>, few: &[usize], rules: Rules) -> (String, Rules) {
         let question = part.question(few);
         let kinds = [CycleKind::GNonadjacent, CycleKind::G2Item];
@@ -238,7 +241,7 @@ fn named(kind: CycleKind, order: Kinds) -> String {
     format!("{}{suffix}", kind.name())
 }
 
-/// Removes transactions as long as the remainder still has no order. Also returns whether the result is minimal.
+/// Removes transactions as long as the remainder still has no valid order. Also returns whether the result is minimal.
 fn fewest(part: &Part<'_>, rules: Rules) -> (Vec<usize>, bool) {
     let mut few: Vec<usize> = (0..part.len()).collect();
     let mut count = few.len().div_ceil(2);
@@ -263,7 +266,7 @@ fn fewest(part: &Part<'_>, rules: Rules) -> (Vec<usize>, bool) {
     (few, is_least)
 }
 
-/// A union-find structure. Each member points to an earlier member of its set, and the first points to itself.
+/// A union-find structure. Each member points to an earlier member of its set, and the first member points to itself.
 struct Groups(Vec<u32>);
 
 impl Groups {

@@ -1,7 +1,8 @@
 //! The transactions of one part, each with the key states that it requires and produces.
 //!
-//! Any subset can be tested on its own, because an order of all transactions contains an order of the subset. Reads
-//! from transactions outside the subset are dropped, so if a subset has no order, neither does the full set.
+//! Any subset can be tested on its own, because a valid order of all transactions induces a valid order of the subset.
+//! Reads of values written outside the subset are dropped, so if a subset has no valid order, neither does the full
+//! set.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -24,7 +25,7 @@ struct Member {
 /// A group of transactions that shares no keys with other groups.
 pub(super) struct Part<'a> {
     store: &'a Store,
-    /// Whether the greater of two values of a key is the later version.
+    /// Whether a greater value of a key is always a later version.
     grows: bool,
     members: Vec<Member>,
     /// The longest read of each list.
@@ -41,7 +42,7 @@ pub(super) struct Transaction {
     pub ended: u32,
     /// The key states that the transaction requires when it starts.
     pub needs: Vec<(usize, u32)>,
-    /// The changes that it makes to keys.
+    /// The changes that the transaction makes to keys.
     pub puts: Vec<(usize, Put)>,
 }
 
@@ -56,7 +57,7 @@ pub(super) enum Put {
 /// A key with numbered states. There is one state per register value or list length, plus one that represents all
 /// values that are never read.
 pub(super) struct Key {
-    /// The number of the key's first state.
+    /// The index of the key's first state.
     pub first: usize,
     /// The longest read of a list.
     pub list: Vec<u32>,
@@ -73,7 +74,7 @@ pub(super) struct Question {
 }
 
 impl<'a> Part<'a> {
-    /// Creates a part. Returns `None` if its lists contradict each other, which other checks report.
+    /// Creates a part. Returns `None` if its lists contradict each other. Other checks report that anomaly.
     pub fn new(store: &'a Store, ids: &[Id], grows: bool) -> Option<Part<'a>> {
         let mut part = Part {
             store,

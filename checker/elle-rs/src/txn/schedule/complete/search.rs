@@ -1,8 +1,8 @@
 //! Tries every order of a set of transactions, or of their starts and commits, until one explains all reads.
 //!
-//! A configuration consists of the started and committed transactions and the states of the keys. Each is visited
-//! once. Three kinds of moves are made without branching, because any order that explains all reads allows them
-//! immediately:
+//! A configuration consists of the started and committed transactions and the states of the keys. Each configuration is
+//! visited once. Three kinds of moves are made without branching, because making them immediately never rules out an
+//! order that explains all reads:
 //!
 //! - Running a read-only transaction.
 //! - Running a transaction whose writes are never read, if no other transaction needs the overwritten states.
@@ -17,8 +17,8 @@ use crate::txn::store::NONE;
 /// The constraints on an order.
 #[derive(Clone, Copy)]
 pub(super) struct Rules {
-    /// Whether starts and commits are separate. If so, a transaction reads the state at its start, and until it
-    /// commits, no other transaction may commit to a key that it writes.
+    /// Whether starts and commits are separate. If so, a transaction reads the state as of its start, and until it
+    /// commits, no other transaction may commit a write to any key that it writes.
     pub apart: bool,
     /// The orders to respect: process order, real-time order, or both.
     pub order: Kinds,
@@ -239,8 +239,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns whether a transaction is read-only, or only overwrites states that no other needs with values that are
-    /// never read.
+    /// Returns whether a transaction is harmless: either it is read-only, or its writes are never read and overwrite
+    /// only states that no other transaction needs.
     fn is_harmless(&self, txn: &Transaction) -> bool {
         let mut puts = txn.puts.iter();
         puts.all(|(key, put)| {
@@ -261,7 +261,8 @@ impl<'a> Search<'a> {
     fn is_in_turn(&self, at: u32, txn: &Transaction) -> bool {
         let all = &self.processes[txn.process as usize];
         let index = all.partition_point(|&other| other < at);
-        // The nearest acknowledged transaction on either side accounts for all transactions beyond it.
+        // In each direction, checking up to the nearest acknowledged transaction is enough, because it accounts for all
+        // transactions beyond it.
         for &earlier in all[..index].iter().rev() {
             let phase = self.phases[earlier as usize];
             if self.question.all[earlier as usize].is_sure {
@@ -285,8 +286,8 @@ impl<'a> Search<'a> {
         true
     }
 
-    /// Returns whether a transaction may commit its writes. If `now` is set, no other transaction may need the
-    /// overwritten states, even if a later write could restore them.
+    /// Returns whether a transaction may commit its writes. If `now` is set, this requires that no other transaction
+    /// needs the overwritten states, even if a later write could restore them.
     fn may_commit(&self, txn: &Transaction, now: bool) -> bool {
         txn.puts.iter().all(|(key, put)| {
             let Some(after) = self.after(*key, put) else {
@@ -295,7 +296,7 @@ impl<'a> Search<'a> {
             let first = self.question.keys[*key].first;
             let state = self.now[*key];
             let is_open = self.held[*key];
-            // A transaction that has not started yet may need the state itself.
+            // If this transaction has not started yet, it may itself be one of those that need the state.
             let own = !is_open && txn.needs.contains(&(*key, state));
             let own = u32::from(own);
             match put {
@@ -387,8 +388,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Records that a transaction has started, so that it no longer needs any states and holds the keys that it will
-    /// write. If `starts` is false, undoes this.
+    /// Records that a transaction has started, which means that it no longer needs any states and has locked the keys
+    /// that it will write. If `starts` is false, reverses this change.
     fn start(&mut self, txn: &Transaction, starts: bool) {
         for &(key, state) in &txn.needs {
             let slot = self.question.keys[key].first + state as usize;
