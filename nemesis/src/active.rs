@@ -51,8 +51,8 @@ impl ActiveFaults {
         self.shown().started.insert(fault);
     }
 
-    /// Checks whether a fault has damaged a file of this node. For the rest of the run, the node may then exit or
-    /// stop serving.
+    /// Checks whether a fault has damaged one of this node's files. If so, the node is allowed to exit or stop serving
+    /// for the rest of the run.
     pub fn is_damaged(&self, node: u16) -> bool {
         self.shown().damaged.contains(&node)
     }

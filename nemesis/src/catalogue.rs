@@ -8,7 +8,7 @@ pub struct Catalogue {
     pub steps: &'static [&'static FaultKind],
     /// The calls that steps can send.
     pub calls: &'static [CallKind],
-    /// The node queries whose results triggers can wait for.
+    /// The node queries that triggers can watch.
     pub queries: &'static [&'static str],
 }
 

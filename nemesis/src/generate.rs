@@ -20,7 +20,7 @@ pub const FAULT_GAP: (u64, u64) = (1_000, 2_000);
 /// The bounds of the recovery period after the last fault. It is 2 s in a short run, 6 s in a 30 s run, and never
 /// more than 15 s.
 const FINAL_RECOVERY: (u64, u64) = (2_000, 15_000);
-/// Two fifths of a run's duration beyond this threshold are reserved for recovery.
+/// Two fifths of the time by which a run exceeds this threshold are reserved for recovery.
 const SHORT: u64 = 15_000;
 
 /// Returns the time, in milliseconds, by which the last fault of a run must be healed.
@@ -59,7 +59,7 @@ pub fn generate(
     let mut round = if lower == seed {
         Vec::new()
     } else {
-        // A schedule that is twice as long has at least as many faults as this one can need.
+        // A schedule of twice the length has at least as many faults as this schedule can need.
         let same = generate(lower, 2 * duration, nodes, enabled).into_iter();
         same.rev().map(|planned| planned.kind).collect()
     };
@@ -77,7 +77,7 @@ pub fn generate(
     schedule
 }
 
-/// Returns the run duration in which every seed schedules each of `kinds` fault kinds once.
+/// Returns a run duration that is long enough for every seed to schedule each of `kinds` fault kinds once.
 pub fn time_for(kinds: u64) -> Duration {
     let before_the_last = kinds.saturating_sub(1) * (HOLD.1 + FAULT_GAP.1);
     Duration::from_millis(time_until(FIRST_AT.1 + before_the_last + HOLD.0))

@@ -26,8 +26,8 @@ struct GroupedEntry {
     start: Duration,
     /// The latest time at which the entry finishes, if nothing is delayed.
     ends: Duration,
-    /// The entry that sends the call to which the trigger refers. This is the nearest such entry before it in the
-    /// group.
+    /// The index of the entry whose call the trigger refers to. This is the nearest earlier entry in the group that
+    /// sends that call.
     call: Option<usize>,
 }
 
@@ -113,15 +113,15 @@ pub fn may_be_hit(schedule: &[PlannedFault], number: usize) -> bool {
 pub(crate) struct ActiveEntries<'a> {
     schedule: &'a [PlannedFault],
     groups: &'a Groups,
-    /// Entries that hold the network, specific nodes, or all nodes. There are few at a time, because they exclude
-    /// each other.
+    /// Entries that hold the network, specific nodes, or all nodes. Few of them are active at once, because they are
+    /// mutually exclusive.
     certain: Vec<ResourceHold>,
-    /// Entries that target a role, such as the leader. They only definitely conflict with an entry that holds all
-    /// nodes.
+    /// Entries that target a role, such as the leader. The only entries that are certain to conflict with them are
+    /// those that hold all nodes.
     roles: Vec<ResourceHold>,
 }
 
-/// The resources that an entry holds and for how long, as far as the plan determines this.
+/// The resources that an entry holds and for how long, to the extent that this is known from the plan.
 struct ResourceHold {
     number: usize,
     from: Duration,

@@ -24,7 +24,8 @@ struct Call {
     /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
-    /// Whether a request only counts as sent once it has been written, so that even a fault without delay follows it.
+    /// Whether a request counts as sent only once it has been written. This ensures that even a fault with no delay is
+    /// injected after the request.
     is_written: bool,
 }
 
@@ -39,7 +40,7 @@ impl Call {
     }
 }
 
-/// The state of a call, updated by its sender and read by the faults that are to hit it. Clones share the state.
+/// The state of a call. The sender updates it, and the faults that target the call read it. Clones share the state.
 #[derive(Clone, Debug)]
 pub struct InFlight(Arc<watch::Sender<Call>>);
 
@@ -78,8 +79,8 @@ impl InFlight {
         });
     }
 
-    /// Runs `request`, which is in flight from when `written` completes until it returns. A trigger with a delay of up
-    /// to 1 ms cannot miss it.
+    /// Runs `request`, and treats it as in flight from the completion of `written` until the request returns. A trigger
+    /// with a delay of up to 1 ms cannot miss it.
     pub async fn track<F: Future>(&self, request: F, written: impl Future) -> F::Output {
         let announce = async {
             written.await;
@@ -110,21 +111,22 @@ impl InFlight {
         sent.ok_or_else(|| "it was never sent".to_owned())
     }
 
-    /// Waits until a request has been in flight for `after`, and returns when it was sent.
+    /// Waits until a request has been in flight for `after`, and returns the time at which it was sent.
     pub(crate) async fn reach(&self, after: Duration) -> Result<Instant, String> {
         let mut calls = self.0.subscribe();
         loop {
             let call = *calls.borrow_and_update();
             match call.state {
-                // The timer would round this delay up, and on a busy host it fires later than a fast response
-                // arrives. Blocking is precise, and the caller shares this task, so it cannot read the response first.
+                // The timer would round this delay up, and on a busy host a fast response would arrive before it fires.
+                // Blocking is precise, and the caller cannot read the response in the meantime because it runs on the
+                // same task.
                 State::Sent(sent) if call.blocks_for(after) => {
                     std::thread::sleep(after.saturating_sub(sent.elapsed()));
                     return Ok(sent);
                 }
                 State::Sent(sent) => {
                     tokio::select! {
-                        // If both are ready, the response came first.
+                        // If both branches are ready, treat the response as having arrived first.
                         biased;
                         _ = calls.changed() => {}
                         () = tokio::time::sleep_until((sent + after).into()) => return Ok(sent),

@@ -22,13 +22,14 @@ pub struct FaultKind {
     pub proves: &'static str,
     /// The smallest cluster on which the fault makes sense.
     pub nodes_min: u16,
-    /// Whether the fault needs links that can be cut. Such a fault holds the network instead of a node.
+    /// Whether the fault needs links that can be cut. Such a fault takes exclusive use of the network instead of a
+    /// node.
     pub needs_links: bool,
     /// Whether the nodes' traffic must pass through a packet switch.
     #[serde(skip)]
     pub needs_switch: bool,
-    /// Whether this is an operator step, which is never undone, rather than a fault that is healed. Steps are either
-    /// listed in a plan or generated together from the model of a store's operator.
+    /// Whether this is an operator step rather than a fault. Faults are healed, but steps are never undone. Steps are
+    /// either listed in a plan or generated as a sequence from the model of a store's operator.
     pub step: bool,
     /// Whether the fault needs cgroups when nodes run as processes.
     #[serde(skip)]
@@ -42,7 +43,8 @@ pub struct FaultKind {
     /// Whether the fault changes the clocks of nodes.
     #[serde(skip)]
     pub needs_clocks: bool,
-    /// Whether the fault is only generated if the user names it, because it may terminate a node that has no bug.
+    /// Whether the fault is generated only if the user requests it by name, because it may terminate even a correct
+    /// node.
     #[serde(skip)]
     pub only_by_name: bool,
     /// Whether the fault needs exclusive use of its nodes while it is active.
@@ -232,8 +234,8 @@ mod tests {
     use super::*;
     use crate::faults::{FAULTS, KILL};
 
-    /// Some faults only may terminate a node. A store may exit when it can't write, and the kernel may kill a process
-    /// that runs out of memory, but a node can survive both.
+    /// Some faults can terminate a node but don't always. A store may exit when it can't write, and the kernel may kill
+    /// a process that runs out of memory, but a node can survive both.
     #[test]
     fn classifies_faults_that_terminate_nodes() {
         let names = |ends: fn(&FaultKind) -> bool| {

@@ -1,4 +1,4 @@
-//! Injects faults according to a schedule, and records evidence as each is armed, takes effect and is healed.
+//! Injects faults according to a schedule, and records evidence when each fault is armed, takes effect and is healed.
 //!
 //! A schedule is an explicit list of [`PlannedFault`]s, written by hand or generated from a seed ([`draw`]). [`run`]
 //! executes it on a cluster. Each fault must prove that it took effect and that it was healed. A fault that can't is

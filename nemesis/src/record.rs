@@ -20,7 +20,7 @@ pub struct FaultRecord {
     /// `Ineffective` too. `Healed` or `HealFailed` always comes last.
     pub state: FaultStep,
     pub facts: FaultFacts,
-    /// The time from the trigger to the start of the injection. Set only in the record that follows the injection.
+    /// The time from the trigger to the start of the injection. Set only in the first record after the injection.
     pub after_trigger: Option<Duration>,
     pub evidence: String,
 }
@@ -31,10 +31,10 @@ pub struct FaultRecord {
 pub struct OutcomeRecord {
     /// The zero-based index of the step in the schedule.
     pub fault: u32,
-    /// The invariant that any other outcome violates.
+    /// The invariant that is violated if the outcome is not one of the allowed outcomes.
     pub invariant: Invariant,
     pub facts: OutcomeFacts,
-    /// The node, for the outcome of a single process.
+    /// The affected node, if this is the outcome of a single process.
     pub node: Option<u16>,
     /// The allowed outcomes.
     pub expected: Vec<String>,

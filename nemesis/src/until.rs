@@ -11,9 +11,9 @@ use crate::trigger::{Progress, Watcher};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Until {
-    /// `snapshot`: the steps planned during the fault have finished, and every other node has a snapshot that is past
-    /// all entries that existed at that point. The isolated node cannot have any later entries, so it can only catch
-    /// up from a snapshot, which skips those steps.
+    /// `snapshot`: the steps planned during the fault have finished, and every other node has a snapshot beyond the
+    /// last entry that existed at that point. The isolated node cannot have any later entries, so it must catch up from
+    /// a snapshot instead of applying those steps from the log.
     Snapshot,
     /// `snapshot-or-time`: like `snapshot`, but the fault still counts as effective if there is no such snapshot by
     /// the end of `for`.
@@ -34,7 +34,7 @@ pub(crate) struct IsolatedNode<'a> {
     watcher: &'a dyn Watcher,
     cluster: &'a Cluster,
     node: u16,
-    /// The last entry that the node can have, or that steps have appended during the fault.
+    /// The index of the last entry that the isolated node can have or that a step appended during the fault.
     last: Option<u64>,
     /// A description of the other nodes' latest responses.
     last_responses: String,
@@ -63,8 +63,8 @@ impl<'a> IsolatedNode<'a> {
     /// node can have.
     pub(crate) async fn poll(&mut self) -> Option<String> {
         let others = self.others().await;
-        // The node's entries came from a leader, so the leader has them too. The leader is queried while the node is
-        // isolated, so later entries can't reach the node.
+        // The isolated node received its entries from a leader, so the leader has them too. The leader is queried
+        // during the isolation, so no later entries can reach the node.
         if others.iter().any(|(_, progress)| progress.leads) {
             let last = others.iter().map(|(_, progress)| progress.last_log).max();
             self.last = self.last.or(last);
@@ -104,7 +104,7 @@ impl<'a> IsolatedNode<'a> {
         others
     }
 
-    /// Returns the evidence that the node has caught up from a snapshot, once it has.
+    /// Returns evidence that the node has caught up from a snapshot, or `None` if it has not yet.
     pub(crate) async fn is_back(&self) -> Option<String> {
         let progress = self.watcher.progress(self.node).await.ok()?;
         let snapshot = progress.snapshot;

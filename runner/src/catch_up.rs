@@ -23,10 +23,10 @@ struct Replica {
     last: Option<u64>,
 }
 
-/// Waits until all members serve clients and reach the highest index that any of them had applied at the start of
-/// this call. Returns the evidence that is only available at the end of a run.
+/// Waits until all members serve clients and reach the highest index that any of them had applied when this function
+/// was called. Returns the evidence that is only available at the end of a run.
 ///
-/// The timeout is the store's recovery bound, counted from the time by which the members must have reconnected.
+/// The timeout is the store's recovery bound. It starts at the deadline for the members to reconnect.
 pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let RunningCluster {
         cluster, recorder, ..

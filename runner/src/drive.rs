@@ -28,8 +28,8 @@ use crate::observer::RunState;
 
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for the final reads after the majority was lost. No read can succeed then, unless a node responds when
-/// it must not.
+/// The timeout for the final reads after the majority was lost. No read can succeed in that state, unless a node
+/// responds incorrectly.
 const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
 /// After the majority is lost, clients continue for the recovery bound plus this margin, so that the history shows
 /// the outage.
@@ -155,8 +155,8 @@ async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, O
     Ok((cluster, evidence))
 }
 
-/// Runs the workloads and the nemesis concurrently, for the plan's duration or until the run is stopped. Also returns
-/// the cause if the majority was permanently lost.
+/// Runs the workloads and the nemesis concurrently, for the plan's duration or until the run is stopped. If the
+/// majority was permanently lost, the result includes the cause.
 async fn main_phase(
     running: &Arc<RunningCluster>,
     setup: &Setup,

@@ -108,7 +108,7 @@ impl Environment {
             .map(|docker| docker.images_of(&all))
             .transpose()?
             .unwrap_or_default();
-        // This comes last, so that an invalid plan gets the same error on every host.
+        // Check the host last, so that an invalid plan gets the same error on every host.
         if docker.is_none() {
             host_support::check(plan)?;
         }

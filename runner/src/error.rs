@@ -22,11 +22,11 @@ pub struct RunError {
 /// The category of a [`RunError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunErrorKind {
-    /// The plan can't be run on any host, either at all or with these binaries.
+    /// The plan can't be run on any host, either because of the plan itself or because of these binaries.
     Plan,
     /// The host does not provide or permit something that the plan needs.
     HostCapabilities,
-    /// The nodes were running, but the cluster did not start serving in time. A less loaded host may help.
+    /// The nodes were running, but the cluster did not start serving in time. Retrying on a less loaded host may help.
     TooSlow,
     /// A node exited while the cluster was starting.
     Start,

@@ -18,11 +18,11 @@ const STALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a halted process is given to exit on its own.
 const EXIT_GRACE: Duration = Duration::from_secs(3);
-/// How long ports must stay closed to rule out that the node is about to open them.
+/// How long a node's ports must stay closed before it is no longer assumed to be about to open them.
 const CLOSED_FOR: Duration = Duration::from_secs(5);
 /// How long to wait for the response to a call that may have caused nodes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long after a process exits its last lines may still reach the log.
+/// How long a process's final lines may take to reach the log after the process exits.
 const LOG_DELAY: Duration = Duration::from_millis(300);
 
 /// A node that has stopped serving although its process is still running.
@@ -33,7 +33,7 @@ struct NodeStall {
     reason: Option<ExitReason>,
 }
 
-/// Records every node exit and stall that no fault explains in the history.
+/// Records in the history every node exit and stall that no fault explains.
 pub async fn watch_exits(running: Arc<RunningCluster>) {
     let nodes = 0..running.cluster.node_count();
     join_all(nodes.map(|node| running.watch_exits_of(node))).await;
@@ -83,8 +83,8 @@ impl RunningCluster {
         faults.iter().any(|fault| fault.nodes.contains(&node))
     }
 
-    /// Waits until a node that was serving stops doing so while its process keeps running. The only signs of this are
-    /// its log and closed ports.
+    /// Waits until a node stops serving while its process keeps running. This can only be detected from the node's log
+    /// or its closed ports.
     async fn wait_for_stall(&self, node: u16) -> NodeStall {
         let operator = self.operator.as_deref();
         let mut log: Option<LogTail> = None;
@@ -207,7 +207,7 @@ fn exit_facts(
     log_line: Option<String>,
 ) -> ExitFacts {
     if exit_status == Some(Ending::OutOfMemory) {
-        // The kernel's reason precedes the store's in the finding ID.
+        // In the finding ID, the kernel's reason comes before the reason that the store logged.
         let line = log_line.map(|line| format!(": {line}")).unwrap_or_default();
         let killed = Ending::Signal(nix::libc::SIGKILL).to_string();
         return exit_facts(&killed, None, Some(format!("out of memory{line}")));

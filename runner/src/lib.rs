@@ -133,7 +133,7 @@ fn check(plan: &Plan, recorded: RecordedRun) -> anyhow::Result<JudgedRun> {
         .judge_and_store(recorded.info, Some(recorded.since))
 }
 
-/// Cleans up what crashed or killed runs under this results directory left behind. Call this before
+/// Cleans up after crashed or killed runs under this results directory. Call this before
 /// [`allow_own_networks`](keyquake_cluster::allow_own_networks), which may hide other processes.
 ///
 /// # Errors

@@ -13,7 +13,7 @@ use super::running_cluster::RunningCluster;
 
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the cluster may be without a leader beyond the recovery bound.
+/// How much longer than the recovery bound the cluster may be without a leader.
 const LEADER_MARGIN: Duration = Duration::from_secs(5);
 
 impl RunningCluster {
@@ -91,7 +91,7 @@ impl RunningCluster {
     }
 }
 
-/// Describes why each node was lost. Nodes whose loss the plan did not cause are listed first.
+/// Describes why each node was lost. Losses that the plan did not cause are listed first.
 fn causes(
     lost: &BTreeMap<u16, LostNode>,
     plan: &[PlannedFault],

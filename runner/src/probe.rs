@@ -20,11 +20,11 @@ use super::running_cluster::RunningCluster;
 
 /// The time between two requests to a node. Writes and reads alternate.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Together with the interval, this limits the number of open requests per node.
+/// The request timeout. Together with the interval, it limits the number of outstanding requests per node.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Shorter gaps are not recorded.
+/// The minimum length of a gap between successful requests. Shorter gaps are not recorded.
 const GAP_MIN_NS: u64 = 1_200_000_000;
-/// The first key of the probe. No workload uses keys this large, and it is in slot 0.
+/// The probe's first key. It is in slot 0, and no workload uses keys this large.
 const FIRST_KEY: Key = Key::MAX - 255;
 const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::Read];
 
@@ -61,8 +61,8 @@ async fn probe_node(
     node: u16,
     mut stop: watch::Receiver<bool>,
 ) -> Tracker {
-    // Each node has its own key, so that writes don't conflict. It belongs to the first Raft group, because that is the
-    // group whose leader the run records.
+    // Each node has its own key, so that writes don't conflict. The keys belong to the first Raft group, because the
+    // run only records the leader of that group.
     let slots = running.plan.cluster.sharding().slots;
     let slot = slots.iter().position(|group| *group == 1).unwrap_or(0);
     let key = FIRST_KEY + (usize::from(node) * SLOTS + slot) as Key;
@@ -108,7 +108,7 @@ async fn request(
 ) -> (ProbeOperation, Result<Box<dyn Client>, String>) {
     let operation = OPERATIONS[(sequence % 2) as usize];
     let action = match operation {
-        // The audit reports a value that is stored twice, so each value is unique.
+        // Make each value unique, because the audit reports any value that is stored twice.
         ProbeOperation::Write => Action::Write {
             key,
             value: sequence + 1,

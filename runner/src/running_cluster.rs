@@ -144,8 +144,8 @@ impl RunningCluster {
     }
 }
 
-/// Returns the rollout state at the start of the workloads. A store with its own release names has no model, so only
-/// the outcomes that the plan specifies for a step are expected.
+/// Returns the rollout state at the start of the workloads. A store with its own release names has no model, so its
+/// only expected outcomes are those that the plan specifies.
 fn rollout(environment: &Environment) -> Rollout {
     let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
     let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();

@@ -1,7 +1,7 @@
 //! Measures how long the nodes wait for a CPU, to determine when the store can't be blamed for being slow.
 //!
-//! The host's overall load would excuse too much, because a node that is sleeping or deadlocked does not wait for a
-//! CPU no matter how busy the host is. The kernel reports each thread's scheduling delay in
+//! The host's overall load would excuse too many stalls, because a node that is sleeping or deadlocked does not wait
+//! for a CPU no matter how busy the host is. The kernel reports each thread's scheduling delay in
 //! `/proc/PID/task/TID/schedstat`.
 
 use std::collections::HashMap;
@@ -21,7 +21,8 @@ const SOURCE: &str = "/proc/PID/task/TID/schedstat";
 const WINDOW: Duration = Duration::from_secs(1);
 /// A node is starved if one of its threads waits for a CPU for more than this percentage of a window.
 const STARVED_ABOVE: u64 = 50;
-/// Above this percentage, latencies are not compared with those of other periods.
+/// If a thread waits for more than this percentage of a window, the latencies in that window are not compared with
+/// those of other periods.
 const BUSY_ABOVE: u64 = 35;
 /// The delay counters don't advance while a VM is paused or a control group is throttled. A window that lasts this long
 /// shows that the suite itself was stopped.
@@ -78,7 +79,8 @@ fn node_delays(running: &RunningCluster) -> Delays {
     let mut delays = Delays::new();
     let faults = running.active.now();
     for node in 0..running.cluster.node_count() {
-        // A node whose CPU the nemesis limits must not excuse the others.
+        // Skip nodes whose CPU the nemesis limits, because their delays must not excuse slow responses from other
+        // nodes.
         let mut limits = faults.iter().filter(|fault| fault.kind.needs_groups);
         if !limits.any(|fault| fault.nodes.contains(&node))
             && let NodeStatus::Running { pid } = running.cluster.status(node)

@@ -79,8 +79,8 @@ async fn protocols(
     until: Instant,
 ) -> BTreeMap<String, Option<String>> {
     let is_used = |protocol| plan.workloads.iter().any(|one| one.protocol == protocol);
-    // Tables and buckets only exist if a workload created them, so skip the protocols that need them unless the plan
-    // uses them.
+    // Tables and buckets exist only if a workload created them. Skip the protocols that need them, unless the plan uses
+    // those protocols.
     let protocols = Protocol::ALL.iter().copied().filter(|&protocol| {
         connect.capabilities(protocol).registers
             && (matches!(protocol, Protocol::Grpc | Protocol::Resp) || is_used(protocol))

@@ -2,8 +2,8 @@
 
 use tokio::sync::watch;
 
-/// Stops all runs that have this token in their options. They are checked up to the point where they stopped. Clones
-/// share the same state.
+/// A token that stops every run that has it in its options. Stopped runs are checked up to the point where they
+/// stopped. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct StopToken(watch::Sender<Option<String>>);
 

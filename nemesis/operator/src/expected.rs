@@ -12,7 +12,8 @@ use crate::request::{CallRequest, Member, Roll};
 use crate::steps::{MEMBER, ROLL, TRANSFER, transferred_group};
 
 /// Returns each kind of step with its expected outcome, such as `start: refused ErrKEKMismatch`. The encryption phase
-/// is appended unless the step is rejected. Faults between the steps are ignored, so a run can have other outcomes.
+/// is appended unless the step is rejected. Faults between the steps are ignored, so the outcomes of a real run can
+/// differ.
 pub fn expected_outcomes(
     schedule: &[PlannedFault],
     beginning: &InitialCluster,
@@ -31,8 +32,8 @@ pub fn expected_outcomes(
     all
 }
 
-/// Returns the expected outcomes of a step and of the members that it affects, or nothing if any outcome is allowed.
-/// The set of possible values is small enough to test each one often.
+/// Returns the expected outcomes of a step and of the members that it affects, or an empty list if any outcome is
+/// allowed. There are few enough distinct outcomes that each can be tested often.
 pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
     let expected = model.expect(step);
     let outcome = expected.outcomes.first();
@@ -86,8 +87,8 @@ struct Walk {
 }
 
 impl Walk {
-    /// Returns the model steps of an entry. There are none for a fault, or for a release that the model does not
-    /// know.
+    /// Returns the model steps for a plan entry. Faults have none, and neither do entries whose release the model does
+    /// not know.
     fn steps(&mut self, planned: &PlannedFault, beginning: &InitialCluster) -> Vec<Step> {
         let nodes = match &planned.target {
             Target::All => self.model.members(),

@@ -10,19 +10,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::operator::{RaftGroups, leader_in};
 
-/// How long a group keeps a leader that a `transfer` step chose.
+/// How long a leader chosen by a `transfer` step is left in place.
 const MOVED_FOR: Duration = Duration::from_secs(3);
 /// The backoff after a failed transfer. A leader accepts no writes while it attempts a transfer.
 const FAILED_FOR: Duration = Duration::from_secs(5);
 
-/// Where the leaders of the groups are kept.
+/// Leader placement for the Raft groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Leaders {
-    /// On the node that leads group 1.
+    /// All leaders are on the node that leads group 1.
     #[default]
     Together,
-    /// Each on the node after the previous group's leader.
+    /// Each group's leader is on the node after the previous group's leader.
     Apart,
 }
 
@@ -85,7 +85,7 @@ impl LeaderKeeper {
                 continue;
             };
             placement.is_right = false;
-            // A node with another term has not heard of this leader.
+            // A node in a different term does not know about this leader.
             let follows = views[usize::from(to)].is_some_and(|view| view.term == term);
             let is_free = self.left_alone().get(&group) < Some(&Instant::now());
             if follows && is_free && !store.request_transfer(group, from, to).await {

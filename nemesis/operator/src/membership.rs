@@ -7,8 +7,8 @@ use crate::operator::Answer;
 
 /// How a store changes the membership of one node.
 ///
-/// Stores differ in the order within a request: elastickv starts a node and then adds it, while etcd must know a
-/// member before it starts.
+/// Stores differ in the order of operations: elastickv starts a node and then adds it, whereas etcd must add a member
+/// before starting it.
 #[async_trait]
 pub(crate) trait MemberProtocol: Sync {
     /// Whether a new voter catches up as a learner first.
@@ -23,7 +23,8 @@ pub(crate) trait MemberProtocol: Sync {
     async fn promote(&self) -> Answer;
 }
 
-/// Sends the requests of a change until one is not accepted. Returns the last response, with the evidence of all.
+/// Sends the requests that make up a change, stopping at the first one that is not accepted. Returns the last response,
+/// with the combined evidence of all responses.
 pub(crate) async fn change_membership(
     protocol: &dyn MemberProtocol,
     change: MemberChange,

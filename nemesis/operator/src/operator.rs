@@ -18,7 +18,8 @@ pub struct Answer {
     pub outcome: Outcome,
     /// The log index in the response, if there is one.
     pub index: Option<u64>,
-    /// For a step with two requests, the index in the first response. `index` is then the greater one.
+    /// For a step that sends two requests, the log index in the first response. In that case, `index` is the greater of
+    /// the two indexes.
     pub first_index: Option<u64>,
     /// A description for the history.
     pub evidence: String,
@@ -89,8 +90,8 @@ pub struct ExitReason {
 
 /// The contents of a node's disk, captured while the node was down. Each store implements how its disk is read.
 pub trait DiskState: Send + Sync {
-    /// Describes how the disk has changed since, or returns `Ok(None)` if it has not. Files that a storage engine
-    /// rewrites on open are ignored. The error names what could not be read.
+    /// Describes how the disk has changed since it was captured, or returns `Ok(None)` if it is unchanged. Files that a
+    /// storage engine rewrites on open are ignored. The error names what could not be read.
     fn changed(&self) -> Result<Option<String>, String>;
 
     /// Describes the contents for the history.
@@ -101,13 +102,13 @@ pub trait DiskState: Send + Sync {
 /// step could not be attempted.
 #[async_trait]
 pub trait Operator: Send + Sync {
-    /// Sends a call to the node `at`, or to the leader if `at` is `None`. A call to the leader may be retried on a
-    /// new leader as long as it definitely had no effect. Calls that must be rejected are sent too. `flight` is
-    /// notified of every request and response.
+    /// Sends a call to the node `at`, or to the leader if `at` is `None`. A call to the leader may be retried on a new
+    /// leader, provided that the previous attempt definitely had no effect. A call is sent even if it must be rejected.
+    /// `flight` is notified of every request and response.
     async fn call(&self, request: &CallRequest, at: Option<u16>, flight: &InFlight) -> Answer;
 
-    /// Waits briefly until the nodes' own key state reflects the call that was accepted at this index. Fails unless a
-    /// majority of `of` gets there.
+    /// Waits briefly until each node's local key state reflects the call that was accepted at this index. Fails unless
+    /// a majority of the nodes in `of` reach that state.
     async fn applied(&self, index: u64, of: &[u16]) -> Result<String, String>;
 
     /// Returns how far a node has applied its log. Fails if the node does not respond promptly.
@@ -162,7 +163,7 @@ pub trait Operator: Send + Sync {
     fn save(&self, node: &NodeSpec) -> Result<String, String>;
 
     /// Modifies the files of a node that is down, in the given order, and describes each modification. `from` is the
-    /// node that a clone is copied from.
+    /// source node when files are cloned.
     fn tamper(
         &self,
         node: &NodeSpec,
@@ -170,8 +171,8 @@ pub trait Operator: Send + Sync {
         from: Option<u16>,
     ) -> Result<Vec<String>, String>;
 
-    /// Captures the files of a stopped node that a refused start must not change. The sidecar's directory is compared
-    /// byte for byte. The log, the registry and the values are compared by content.
+    /// Captures the files that must stay unchanged if a stopped node refuses to start. The sidecar's directory is
+    /// compared byte for byte. The log, the registry and the values are compared by content.
     fn disk_state(&self, node: &NodeSpec) -> Result<Box<dyn DiskState>, String>;
 
     /// Returns why a node's last process exited, based on its log from byte `from` onwards. Returns `None` if the log
@@ -182,7 +183,7 @@ pub trait Operator: Send + Sync {
     /// The process reapplies all later entries. Returns `None` if the log does not contain the index.
     fn resumed_at(&self, node: &NodeSpec, from: u64) -> Option<u64>;
 
-    /// Returns why the process that logged these lines halted or exited. A halted process may still run.
+    /// Returns why a process halted or exited, based on these lines of its log. A halted process may still be running.
     fn reason_in(&self, lines: &[String]) -> Option<ExitReason>;
 
     /// Creates the key files. This runs before any node is started.

@@ -17,7 +17,7 @@ const AFTER_ROLL: u64 = 1100;
 const AFTER_TRANSFER: u64 = 200;
 const AFTER_CALL: u64 = 1200;
 const AFTER_KILL: u64 = 3000;
-/// The most that the seed shifts a step. It is less than every gap above, so steps keep their order.
+/// The maximum amount by which the seed shifts a step. It is less than every gap above, so steps keep their order.
 const JITTER: u64 = 150;
 /// The range of times for which a killed node stays down, in milliseconds.
 const DOWNTIME: (u64, u64) = (700, 1300);
@@ -105,8 +105,8 @@ fn upgrade_to_6b(script: &mut Script) {
     script.call(Call::Bootstrap);
     script.roll(last, &upgrade);
 
-    // The target `follower` is the node after the leader. With these two leaders, the second kill hits a different node
-    // than the first, so it takes effect even on a build whose first victim fails to restart.
+    // The `follower` target is the node after the leader. This choice of leaders makes the two kills hit different
+    // nodes, so the second kill takes effect even on a build where the first node fails to restart.
     let leader = script.pick(&order);
     script.transfer(leader);
     script.kill_during_rotation(Target::Leader);
@@ -171,7 +171,7 @@ impl Script {
         self.entries.push(planned(at, &ROLL, target, roll));
     }
 
-    /// Upgrades the nodes in separate steps, so that each mixed state serves clients for a while.
+    /// Upgrades the nodes in separate steps, so that the cluster serves clients for a while with each mix of releases.
     fn roll_all(&mut self, release: Release) {
         for node in self.node_order() {
             self.roll(node, &to_release(release));
@@ -201,7 +201,7 @@ impl Script {
         self.call_with_gap(call, AFTER_KILL);
         let downtime = self.rng.between(DOWNTIME);
         self.entries.push(PlannedFault {
-            // A delay below 1 ms does not use the timer, so a fast response cannot make the trigger miss.
+            // A delay below 1 ms does not use the timer, so the trigger fires even if the response is fast.
             at: Duration::from_micros(500 + 100 * self.rng.below(5)),
             when: Some(When {
                 trigger: Trigger::During(call.as_str().to_owned()),

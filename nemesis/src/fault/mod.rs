@@ -17,10 +17,11 @@ pub use supervisor::{HEAL_WITHIN, NoOperator, Supervisor};
 
 const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Replaces the log line of a process that logged no reason for its exit. Finding IDs depend on it.
+/// The placeholder for the log line of a process that logged no reason for its exit. Finding IDs depend on this text.
 pub const NO_LOG_LINE: &str = "it said nothing of why";
 
-/// Returns the log line that identifies an exit in finding IDs. A process that a signal terminated has none.
+/// Returns the log line that identifies an exit in finding IDs. There is no such line if the process was terminated by
+/// a signal.
 pub fn exit_log_line(exit_status: Ending, line: Option<String>) -> Option<String> {
     matches!(exit_status, Ending::Code(_)).then(|| line.unwrap_or_else(|| NO_LOG_LINE.to_owned()))
 }
@@ -64,7 +65,8 @@ pub trait LeaderFinder: Send + Sync {
 
 #[async_trait]
 pub trait Health: Send + Sync {
-    /// Waits until the node serves. At `deadline`, returns an error that describes why it does not.
+    /// Waits until the node serves. If `deadline` passes first, returns an error that describes why the node is not
+    /// serving.
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String>;
 }
 
@@ -106,8 +108,8 @@ impl Context<'_> {
         (0..self.cluster.node_count()).filter(is_up).collect()
     }
 
-    /// Checks whether a later fault has taken a node down. If so, waits until that fault has been healed and has
-    /// restarted the node.
+    /// Checks whether a fault that started after this one has taken a node down. If so, waits until that fault has been
+    /// healed, which restarts the node.
     pub async fn was_taken_down_since(&self, node: u16) -> bool {
         let active = self.active.now();
         let own = active.iter().find(|fault| fault.fault == self.fault);
@@ -144,7 +146,7 @@ impl Context<'_> {
         Err(format!("it {exit_status}: {why}"))
     }
 
-    /// Returns the log line for the outcome of a node that has exited, as defined by [`exit_log_line`].
+    /// Returns the log line to record in the outcome of an exited node, as defined by [`exit_log_line`].
     pub async fn log_line(&self, node: u16) -> Option<String> {
         let NodeStatus::Exited(exit_status) = self.cluster.status(node) else {
             return None;

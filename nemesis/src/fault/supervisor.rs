@@ -11,8 +11,8 @@ use crate::planned::PlannedFault;
 /// How long healing a fault may take before it counts as failed.
 pub const HEAL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Restarts nodes that a fault took down, and runs operator steps. A store may have rules for the outcomes of both.
-/// Without rules, a started node must serve.
+/// Restarts nodes that a fault took down, and runs operator steps. A store may have rules for the outcomes of restarts
+/// and steps. Without rules, a started node must serve.
 #[async_trait]
 pub trait Supervisor: Send + Sync {
     fn is_member(&self, _node: u16) -> bool {
@@ -22,7 +22,7 @@ pub trait Supervisor: Send + Sync {
     /// Records that a fault has killed a node.
     fn killed(&self, _context: &Context<'_>, _node: u16) {}
 
-    /// Restarts a node that is down with the same spec, and waits until it serves or exits as expected.
+    /// Restarts a stopped node with its existing spec, and waits until it serves or exits as expected.
     async fn start_again(&self, context: &Context<'_>, node: u16) -> Result<String, String> {
         let (name, started) = (context.cluster.id(node), Instant::now());
         let text = |error: &dyn std::fmt::Display| error.to_string();

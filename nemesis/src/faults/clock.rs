@@ -48,8 +48,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 /// How long a node may take to read a clock.
 const READ_WITHIN: Duration = Duration::from_secs(5);
-/// How long to wait for a wall clock read once the node has read the monotonic clock. Some stores rarely read the
-/// wall clock.
+/// How long to wait for a node to read the wall clock after it has read the monotonic clock. Some stores rarely read
+/// the wall clock.
 const WALL_WITHIN: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -183,7 +183,7 @@ impl Fault for ClockSkew {
             };
             let restored = context.cluster.restore_clocks(node).await;
             restored.map_err(|error| error.to_string())?;
-            // Another fault may have terminated the node in the meantime, so it may read no clock.
+            // Another fault may have terminated the node in the meantime, in which case it does not read its clocks.
             let right = right.unwrap_or_else(|reason| reason);
             Ok(format!("{right}; {name} uses the host's clocks"))
         };

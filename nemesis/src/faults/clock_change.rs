@@ -110,7 +110,7 @@ pub(super) fn read(details: &Table) -> Result<ClockChange, String> {
     }
 }
 
-/// Formats the fields as a plan spells them: `offset -30s`.
+/// Formats the fields as they are written in a plan: `offset -30s`.
 pub(super) fn describe(details: &Table) -> Result<String, String> {
     read(details)?;
     let field = |field: &Field| {

@@ -18,10 +18,10 @@ pub(super) enum Damage {
     Truncate,
 }
 
-/// The contents of a file. Stores preallocate their logs with zeros, where damage would have no effect.
+/// The contents of a file. Stores preallocate their logs with zeros, and damaging those zeros would have no effect.
 #[derive(PartialEq, Eq)]
 struct Contents {
-    /// The bytes up to the last one that is not zero.
+    /// The bytes up to and including the last nonzero byte.
     data: Vec<u8>,
     length: u64,
 }
@@ -65,7 +65,7 @@ impl DamagedFile {
     ) -> io::Result<Option<Self>> {
         let mut rng = SeededRng::new(*b"keyquake damage  ________ file 1", seed);
         let mut names = files(dir, Path::new(""))?;
-        // The disk faults see the data directory under this name.
+        // Match the pattern under `data/`, because that is what the disk faults call the data directory.
         names.retain(|name| path_ends_with(&format!("data/{}", name.display()), pattern));
         names.sort();
         for name in rng.shuffled(&names) {
@@ -83,7 +83,7 @@ impl DamagedFile {
                 }
                 Damage::Truncate => file.set_len(offset as u64)?,
             }
-            // Otherwise a later power loss would undo the damage.
+            // Sync the file, because a later power loss would otherwise undo the damage.
             file.sync_all()?;
             let damaged = Contents::read(&path)?;
             return Ok(Some(Self {

@@ -28,7 +28,8 @@ pub static DISK_ERROR: FaultKind = FaultKind {
     proves: "the node encountered the error at least once; after healing, the disk works and the node serves",
     needs_power: true,
     explains: is_disk_failure_exit,
-    // The other errors may never be triggered, or would break a guarantee that the store may rely on.
+    // The other errors are not generated, because they might never be triggered or would break a guarantee that the
+    // store is entitled to rely on.
     draw_details: |rng, _| {
         let errors = ["sync-fails", "write-fails", "no-space", "short-write"];
         let error = errors[rng.below(errors.len() as u64) as usize];

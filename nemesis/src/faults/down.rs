@@ -1,4 +1,5 @@
-//! Helpers for nodes that a fault has taken down. They must stay down, and are restarted together.
+//! Helpers for nodes that a fault has taken down. These nodes must stay down during the fault, and are restarted
+//! together.
 
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
@@ -45,8 +46,8 @@ pub(super) fn is_down(
     }
 }
 
-/// Starts all nodes that are down concurrently, and waits until each serves. Without a majority, a node may not serve
-/// until others are up.
+/// Concurrently starts all nodes that are down, and waits until each serves. Without a majority, a node might not serve
+/// until other nodes are up.
 pub(super) async fn ensure_all_serving(
     context: &Context<'_>,
     nodes: &[u16],

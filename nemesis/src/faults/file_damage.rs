@@ -1,7 +1,8 @@
 //! `file-damage`: kills a node, permanently damages one of its files, and restarts it.
 //!
-//! From then on the node may exit or stop serving at any time. It is never restored from a copy or given an empty
-//! disk: even a node that has not served a client may have voted or acknowledged entries, and must not forget that.
+//! From then on, the node is allowed to exit or stop serving at any time. It is never restored from a copy or given an
+//! empty disk. Even a node that has not served a client may have voted or acknowledged entries, and must not lose that
+//! state.
 
 use std::io;
 use std::sync::Arc;
@@ -35,7 +36,8 @@ pub static FILE_DAMAGE: FaultKind = FaultKind {
     terminates_nodes: true,
     explains: is_killed,
     targets: Targets::ONE_NODE,
-    // A role could be a different node each time, which would soon exhaust the minority.
+    // Don't target a role. It could resolve to a different node each time, and only a minority of the nodes may be
+    // damaged.
     draw_target: |_, order| Target::Nodes(order.into_iter().take(1).collect()),
     draw_details: |rng, _| {
         let (name, _) = DAMAGES[rng.below(DAMAGES.len() as u64) as usize];
@@ -155,7 +157,7 @@ impl Fault for FileDamage {
     }
 }
 
-/// Starts a damaged node if it is down, and stops it again unless it serves. Both outcomes are allowed.
+/// Starts a damaged node if it is down, and stops it again if it does not serve. Both outcomes are allowed.
 pub(super) async fn serve_or_stop(context: &Context<'_>, node: u16) -> Result<String, String> {
     let (cluster, started) = (context.cluster, Instant::now());
     let name = cluster.id(node);

@@ -34,7 +34,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 /// The number of bytes that a node may use beyond its current usage.
 const SPARE: u64 = 1 << 20;
-/// How long a node keeps [`SPARE`] if it does not use it.
+/// How long a node may leave its [`SPARE`] bytes unused before the limit is lowered.
 const SPARE_FOR: Duration = Duration::from_secs(1);
 /// The smallest limit. Docker rejects limits below 6 MiB.
 const LEAST: u64 = 8 << 20;
@@ -49,7 +49,7 @@ struct MemoryLimit {
     limited: Vec<Limited>,
 }
 
-/// A limited node, with its limit in bytes and how often it had reached a limit before.
+/// A memory-limited node, with its limit in bytes and the number of times it had hit a limit before this fault.
 struct Limited {
     node: u16,
     bytes: u64,
@@ -154,8 +154,8 @@ impl Limited {
                     REACHED_WITHIN.as_secs()
                 ));
             }
-            // A node that frees memory or grows slowly would stay below its limit. Lowering the limit fails if the
-            // node has grown meanwhile.
+            // Lower the limit, because a node that frees memory or grows slowly would never reach it. This fails if the
+            // node's usage has grown in the meantime.
             let lower = limit_for(now.used);
             if started.elapsed() > SPARE_FOR
                 && lower < self.bytes

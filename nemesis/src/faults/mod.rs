@@ -1,9 +1,9 @@
 //! The faults, one per file. Each file describes a fault, injects it, verifies its effect, and heals it with
 //! verification.
 //!
-//! No fault here creates anything that outlives keyquake. Nodes are in the heal journal from the time they start, and
-//! even a stopped process can be killed. Cut links disappear with their namespaces. A fault that creates anything
-//! else, such as a mount or a cgroup, records how to undo it first.
+//! None of these faults creates anything that outlives keyquake. Nodes are in the heal journal from the time they
+//! start, and even a stopped process can be killed. Cut links disappear with their namespaces. A fault that creates
+//! anything else, such as a mount or a cgroup, first records how to remove it.
 
 mod bit_flip;
 mod clock;

@@ -1,8 +1,8 @@
 //! `partition-majority-ring`: every node can reach a majority, but no two nodes reach the same one.
 //!
-//! The nodes form a ring. Each keeps its links to the fewest neighbours, equally many on each side, that make a
-//! majority together with it. With three nodes this would cut no link, so the first two nodes are separated instead,
-//! and the third reaches both.
+//! The nodes form a ring. Each node stays connected to its nearest neighbours, the same number on each side, and to
+//! just enough of them to form a majority. With three nodes this would cut no link, so the first two nodes are
+//! separated instead, and the third reaches both.
 
 use super::links::{Partition, both_ways};
 use crate::fault::{Fault, ResolvedTarget};

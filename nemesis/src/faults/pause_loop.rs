@@ -26,8 +26,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// The cycle of pause and run times. Some pauses are shorter than an election, so a leader loses time but keeps its
-/// role. After the longer pauses, it finds that another node leads.
+/// The pause and run times, used in rotation. Some pauses are shorter than an election, so a leader loses time but
+/// keeps its role. After the longer pauses, it finds that another node has become the leader.
 const RHYTHM_MS: [(u64, u64); 4] = [(50, 100), (700, 20), (200, 200), (1500, 50)];
 const PAUSED: ActionLabels = ActionLabels {
     done: "paused",

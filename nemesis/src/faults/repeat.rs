@@ -10,7 +10,8 @@ use tokio::task::JoinHandle;
 
 use crate::fault::Context;
 
-/// A loop counts as stalled after this long without progress. This exceeds its longest wait plus a slow start.
+/// A loop counts as stalled after this long without progress. This is longer than the loop's longest wait plus a slow
+/// node start.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// The polling interval while waiting for the first action.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

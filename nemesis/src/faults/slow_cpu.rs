@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct SlowCpu {
     nodes: Vec<u16>,
-    /// The limited nodes, and how often they had been throttled before.
+    /// The limited nodes, each with the number of times it had been throttled before this fault.
     limited: Vec<(u16, u64)>,
 }
 

@@ -38,7 +38,7 @@ impl Runner<'_> {
         };
         let (held, held_at) = fired.and_then(|fired| fired.held).unzip();
         let (mut state, evidence) = self.apply(log.fault, fault.as_mut()).await;
-        // Release the process that the trigger has been blocking.
+        // Release the process that was blocked by the trigger.
         drop(held);
         let facts = FaultFacts {
             cuts: fault.cuts(),

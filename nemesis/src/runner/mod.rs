@@ -103,8 +103,8 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Runs all entries. An entry's future is only created when its group is due, so a week-long schedule has no more
-    /// overhead at any time than a one-minute schedule.
+    /// Runs all entries. An entry's future is not created until its group is due, so the overhead at any moment is the
+    /// same for a week-long schedule as for a one-minute schedule.
     async fn all(&self, mut stop: watch::Receiver<bool>) -> Vec<FaultOutcome> {
         let mut reached = Vec::new();
         let mut under_way = FuturesUnordered::new();
@@ -167,8 +167,9 @@ impl Runner<'_> {
 
     async fn ready_when(&self, number: usize, when: &When) -> ReadyEntry<'_> {
         self.progress.wait_for_group(number).await;
-        // If the fault hits a call, resolve its target before the call is sent, to avoid any delay later. Other
-        // triggers may take a long time to fire, and the leader may change in the meantime.
+        // If the fault hits a call, resolve its target before the call is sent, so that the injection is not delayed.
+        // For other triggers, resolve it later, because they may take a long time to fire and the leader may change in
+        // the meantime.
         let mut resolved = match when.trigger.call() {
             Some(_) => Some(self.resolve_target(number).await),
             None => None,

@@ -15,8 +15,8 @@ use crate::planned::PlannedFault;
 pub(crate) enum EntryState {
     /// The entry or its group is not due yet.
     Waiting,
-    /// An entry with `at` is due, and the triggers of its group are being armed. For an entry with `when`, its
-    /// trigger is armed.
+    /// For an entry with `at`, the entry is due and the triggers of its group are being armed. For an entry with
+    /// `when`, its trigger is armed.
     Armed,
     Running,
     /// The entry has finished, or will never run.
@@ -45,12 +45,12 @@ pub(crate) struct ScheduleProgress<'a> {
     held: Mutex<Vec<Held>>,
 }
 
-/// An entry's hold on a part of the cluster.
+/// An entry's exclusive claim on a part of the cluster.
 struct Held {
     number: usize,
     resources: Resources,
-    /// Whether the entry is starting its nodes. Another entry may then take one of them, to crash it at a file
-    /// operation.
+    /// Whether the entry is starting its nodes. During that time, another entry may take over one of the nodes to crash
+    /// it at a file operation.
     starts_nodes: bool,
 }
 
@@ -109,8 +109,8 @@ impl<'a> ScheduleProgress<'a> {
         let _ = self.all.subscribe().wait_for(holds).await;
     }
 
-    /// Waits until an entry with `at` may start: all earlier entries have started, those planned to end before it
-    /// have finished, and no step is running.
+    /// Waits until an entry with `at` may start. This requires that all earlier entries have started, that those
+    /// planned to end before it have finished, and that no step is running.
     pub(crate) async fn wait_for_predecessors(&self, number: usize) {
         let at = self.schedule[number].at;
         let lets = |earlier: usize, state: EntryState| {
@@ -215,7 +215,7 @@ impl Drop for EntryGuard<'_> {
     fn drop(&mut self) {
         let (progress, number) = (self.progress, self.number);
         progress.holds().retain(|held| held.number != number);
-        // This also wakes triggers that wait for a call that was never sent.
+        // This also wakes any triggers that are waiting for a call that was never sent.
         if let Some(flight) = progress.own_flight(number) {
             flight.over();
         }

@@ -9,7 +9,8 @@ use crate::target::Target;
 
 /// How long a fault waits for a leader before its target counts as unresolvable.
 const LEADER_WITHIN: Duration = Duration::from_secs(3);
-/// The same timeout for a step. It is longer because a step need not happen at a precise time.
+/// How long a step waits for a leader. This is longer than for a fault, because a step need not happen at a precise
+/// time.
 const STEP_LEADER_WITHIN: Duration = Duration::from_secs(15);
 const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -39,7 +40,7 @@ impl Runner<'_> {
             }
             Target::Follower => {
                 let leader = self.find_leader(1, size, within).await?;
-                // Prefer a node that no other fault holds, and that file damage has not taken down.
+                // Prefer a node that is neither held by another fault nor down because of file damage.
                 let members = self.context.members();
                 let others: Vec<_> = (1..size)
                     .map(|step| (leader + step) % size)

@@ -118,7 +118,8 @@ fn known(catalogue: &Catalogue, key: String) -> Result<String, String> {
     Err(format!("unknown field `{key}`, expected one of `{names}`"))
 }
 
-/// Returns a seed that parses a value and converts it, so that an error in either part reports the value's line.
+/// Returns a serde seed that parses a value and converts it, so that both parse errors and conversion errors report the
+/// value's line.
 fn read<T, U, F: FnOnce(T) -> Result<U, String>>(make: F) -> Read<T, F> {
     Read(make, PhantomData)
 }
@@ -236,7 +237,7 @@ fn hold(kind: &FaultKind, hold: Option<Duration>) -> Result<Duration, String> {
     }
 }
 
-/// Checks that a fault with this kind and target can reach the condition.
+/// Checks that the `until` condition can be met by a fault with this kind and target.
 fn check_until(until: Until, kind: &FaultKind, target: &Target) -> Result<(), String> {
     let isolates = |kind: &&FaultKind| kind.isolates == Some(Isolation::Sudden);
     if !isolates(&kind) {

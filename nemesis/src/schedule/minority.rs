@@ -1,4 +1,5 @@
-//! Limits `file-damage` to a strict minority of the nodes. Damage lasts, so the limit applies to the whole schedule.
+//! Limits `file-damage` to a strict minority of the nodes. Damage is permanent, so the limit applies to the whole
+//! schedule.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ fn limit(nodes: u16) -> usize {
 #[derive(Default)]
 pub(crate) struct DamagedNodes {
     named: BTreeSet<u16>,
-    /// The number of entries that target a role, each of which may hit another node.
+    /// The number of entries that target a role. Each of them may hit a different node.
     roles: usize,
     has_step: bool,
 }
@@ -46,11 +47,11 @@ impl DamagedNodes {
     }
 }
 
-/// Retargets the entries of a schedule without steps, so that `file-damage` hits only a minority of at least three
-/// `nodes`. A schedule without `file-damage` is not changed.
+/// Given a schedule without steps and a cluster of at least three `nodes`, retargets entries so that `file-damage` hits
+/// only a minority of the nodes. A schedule without `file-damage` is not changed.
 ///
-/// A damaged node may stay down, and a fault on its process would then be ineffective. Later faults that would hit
-/// it therefore target the leader instead.
+/// A damaged node may stay down, and a fault on its process would then be ineffective. Later faults that would hit such
+/// a node are therefore redirected to the leader.
 pub fn confine_damage(schedule: &mut [PlannedFault], nodes: u16) {
     let mut damaged: Vec<u16> = Vec::new();
     for planned in schedule {

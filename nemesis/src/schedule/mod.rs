@@ -100,7 +100,7 @@ fn no_such_node(node: u16, nodes: u16) -> String {
     format!("there is no {name}: the last node is n{nodes}")
 }
 
-/// Checks that an entry's trigger can fire. `call_of` is the entry with the call to which the trigger refers.
+/// Checks that an entry's trigger can fire. `call_of` is the entry whose call the trigger refers to.
 fn check_trigger(
     planned: &PlannedFault,
     call_of: Option<usize>,

@@ -248,7 +248,7 @@ fn rejects_schedules_that_do_not_fit_the_cluster() {
     let end = Ok(Duration::from_secs(4));
     assert_eq!(overlapping(planned(2, &PAUSE, Target::Nodes(vec![1]))), end);
     assert_eq!(overlapping(planned(2, &PARTITION_ONE, n1.clone())), end);
-    // The leader at that time is not known yet.
+    // It is not known in advance which node will be the leader.
     assert_eq!(overlapping(planned(2, &PAUSE, Target::Leader)), end);
     let five = Ok(Duration::from_secs(5));
     assert_eq!(overlapping(planned(3, &PAUSE, n1.clone())), five);

@@ -36,8 +36,8 @@ enum Kind<'a> {
         question: &'static str,
         of: Vec<PolledNode>,
     },
-    /// The file operation, its node, and either the handle that blocks the process there or the reason why it cannot
-    /// be blocked.
+    /// The file operation and its node, with either the handle that blocks the process in that operation or the reason
+    /// why it cannot be blocked.
     File(&'a StepPattern, u16, Result<HeldStep, String>),
 }
 

@@ -1,7 +1,8 @@
 //! Fires when one member reports the result of a call and another does not yet.
 //!
-//! Each member is polled separately, and again as soon as it responds, so a slow member delays no other. A member is
-//! only known to lag if it returns the old value to a query that was sent after the first member's new value arrived.
+//! Each member is polled independently and queried again as soon as it responds, so a slow member does not delay the
+//! others. A member is known to lag only if it returns the old value to a query that was sent after another member's
+//! new value was received.
 
 use std::time::{Duration, Instant};
 
@@ -97,8 +98,8 @@ impl<'a> MemberResponses<'a> {
         shows
     }
 
-    /// Returns when the new value was first seen, if another member definitely still had the old value `after` that
-    /// time.
+    /// Returns the time at which the new value was first seen, provided that another member definitely still had the
+    /// old value once the delay `after` had passed.
     fn between(&self, after: Duration) -> Option<Instant> {
         let first = self.first?;
         let not_yet = |state: &MemberState| matches!(state, MemberState::Before(sent) if *sent >= first + after);
@@ -117,7 +118,7 @@ impl<'a> MemberResponses<'a> {
 
 impl Between<'_> {
     /// Waits until the call has been sent and a member reports its result. Fires if another member still does not
-    /// report the result `after` that time.
+    /// report the result once the delay `after` has passed.
     pub(super) async fn reach(self, after: Duration, within: Duration) -> Result<Fired, String> {
         let call = self.call;
         // A call that has already returned still counts as sent.
@@ -142,7 +143,8 @@ impl Between<'_> {
                 });
             }
             if is_first {
-                // Queries that are already in flight were sent too early for their responses to count.
+                // Query the other members again, because the queries in flight were sent too early to prove that a
+                // member lags.
                 let others = (0..self.members.len()).filter(|&other| other != response.member);
                 pending.extend(others.map(|other| send_query(other, Pause::None)));
             }

@@ -20,8 +20,8 @@ const WITHIN: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct When {
     pub trigger: Trigger,
-    /// The timeout, counted from when the trigger is armed or, for `between`, from when the call is sent. The default
-    /// is 10 s. `during` and `sent` have no timeout, because they end with their call.
+    /// The timeout. It starts when the trigger is armed or, for `between`, when the call is sent. The default is 10 s.
+    /// `during` and `sent` have no timeout, because they end with their call.
     pub within: Option<Duration>,
 }
 
@@ -84,8 +84,8 @@ pub trait Watcher: Send + Sync {
     /// Returns the number of operations that all workloads have completed so far.
     fn operations_done(&self) -> u64;
 
-    /// Sends a query to a node. Fails if the node does not respond in time. Having no value, or not supporting the
-    /// query, counts as a response.
+    /// Sends a query to a node. Fails if the node does not respond in time. A reply that there is no value, or that the
+    /// query is unsupported, counts as a response.
     async fn query(&self, node: u16, query: &str) -> Result<String, String>;
 
     /// Returns a node's progress. Fails if the node does not respond in time.
@@ -93,7 +93,7 @@ pub trait Watcher: Send + Sync {
 }
 
 impl When {
-    /// Returns how long the trigger may take once it is armed, as far as the plan determines this.
+    /// Returns how long the trigger may take to fire once it is armed, to the extent that this is known from the plan.
     pub(crate) fn waits_at_most(&self) -> Duration {
         match self.trigger {
             Trigger::During(_) | Trigger::Sent(_) => Duration::ZERO,

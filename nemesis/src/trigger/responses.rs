@@ -12,7 +12,7 @@ pub(super) const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout of the initial query. It is longer because arming a trigger is not time-critical.
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A polled node, with its response when the trigger was armed.
+/// A polled node, with the response that it gave when the trigger was armed.
 pub(super) struct PolledNode {
     pub(super) node: u16,
     pub(super) name: String,

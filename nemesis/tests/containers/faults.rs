@@ -221,7 +221,7 @@ pub fn network() {
         }
         let cut = fault(&PARTITION_ONE, Target::Leader, 300);
         holds(&fixture, cut, async {}).await;
-        // The clients of containers don't use the switch.
+        // With containers, client traffic does not pass through the switch.
         let of_clients = planned(&NETWORK_HOLD, "with = \"clients\"", LONG);
         let reason = never(&fixture, of_clients).await;
         assert!(reason.contains("from n2 to the clients"), "{reason}");

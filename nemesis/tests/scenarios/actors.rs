@@ -37,7 +37,7 @@ pub const LOST: [FaultStep; 4] = [
     FaultStep::Healed,
 ];
 
-/// Runs a fake node, whose threads wake up constantly and which logs a line once it serves.
+/// Runs a fake node that logs a line once it serves. Its threads wake up constantly.
 pub fn part_node() {
     let tick = || {
         loop {
@@ -54,7 +54,7 @@ pub fn part_node() {
     tick()
 }
 
-/// A leader that never changes, if there is one.
+/// A fixed leader, or `None` for a cluster without a leader.
 pub struct Leads(pub Option<u16>);
 
 #[async_trait]
@@ -64,7 +64,7 @@ impl LeaderFinder for Leads {
     }
 }
 
-/// A health check that passes if the node has logged that it serves since its last start.
+/// A health check that passes if, since its last start, the node has logged that it is serving.
 pub struct LogHealth<'a>(pub &'a Fixture);
 
 #[async_trait]
@@ -262,7 +262,7 @@ pub fn fault(kind: &'static FaultKind, target: Target, hold_ms: u64) -> PlannedF
     PlannedFault::held(0, hold_ms, kind, target)
 }
 
-/// Runs one fault on a cluster that n2 leads, and runs `sabotage` once the fault has taken effect.
+/// Runs one fault on a cluster whose leader is n2, and runs `sabotage` once the fault has taken effect.
 pub async fn perform(
     fixture: &Fixture,
     planned: PlannedFault,

@@ -48,7 +48,7 @@ pub fn part_asker() {
     }
 }
 
-/// Returns by how many seconds a node's last reported time is behind.
+/// Returns the lag of a node's last reported time, in seconds.
 fn lag_secs(fixture: &Fixture, node: u16) -> i64 {
     let log = fixture.log(node);
     let last = log.lines().rev().find_map(|line| {

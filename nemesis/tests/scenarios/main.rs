@@ -1,5 +1,5 @@
-//! Tests each fault twice, on real processes and namespaces: the fault takes effect, and a missing effect is
-//! detected.
+//! Tests each fault twice on real processes and namespaces: once to check that it takes effect, and once to check that
+//! a missing effect is detected.
 
 #[expect(dead_code, reason = "shared with the scenarios of an operator's steps")]
 mod actors;

@@ -73,7 +73,7 @@ impl Image {
         })
     }
 
-    /// Returns a key that is equal only for identical images and the same QEMU version.
+    /// Returns a key that two images share only if their contents and QEMU versions are identical.
     pub fn key(&self) -> &str {
         &self.key
     }

@@ -6,7 +6,8 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, anyhow, bail, ensure};
 
-/// Metapackages that depend on the latest kernel. Debian's come before Ubuntu's, each with the smaller kernel first.
+/// Metapackages that depend on the latest kernel. Debian's packages come before Ubuntu's, and within each distribution
+/// the smaller kernel comes first.
 const PACKAGES: [&str; 4] = [
     "linux-image-cloud-amd64",
     "linux-image-amd64",
@@ -95,7 +96,7 @@ fn unpack(dir: &Path, notify: &dyn Fn(&str)) -> anyhow::Result<()> {
         "unpacking the kernel {image} into {}",
         dir.display()
     ));
-    // Ubuntu ships the modules in a separate package, and Debian 14 does the same for the kernel binary.
+    // Ubuntu ships the modules in a separate package, and Debian 14 ships the kernel binary in a separate package.
     let modules = dependency(&image, "linux-modules-")?;
     let binary = dependency(&image, "linux-binary-")?;
     let packages = Vec::from_iter([Some(image), modules, binary].into_iter().flatten());

@@ -1,7 +1,7 @@
 //! A deterministic VM that reproduces its runs byte for byte.
 //!
-//! QEMU emulates one CPU with a clock that counts instructions. The only external input is what the [`mailbox`] holds
-//! before the VM resumes, so two runs with the same input are identical.
+//! QEMU emulates one CPU with a clock that counts instructions. The only external input is the content of the
+//! [`mailbox`] when the VM resumes, so two runs with the same input are identical.
 //!
 //! 1. [`Image`] packs this executable, the store's binaries and their libraries into a file system.
 //! 2. [`Snapshot::open`] boots the image once, with this executable as the init process ([`guest::first_process`]).

@@ -17,14 +17,14 @@ pub const ADDRESS: u64 = 0x1_4000_0000;
 /// The size of the mailbox. The file is sparse, so only written parts use disk space.
 pub const BYTES: u64 = 1 << 30;
 
-// Offsets of the 8-byte fields. The host writes the first group.
+// Offsets of the 8-byte fields. The host writes this first group of fields.
 const SEED: usize = 0;
 const AT: usize = 8;
 const ACTION: usize = 16;
 const NEXT_SEED: usize = 24;
 const JOB_BYTES: usize = 32;
 const TOOLS_BYTES: usize = 40;
-// The guest writes these.
+// The guest writes the following fields.
 const START_TIME: usize = 2048;
 const ELAPSED: usize = 2056;
 const STATE: usize = 2064;
@@ -126,7 +126,7 @@ impl Mailbox {
         Ok(())
     }
 
-    /// Sets the new seed with which a VM resumes after halting for a snapshot.
+    /// Sets the seed that the VM uses when it resumes after halting for a snapshot.
     pub fn set_next_seed(&mut self, seed: u64) {
         self.set(NEXT_SEED, seed);
     }

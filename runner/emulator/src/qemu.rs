@@ -191,8 +191,8 @@ impl Qemu {
             .get_ref()
             .set_read_timeout(Some(POLL_INTERVAL))?;
         qemu.order("qmp_capabilities", &json!({}))?;
-        // QEMU responds only after it has opened all its files. Unlinking them now leaves nothing to clean up,
-        // however QEMU is killed.
+        // QEMU responds only after it has opened all its files. Unlinking them at this point leaves nothing to clean
+        // up, no matter how QEMU is killed.
         for file in [
             files.mailbox(),
             files.console(),
@@ -265,9 +265,10 @@ impl Qemu {
         }
     }
 
-    /// Like [`Qemu::wait`], but for a VM that runs a job. `watch` receives the job's time, which `clock` reads.
+    /// Like [`Qemu::wait`], but for a VM that runs a job. `clock` reads the job's elapsed time, which is passed to
+    /// `watch`.
     ///
-    /// Fails if that time stops advancing, unless QEMU is only waiting for a CPU on a busy host.
+    /// Fails if the job's time stops advancing, unless QEMU is merely waiting for a CPU on a busy host.
     pub fn wait_for_job(
         &mut self,
         clock: &dyn Fn() -> Duration,

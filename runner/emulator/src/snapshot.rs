@@ -15,7 +15,7 @@ use super::mailbox::{Halt, Mailbox, Order};
 use super::qemu::{Files, MEMORY, Memory, Qemu};
 use super::{BINARY, SUBCOMMAND};
 
-/// The number of most recently used snapshots to keep. Each takes about 400 MB.
+/// The number of snapshots to keep, starting with the most recently used. Each takes about 400 MB.
 const KEPT: usize = 4;
 
 /// The name prefix of a snapshot that is still being created.
@@ -27,8 +27,8 @@ pub struct Snapshot {
     /// The file with all state except the memory.
     state: PathBuf,
     key: String,
-    /// Handles to the files if they are unlinked. Unlinking ensures that nothing is leaked, however this process is
-    /// killed.
+    /// Open handles that keep the files alive if they have been unlinked. Unlinking ensures that nothing is leaked, no
+    /// matter how this process is killed.
     _unnamed: Vec<File>,
 }
 
@@ -57,7 +57,7 @@ pub enum Screen {
 }
 
 impl Snapshot {
-    /// Returns the snapshot of a VM with this image, taken when it was ready for its job.
+    /// Returns a snapshot of a VM with this image, taken when the VM was ready for its job.
     ///
     /// If the snapshot is not cached, it is created and `notify` receives a progress message. `keep_on` is called many
     /// times per second and can cancel the wait.
@@ -141,7 +141,7 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    /// Returns a key that is equal only for VMs that produce the same run for a given seed.
+    /// Returns a key that two VMs share only if they produce the same run for a given seed.
     pub fn key(&self) -> &str {
         &self.key
     }

@@ -92,8 +92,8 @@ struct NodeState {
     name: String,
     release: Release,
     setup: Setup,
-    /// Whether the plan sets individual flags. That tests how a release handles them, so unsupported flags are
-    /// allowed.
+    /// Whether the plan sets individual flags. Such a plan tests how a release handles the flags, so unsupported ones
+    /// are allowed.
     one_by_one: bool,
 }
 

@@ -67,7 +67,7 @@ pub struct Plan {
         deserialize_with = "faults"
     )]
     pub faults: Vec<PlannedFault>,
-    /// The outcome that `keyquake replay` checks, in a plan that was saved for a bug.
+    /// The expected outcome of a plan that was saved to reproduce a bug. `keyquake replay` checks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub must: Option<Must>,
 }
@@ -95,7 +95,7 @@ pub struct ClusterPlan {
     /// The Raft group of each of the four key slots. By default, slots are assigned round-robin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<[u16; SLOTS]>,
-    /// Where the leaders of several groups are kept: `together` or `apart`.
+    /// Leader placement for the Raft groups: `together` or `apart`.
     #[serde(default, skip_serializing_if = "is_together")]
     pub leaders: Leaders,
     /// `process` or `docker`.

@@ -1,5 +1,5 @@
-//! `[must]`: the expected outcome of a plan that was saved for a bug. The plan must reproduce the bug on some
-//! releases, and be valid from the fixed release onwards.
+//! `[must]`: the expected outcome of a plan that was saved to reproduce a bug. The plan must reproduce the bug on some
+//! releases, and its runs must be valid from the fixed release onwards.
 
 use std::cmp::Ordering;
 

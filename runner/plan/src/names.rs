@@ -1,4 +1,4 @@
-//! Builds errors for unknown names that suggest the closest known name.
+//! Builds errors for unknown names. Each error suggests the closest known name.
 
 use std::fmt::Display;
 
@@ -36,8 +36,8 @@ fn nearest_listed(message: &str) -> Option<&str> {
     nearest(input, names.filter(|name| !between.contains(name)))
 }
 
-/// Returns the closest name. A name that contains the word, or is contained in it, is preferred. Otherwise the
-/// smallest edit distance wins.
+/// Returns the known name that is closest to the input. A name that contains the input, or is contained in it, is
+/// preferred. Otherwise the smallest edit distance wins.
 fn nearest<'a>(input: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let input = input.to_lowercase();
     names.min_by_key(|name| {

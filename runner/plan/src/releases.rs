@@ -39,7 +39,7 @@ impl Plan {
         releases.filter(|name| !binaries.names(name)).collect()
     }
 
-    /// Returns an error that names all `missing` releases and the options that provide them, if there are any.
+    /// Fails if any releases are `missing`. The error names all of them, and the options that provide them.
     pub fn reject_missing_releases(&self, missing: &[String]) -> anyhow::Result<()> {
         let names = match missing {
             [] => return Ok(()),

@@ -1,4 +1,4 @@
-//! Tracks requested faults that did not fit in the schedule. A run without them can't be valid.
+//! Tracks requested faults that did not fit in the schedule. A run that omits a requested fault can't be valid.
 
 use std::collections::BTreeSet;
 
@@ -52,8 +52,8 @@ impl Plan {
     }
 }
 
-/// Returns the duration in seconds in which every seed schedules both the plan's faults and the untried ones. Returns
-/// `None` with operator steps, because their duration varies.
+/// Returns a duration, in seconds, that is long enough for every seed to schedule both the plan's faults and the
+/// untried ones. Returns `None` if there are operator steps, because their duration varies.
 pub fn time_for_all(plan: &Plan, untried: &[String]) -> Option<u64> {
     let steps = |planned: &PlannedFault| planned.kind.step;
     if untried.iter().any(|name| name == OPERATOR) || plan.faults.iter().any(steps) {

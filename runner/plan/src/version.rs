@@ -118,7 +118,7 @@ fn separated(text: &str) -> Option<&str> {
         .then_some(next)
 }
 
-/// Splits `git describe` output, such as `v1.9-14-g2414721`, into the tag and the number of commits since.
+/// Splits `git describe` output, such as `v1.9-14-g2414721`, into the tag and the number of commits since the tag.
 fn without_commits(name: &str) -> (&str, u64) {
     let name = name.strip_suffix("-dirty").unwrap_or(name);
     let described = name.rsplit_once("-g").and_then(|(tag, commit)| {

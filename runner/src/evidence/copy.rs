@@ -83,8 +83,8 @@ impl Copier {
         Ok(())
     }
 
-    /// Copies the deleted files under a directory that a process still has open. Returns their number, or 0 if the
-    /// process can't be inspected, for example because it belongs to another user.
+    /// Copies the files under a directory that have been deleted but that a process still has open. Returns the number
+    /// of files, or 0 if the process can't be inspected, for example because it belongs to another user.
     pub fn deleted(&mut self, pid: u32, below: &Path, to: &Path) -> Result<u32, String> {
         const MARK: &str = " (deleted)";
         let Ok(links) = fs::read_dir(format!("/proc/{pid}/fd")) else {

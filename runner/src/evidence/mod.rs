@@ -4,8 +4,8 @@
 //! [`collect`] copies the nodes' files after every fault, when a node goes down, on a finding, and at the end of the
 //! run. A node is paused during the copy, so the files are exactly what a kill at that time would leave behind.
 //!
-//! The amount of evidence is limited. Anything that is dropped because of a limit is recorded, and makes the
-//! invariants that are checked over time inconclusive.
+//! The amount of evidence is limited. If evidence is dropped because of a limit, the loss is recorded, and invariants
+//! that are checked over time become inconclusive.
 
 mod collect;
 mod copy;
@@ -81,7 +81,7 @@ impl Shared {
         result.map_err(|error| self.lost(error.to_string())).ok()
     }
 
-    /// Writes the index during the run, so that a killed run has one too.
+    /// Writes the index during the run, so that it exists even if the run is killed.
     fn save(&self) {
         let index = self.index().clone();
         if let Err(error) = self.folder.write_evidence(&index) {
@@ -160,7 +160,7 @@ fn create_evidence_dir(run: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(&dir).with_context(|| format!("failed to create {}", dir.display()))
 }
 
-/// Writes the evidence of a run without encryption keys, which only has evidence from the end of the run.
+/// Writes the evidence of a run that has no encryption keys. Such a run only has the evidence gathered at its end.
 pub fn without_keys(dir: &RunDir, known: EvidenceIndex) -> anyhow::Result<()> {
     create_evidence_dir(dir.path())?;
     dir.write_evidence(&EvidenceIndex {

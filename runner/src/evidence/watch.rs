@@ -123,7 +123,7 @@ fn flags(setup: &Setup) -> String {
 }
 
 fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
-    // Read the time before the file, so that the observed version is no older than the timestamp.
+    // Read the clock before reading the file, so that the observed version is no older than the timestamp.
     let now = shared.now_ns();
     let about = std::fs::metadata(&node.sidecar).ok();
     let mode = about.as_ref().map(|about| about.mode() & 0o7777);

@@ -64,7 +64,8 @@ pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
         .context("failed to pack the tools for the debug shell")
 }
 
-/// Returns the directory of the standard library if `library` is the Python runtime, which a debugger may link to.
+/// If `library` is the Python runtime, which a debugger may link to, returns the directory of Python's standard
+/// library.
 fn python_of(library: &Path) -> Option<PathBuf> {
     let name = library.file_name()?.to_str()?;
     let version = name.strip_prefix("libpython")?.split(".so").next()?;

@@ -164,7 +164,7 @@ mod tests {
         };
         let one = plan("");
         assert_eq!(releases(&one, Some("6a")), releases(&one, None));
-        // The name is kept here, so the other release has no binary.
+        // The binary keeps its release name here, so the other release has no binary.
         let two = plan("{ at = \"1s\", fault = \"roll\", target = \"n1\", release = \"6b\" }");
         assert_eq!(releases(&two, Some("6a")), [None, Some("6a".to_owned())]);
     }

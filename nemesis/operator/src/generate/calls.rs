@@ -45,7 +45,7 @@ impl ScheduleBuilder<'_> {
         if call_targets.is_empty() || !call_targets.iter().all(may) {
             return false;
         }
-        // If the outcome depends on which node leads, the plan transfers leadership to a known node first.
+        // If the outcome depends on which node is the leader, the plan first transfers leadership to a known node.
         let one = ends.iter().any(|end| *end != ends[0]);
         if one && !(is_fault_free && all_up(&self.model)) {
             return false;
@@ -114,7 +114,8 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a call that no fault hits. With `short`, the call gets a deadline that may expire before the response.
+    /// Adds a call without a concurrent fault. If `short` is set, the call gets a deadline that may expire before the
+    /// response arrives.
     pub(super) fn call(&mut self, step: &Step, target: Target, short: bool) -> bool {
         if self.at + CALL > self.end {
             return false;
@@ -203,8 +204,8 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Returns the model after a call whose response may be lost. A rotation counts as applied, because the same
-    /// steps are allowed afterwards whether or not it was.
+    /// Returns the model after a call whose response may be lost. A rotation is treated as applied, because the same
+    /// steps are allowed afterwards either way.
     fn lost(&self, step: &Step) -> Option<Model> {
         let lost = after_lost(&self.model, step)?;
         match step {

@@ -9,7 +9,8 @@ use toml::Table;
 use crate::request::{CallRequest, Member, Roll, Save, planned};
 use crate::steps::{ADMIN, MEMBER, ROLL, SAVE, TRANSFER};
 
-/// Returns a fault that hits the leader as soon as a call is sent. With any delay, the call could complete first.
+/// Returns a fault that hits the leader as soon as a call is sent. If the fault were delayed at all, the call could
+/// complete first.
 pub(super) fn fault_during(call: Call, hold: u64, kind: &'static FaultKind) -> PlannedFault {
     PlannedFault {
         when: Some(When {

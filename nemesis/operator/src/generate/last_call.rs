@@ -1,5 +1,5 @@
-//! Generates the last step of half of all schedules: a call that must be rejected or have no effect. A store that
-//! proposes such a call without validating it may halt permanently, so no other step follows.
+//! Generates the call that ends half of all schedules. This call must be rejected or have no effect. A store that
+//! proposes it without validating it may halt permanently, so no other step follows.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
@@ -37,8 +37,8 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Adds the call to the plan if it has no effect on a correct store. If that depends on which node leads, the
-    /// plan transfers leadership to a suitable node first.
+    /// Adds the call to the plan if it has no effect on a correct store. If that depends on which node is the leader,
+    /// the plan first transfers leadership to a suitable node.
     fn take_last(&mut self, step: &Step) -> bool {
         let all = self.call_targets(&[]);
         let mut fitting = all.clone();
@@ -129,7 +129,7 @@ impl ScheduleBuilder<'_> {
     }
 }
 
-/// Checks whether the step resends a request that is older than the latest one of its kind.
+/// Checks whether the step resends a request that has been superseded by a newer one of the same kind.
 fn is_older(step: &Step) -> bool {
     matches!(
         step,

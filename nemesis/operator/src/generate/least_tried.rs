@@ -10,8 +10,8 @@ use crate::expected::outcomes;
 const TRIES: usize = 8;
 
 impl ScheduleBuilder<'_> {
-    /// Adds the step with the least-tried outcome, half of the time. Returns false if no step was added, which
-    /// includes the case that there are no counts from other schedules.
+    /// With a probability of one half, adds the step with the least-tried outcome. Returns false if no step was added,
+    /// as is always the case without outcome counts from other schedules.
     pub(super) fn take_least_tried(&mut self, steps: &[(Kind, Step)], away: &[u16]) -> bool {
         if self.tried.is_empty() || !self.rng.once_in(2) {
             return false;

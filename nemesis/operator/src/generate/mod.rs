@@ -1,9 +1,9 @@
 //! Generates a schedule with operator steps. The steps come from a random walk through the rollout model. Faults are
 //! injected between steps, across several steps, or while a call is in flight.
 //!
-//! The generator assumes that each step has its first allowed outcome, and chooses the next step accordingly. The run
-//! checks the real outcomes. The timing allows for a host with two cores, and a step that takes longer delays the
-//! following ones.
+//! The generator assumes that each step has its first allowed outcome, and chooses the next step accordingly. The
+//! actual outcomes are checked at run time. The timing leaves enough slack for a two-core host, and a step that
+//! overruns delays the following steps.
 
 mod calls;
 mod entry;
@@ -40,8 +40,8 @@ const TRANSFER: u64 = 900;
 const SAVE: u64 = 1_500;
 const MEMBER: u64 = 1_800;
 const REPLACE: u64 = 3_000;
-/// With a snapshot interval of at most this many entries, the log is soon compacted past a node that is down or
-/// isolated.
+/// If the snapshot interval is at most this many entries, compaction soon discards entries that a stopped or isolated
+/// node still needs.
 const SHORT_LOG: u64 = 500;
 /// The delay before the next attempt when no step is possible.
 const POLL_INTERVAL: u64 = 500;
@@ -61,15 +61,15 @@ pub struct InitialCluster {
     pub releases: Vec<Release>,
     /// The first release on which a member can be replaced. Earlier releases have no flag for joining a cluster.
     pub replaces_since: Release,
-    /// Whether a release refuses to start on a disk that is past a cutover it does not support, leaving the disk
-    /// unchanged.
+    /// Whether a release refuses to start, leaving the disk unchanged, if the disk has gone through a cutover that the
+    /// release does not support.
     pub refuses_downgrades: bool,
     /// The number of entries between snapshots, if the plan sets it.
     pub snapshot_every: Option<u64>,
     /// The calls to omit from the schedule.
     pub without: Vec<Call>,
     /// How often each of the [`expected_outcomes`](crate::expected_outcomes) has been tried. Half of the steps are
-    /// chosen for their rarely tried outcomes. If the map is empty, all steps are random.
+    /// chosen to reach rarely tried outcomes. If the map is empty, all steps are random.
     pub tried: BTreeMap<String, u32>,
 }
 
@@ -152,8 +152,8 @@ struct ScheduleBuilder<'a> {
     joined: BTreeSet<u16>,
     /// Members whose files were modified.
     tampered: BTreeSet<u16>,
-    /// The fault kinds for each requested name. `kinds` is the flattened list, and `round` has the kinds that are
-    /// still unused in the current round.
+    /// `named` holds the fault kinds for each requested fault name. `kinds` is the flattened list, and `round` holds
+    /// the kinds that are still unused in the current round.
     named: Vec<Vec<&'static FaultKind>>,
     kinds: Vec<&'static FaultKind>,
     round: Vec<&'static FaultKind>,
@@ -252,7 +252,8 @@ impl ScheduleBuilder<'_> {
             let cluster_wide = [Kind::RollAll, Kind::RollBack].into_iter();
             kinds.extend(cluster_wide.filter(|kind| allowed.contains(kind)));
         }
-        // Choose the kind before the step, because there are many more ways to start a node than to create keys.
+        // Choose the kind first and then a step of that kind, because there are many more ways to start a node than to
+        // create keys.
         while !kinds.is_empty() {
             let weights = WEIGHTS.map(|(kind, weight)| {
                 if kinds.contains(&kind) {
@@ -355,14 +356,14 @@ impl ScheduleBuilder<'_> {
         steps
     }
 
-    /// Checks whether the change adds a former member. Such a node gets an empty disk, and becomes a voter once it
+    /// Checks whether the change re-adds a former member. Such a node gets an empty disk, and becomes a voter once it
     /// has caught up.
     fn is_rejoin(&self, change: MemberChange, node: u16) -> bool {
         change.adds() && (node < self.born || self.joined.contains(&node))
     }
 
-    /// Checks whether a member's files may be tampered with. The disk audit needs at least one member whose files are
-    /// as the store wrote them.
+    /// Checks whether a member's files may be tampered with. The disk audit needs at least one member with untampered
+    /// files.
     fn may_tamper(&self, node: u16, tampers: &[Tamper]) -> bool {
         let changes = tampers.iter().any(|tamper| *tamper != Tamper::Undone);
         let mut others = (0..self.born).filter(|other| *other != node);

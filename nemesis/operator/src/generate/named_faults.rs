@@ -8,7 +8,7 @@ use super::ScheduleBuilder;
 use super::predict::all_would_serve;
 
 impl ScheduleBuilder<'_> {
-    /// Returns the fault kinds of each requested name that is not in the schedule yet.
+    /// Returns the fault kinds for each requested fault name that has not been scheduled yet.
     fn missing(&self) -> Vec<&[&'static FaultKind]> {
         let is_there =
             |kind: &&'static FaultKind| self.schedule.iter().any(|planned| planned.kind == *kind);
@@ -17,19 +17,19 @@ impl ScheduleBuilder<'_> {
         missing.collect()
     }
 
-    /// Returns the time needed for the missing faults.
+    /// Returns the time needed for the requested faults that have not been scheduled yet.
     pub(super) fn time_for_missing(&self) -> u64 {
         self.missing().len() as u64 * (HOLD.1 + FAULT_GAP.1)
     }
 
-    /// Checks whether the missing faults need all the remaining time.
+    /// Checks whether the requested faults that have not been scheduled yet need all the remaining time.
     pub(super) fn is_late(&self) -> bool {
         let missing = self.time_for_missing();
         missing > 0 && self.at + missing >= self.end
     }
 
-    /// Returns a missing fault if there is one, and otherwise the next fault of the round. Returns `None` if no such
-    /// fault is possible now.
+    /// Returns a requested fault that has not been scheduled yet, or else the next fault of the round. Returns `None`
+    /// if no such fault is currently possible.
     pub(super) fn next_fault(&mut self) -> Option<&'static FaultKind> {
         // Don't terminate a node that would not serve after a restart.
         let may_end = all_would_serve(&self.model);

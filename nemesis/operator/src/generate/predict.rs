@@ -1,5 +1,5 @@
-//! Predicts the result of a step with the model. Only steps with a certain result are generated, so the plan always
-//! knows which nodes are up.
+//! Predicts the result of a step using the model. Only steps with a deterministic result are generated, so the
+//! generator always knows which nodes are up.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(super) fn predict(model: &Model, step: &Step) -> Option<PredictedResult> {
             .iter()
             .all(refused)
             .then_some(PredictedResult::Refused),
-        // Only the first outcome counts, because a leader change or a transient rejection is always possible.
+        // Use only the first outcome, because a leader change or a transient rejection is always possible.
         Step::Call { .. } => end_of(outcomes.first()?),
         Step::Member { .. } => {
             let open = |o: &Outcome| matches!(o, Outcome::Refused(None) | Outcome::Halts(_));

@@ -8,7 +8,7 @@ use super::predict::{PredictedResult, after, predict, start_step};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, entry};
 
-/// The number of next releases from which a roll chooses.
+/// A roll chooses its release from this many upcoming releases.
 const AHEAD: usize = 3;
 /// One in this many rolls skips a node.
 const SKIP_NODE_ODDS: u64 = 2;
@@ -79,7 +79,7 @@ impl ScheduleBuilder<'_> {
             .filter(|release| *release < oldest)
             .filter_map(|release| {
                 let rolled = all_rolled(&self.model, release)?;
-                // The upgrade back to the newest release must be possible too.
+                // It must also be possible to upgrade to the newest release again.
                 all_rolled(&rolled, newest).map(|_| (release, rolled))
             });
         let mut earlier: Vec<_> = earlier.collect();

@@ -17,7 +17,7 @@ pub(super) enum Sequence {
     /// A member is downgraded to a release that does not support a cutover, refuses to start, and returns to its
     /// previous release.
     Downgrade,
-    /// A member gets an older sidecar while it has yet to apply a later rotation.
+    /// A member is given an older sidecar before it has applied a later rotation.
     OlderSidecar,
 }
 
@@ -115,8 +115,8 @@ impl ScheduleBuilder<'_> {
         self.starts(node, setup, &[], PredictedResult::Done)
     }
 
-    /// Checks whether the model allows any outcome for this start, and a startup guard may reject it with a named
-    /// error.
+    /// Checks whether this is a start that the model leaves unconstrained, but that a startup guard may reject with a
+    /// named error.
     fn is_below_cutover(&self, step: &Step) -> bool {
         let outcomes = self.model.expect(step).outcomes;
         let has_name = |outcome: &Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -136,7 +136,8 @@ impl ScheduleBuilder<'_> {
             return false;
         }
         if self.rng.once_in(2) {
-            // The node has applied the first rotation, which is missing from the older sidecar, but not the second.
+            // The node has applied the first rotation, which the older sidecar lacks. It has not applied the second
+            // rotation.
             return self.rotates()
                 && self.starts(node, setup, &older, PredictedResult::Refused)
                 && self.rotates()
@@ -175,7 +176,7 @@ impl ScheduleBuilder<'_> {
         false
     }
 
-    /// Adds a start, if it is certain to have the result `end`.
+    /// Adds a node start, if its result is certain to be `end`.
     fn starts(
         &mut self,
         node: u16,

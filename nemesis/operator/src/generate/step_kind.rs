@@ -1,5 +1,5 @@
-//! The kinds of steps and their weights. The weights move a cluster towards keys, encryption phases and later
-//! releases, interspersed with steps that must be rejected.
+//! The kinds of steps and their weights. The weights steer a cluster towards creating keys, enabling the encryption
+//! phases and upgrading, while mixing in steps that must be rejected.
 
 use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Step, Tamper};
 
@@ -41,7 +41,7 @@ pub(super) enum Kind {
     Rotation,
     /// A call is accepted, and changes no key.
     RepeatedCall,
-    /// The last request of a call is sent again.
+    /// The most recent request for a call is resent.
     LateCall,
     /// A call or a joining node must be rejected.
     Refused,
@@ -55,7 +55,7 @@ pub(super) enum Kind {
     Replace,
 }
 
-/// The relative weight of each kind among those that are possible.
+/// The relative weight of each kind when choosing among the kinds that are currently possible.
 pub(super) const WEIGHTS: [(Kind, u64); 23] = [
     (Kind::Repair, 40),
     (Kind::RefusedStart, 5),
@@ -148,7 +148,8 @@ fn call_kind(
         Call::Bootstrap | Call::RotateStorage | Call::RotateRaft => false,
         Call::RegisterWriter | Call::Resync => true,
     };
-    // By the rules, phase 1 bootstraps first if necessary, but the call carries no keys for that.
+    // According to the rollout rules, enabling phase 1 bootstraps the cluster if necessary, but this call does not
+    // carry the keys for a bootstrap.
     if call == Call::EnableStorageEnvelope
         && end == PredictedResult::Done
         && !model.is_bootstrapped()

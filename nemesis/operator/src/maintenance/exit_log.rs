@@ -11,7 +11,7 @@ use keyquake_nemesis::Context;
 
 /// The maximum number of bytes to read from the end of a log.
 const READ_BYTES_MAX: u64 = 1 << 20;
-/// How long after its exit a process's last output may reach the log.
+/// How long a process's final output may take to reach the log after the process exits.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
 /// The marker that keyquake writes to the log when it starts a process.
 const STARTED: &str = " --- started ";

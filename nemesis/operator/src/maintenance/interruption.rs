@@ -1,4 +1,4 @@
-//! Determines whether a fault of the plan explains why a request to a node failed or got no response.
+//! Determines whether an injected fault explains why a request to a node failed or got no response.
 
 use std::pin::pin;
 use std::sync::OnceLock;
@@ -40,7 +40,8 @@ pub(super) async fn watch(
         Err(error) => error,
     };
     failed_at.get_or_init(Instant::now);
-    // The search only completes without faults after `failed_at` has been set, so it is still pending in that case.
+    // If no faults were found, the search is still pending, because it only returns an empty result after `failed_at`
+    // has been set.
     let faults = match faults {
         Some(faults) => Some(faults),
         None => search.await,
@@ -82,7 +83,7 @@ fn describe(fault: &ActiveFault) -> String {
 /// Checks that the faults affect neither of two nodes, nor the links between them.
 fn are_connected(faults: &[ActiveFault], one: u16, other: u16) -> bool {
     !faults.iter().any(|fault| {
-        // The nodes of a partition include both sides, so only its cuts show which nodes it separates.
+        // A partition lists the nodes on both sides, so only its cut links show which nodes it separates.
         if fault.cuts.is_empty() {
             fault.nodes.contains(&one) || fault.nodes.contains(&other)
         } else {
@@ -129,7 +130,7 @@ mod tests {
         for faults in [active(&KILL, &[2], &[]), isolated] {
             assert!(has_majority(&faults, &MEMBERS, 0));
             assert!(has_leader(&faults, &MEMBERS, 0, Some(1)));
-            // The same fault does affect its own node, and all nodes if it hits the leader.
+            // The same fault does affect the node that it targets. If that node is the leader, it affects all nodes.
             assert!(!has_majority(&faults, &MEMBERS, 2));
             assert!(!has_leader(&faults, &MEMBERS, 0, Some(2)));
             assert!(!has_leader(&faults, &MEMBERS, 0, None));

@@ -36,8 +36,8 @@ pub trait MemberRequests: Send + Sync {
         leader: &NodeSpec,
     ) -> Result<(), String>;
 
-    /// Checks whether a node is a voter or a learner, according to `queried`. That is the leader, or another member,
-    /// whose view may lag.
+    /// Checks whether a node is a voter or a learner, according to the node `queried`. That node is either the leader
+    /// or another member, whose view may be stale.
     async fn is_member(&self, node: &NodeSpec, queried: &NodeSpec) -> Result<bool, String>;
 
     /// Returns the spec with which a node joins. `members` has the indexes of all members, including the joining
@@ -156,7 +156,7 @@ impl ChangeMembers<'_> {
     async fn remove(&self, context: &Context<'_>) -> Result<String, String> {
         let removed = self.request_change(context, MemberChange::Remove).await?;
         self.rollout.left(self.node);
-        // From now on, the node's clients need not be served.
+        // From this point on, the node is not required to serve its clients.
         self.record(context, MemberChange::Remove, Outcome::Accepted, &removed)
             .await;
         let stopped = context

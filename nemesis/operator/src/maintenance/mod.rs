@@ -25,7 +25,8 @@ pub trait Maintenance: Send + Sync {
     /// Checks whether the store has keys that can be rotated.
     fn has_keys(&self) -> bool;
 
-    /// Returns the spec that starts a node with the next key, keeping the current key to read old data.
+    /// Returns the spec for starting a node with the next key. The node keeps the current key so that it can read old
+    /// data.
     fn with_next_key(&self, node: &NodeSpec) -> Result<NodeSpec, String>;
 
     /// Returns the names of the tasks in the store file, such as `compact`.

@@ -172,8 +172,8 @@ impl Fault for RotateKey<'_> {
             .join("; "))
     }
 
-    /// Only restarts nodes that are down, as there is nothing to undo. A node that failed to start is skipped,
-    /// because it would fail again.
+    /// Only restarts nodes that are down, since there is nothing to undo. Nodes that failed to start are skipped,
+    /// because they would fail again.
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let mut seen = Vec::new();
         for node in &self.nodes {

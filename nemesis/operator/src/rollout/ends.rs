@@ -8,8 +8,8 @@ use super::Rollout;
 const HALTING_ENTRY_THRESHOLD: usize = 2;
 
 impl Rollout {
-    /// Records that a node's files were tampered with. The old files can be restored until a process has run on the
-    /// new ones.
+    /// Records that a node's files were tampered with. The original files can be restored as long as no process has run
+    /// on the modified ones.
     pub(crate) fn tampered(&self, node: u16) {
         self.state().ran_on_disk.remove(&node);
     }
@@ -36,8 +36,8 @@ impl Rollout {
         self.state().calls > 0
     }
 
-    /// Records that a node halted at this entry without a rule that explains it. If other nodes halted there too, the
-    /// entry is assumed to halt every replica on every start.
+    /// Records that a node halted at this entry although no rule explains the halt. If other nodes halted there too,
+    /// the entry is assumed to halt every replica on every start.
     pub fn halted_by_itself(&self, node: u16, index: u64) {
         let mut state = self.state();
         let nodes = state.halted_at.entry(index).or_default();

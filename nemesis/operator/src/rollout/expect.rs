@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub struct Expect {
     /// The allowed outcomes of the step.
     pub outcomes: Vec<Outcome>,
-    /// The allowed outcomes of the nodes that the step affects or, for a roll, of each rolled node.
+    /// The allowed outcomes of each node that the step affects. For a roll, these are the rolled nodes.
     pub nodes: BTreeMap<u16, Vec<Outcome>>,
 }
 

@@ -7,7 +7,7 @@ use keyquake_rollout::Setup;
 
 use super::Rollout;
 
-/// The first halt of a process with this setup on this disk.
+/// The first halt of a node with a given setup and disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Halt {
     setup: Setup,
@@ -28,13 +28,13 @@ pub(crate) enum HaltComparison {
     Same(u64),
     /// The node halted at a different entry. The value is the earlier entry.
     Other(u64),
-    /// One of the two halts did not log its entry.
+    /// The entry is unknown for one of the two halts, because it was not logged.
     Unstated,
 }
 
 impl Halts {
-    /// Records a halt. With different flags or another release, a node may halt at a different entry, so that counts
-    /// as a first halt.
+    /// Records a halt. A node may halt at a different entry with different flags or another release, so a halt with a
+    /// new setup is treated as a first halt.
     fn halted(&mut self, node: u16, setup: Setup, index: Option<u64>) -> HaltComparison {
         let halt = Halt { setup, index };
         let again = match self.0.get(&node) {
@@ -54,12 +54,12 @@ impl Halts {
 }
 
 impl Rollout {
-    /// Compares the entry at which a node has halted with that of its earlier halts.
+    /// Compares the entry at which a node has halted with the entry of its earlier halts.
     pub(crate) fn halted(&self, node: u16, setup: Setup, index: Option<u64>) -> HaltComparison {
         self.state().halts.halted(node, setup, index)
     }
 
-    /// Forgets where a node halted, because it has served since or its files were modified.
+    /// Forgets where a node halted, because the node has since served or had its files modified.
     pub(crate) fn forget_halt(&self, node: u16) {
         self.state().halts.0.remove(&node);
     }

@@ -18,7 +18,7 @@ pub struct LostNode {
 }
 
 impl Rollout {
-    /// Records that a node refused to start or halted. Only the first such exit since it last served is kept.
+    /// Records that a node refused to start or halted. Only the first such exit since the node last served is kept.
     pub fn lose(&self, node: u16, fault: Option<u32>, line: &str) {
         let line = line.to_owned();
         let mut state = self.state();
@@ -40,9 +40,9 @@ impl Rollout {
         self.serves_since(node, Instant::now());
     }
 
-    /// Returns the voters that cannot recover, if the remaining voters are not a majority or have no leader
-    /// (`leads`). Without a leader, crashed voters are included too. `is_changed` reports whether a later step starts
-    /// a node with a different setup. An outage by design does not count as a loss.
+    /// Returns the voters that cannot recover, if the remaining voters are not a majority or have no leader. `leads` is
+    /// whether there is a leader. If there is none, crashed voters are included too. `is_changed` reports whether a
+    /// later step starts a node with a different setup. An outage by design does not count as a loss.
     pub fn lost_majority(
         &self,
         members: &[u16],

@@ -68,7 +68,8 @@ pub(crate) struct StepRule {
     pub(crate) because: String,
     /// The allowed outcomes of the members that the step affects.
     pub(crate) members: Members,
-    /// The model's expectation, which depends on the outcome. `None` if the plan overrides it.
+    /// The model's expectation, whose consequences depend on the observed outcome. `None` if the plan overrides the
+    /// model.
     pub(crate) modelled: Option<Expectation>,
 }
 
@@ -80,8 +81,8 @@ impl StepRule {
         self.outcomes.iter().any(|may| may.allows(outcome))
     }
 
-    /// Returns the allowed outcomes of members after this outcome of the step, and whether all disks must be
-    /// unchanged.
+    /// Returns the allowed outcomes of the members, given that the step had this outcome. Also returns whether all
+    /// disks must be unchanged.
     pub(crate) fn consequences(&self, outcome: &Outcome) -> (Members, bool) {
         match &self.modelled {
             Some(expectation) => {
@@ -215,7 +216,7 @@ impl Rollout {
                 _ => None,
             };
             rule.outcomes = starts.unwrap_or(&plan.outcomes).clone();
-            // A plan that expects a refusal is testing a startup guard, even if the model knows of none.
+            // A plan that expects a refusal is testing a startup guard, even if the model has no such guard.
             let refused = |outcome: &Outcome| matches!(outcome, Outcome::Refused(_));
             let is_start = matches!(step, Step::Start { .. });
             if is_start && rule.invariant == RESTART && rule.outcomes.iter().all(refused) {
@@ -279,8 +280,8 @@ impl Rollout {
             .is_none_or(|rule| !must_exit(&rule.outcomes))
     }
 
-    /// Checks whether a node's exit is accounted for: either a step checks it as its outcome, or the model allows the
-    /// node to halt at any time.
+    /// Checks whether a node's exit is accounted for. Either a step checks the exit as part of its outcome, or the
+    /// model allows the node to halt at any time.
     pub fn explains(&self, node: u16) -> bool {
         let state = self.state();
         let may_halt = |model: &Model| model.may_halt(node);
@@ -322,7 +323,7 @@ impl Rollout {
         self.state().saved.push(node);
     }
 
-    /// Returns the most recently saved node other than this one.
+    /// Returns the node whose disk was saved most recently, excluding this node.
     pub(crate) fn last_saved_other(&self, node: u16) -> Option<u16> {
         let state = self.state();
         state
@@ -343,7 +344,7 @@ pub(crate) enum OutageChange {
     Ends,
 }
 
-/// Gives up the responsibility for checking its nodes' exits when dropped.
+/// A guard that, when dropped, releases the responsibility for checking the exits of its nodes.
 pub(crate) struct ExitCheckGuard<'a> {
     rollout: &'a Rollout,
     nodes: Vec<u16>,

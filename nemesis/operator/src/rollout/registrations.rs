@@ -1,5 +1,5 @@
-//! Tracks epoch registration. A process registers its epoch shortly after it starts serving, so the epoch of a
-//! process that is terminated earlier is not registered.
+//! Tracks epoch registration. A process registers its epoch shortly after it starts serving. If it is terminated before
+//! then, its epoch stays unregistered.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Re-evaluates a call against the state of the cluster after it. While the call is in flight, the leader may change
-//! and an unreachable member may return.
+//! Re-evaluates a call against the state of the cluster after the call. While the call is in flight, the leader may
+//! change and an unreachable member may become reachable again.
 
 use keyquake_rollout::{Outcome, Step};
 
@@ -8,8 +8,8 @@ use super::{Expect, Rollout, StepRule};
 impl Rollout {
     /// Returns the rule for a call in the current state of the cluster, if that rule allows the observed outcome.
     ///
-    /// `leader` is the current leader. The call was addressed to the leader unless the plan `named` a node. `away`
-    /// returns the members that a node could reach neither before nor after the call.
+    /// `leader` is the current leader. The call was addressed to the leader unless `named` is set, which means that the
+    /// plan named a node. `away` returns the members that were unreachable from a node both before and after the call.
     pub(crate) fn rule_after_change(
         &self,
         step: &Step,
@@ -34,7 +34,8 @@ impl Rollout {
             *at = leader.unwrap_or(*at)
         }
         let before = std::mem::replace(unreachable, away(*at));
-        // The plan's expectation assumes its faults. If one was healed during the call, only the model applies.
+        // The plan's expectation assumes that its faults are active. If a fault was healed during the call, only the
+        // model applies.
         let has_healed = before.iter().any(|node| !unreachable.contains(node));
         let plan = if has_healed { &Expect::default() } else { plan };
         // Query the model even if the step is unchanged, because a node may have been started in the meantime.

@@ -66,7 +66,7 @@ struct AdminStep<'a> {
     supervision: &'a Supervision<'a>,
     /// The node that receives the call.
     nodes: Vec<u16>,
-    /// Whether the plan names the node, rather than the leader.
+    /// Whether the plan addresses a specific node, rather than the leader.
     named: bool,
     request: CallRequest,
     expect: Expect,
@@ -109,7 +109,7 @@ impl AdminStep<'_> {
         Step::Call {
             call: self.request.call,
             at,
-            // A node that the plan names may be the leader even if no node reports a leader.
+            // The node that the plan names may be the leader even if no leader is reported.
             leads: !self.named || leader.is_none_or(|leader| leader == at),
             send: self.request.send,
             epoch: self.request.epoch,
@@ -177,7 +177,7 @@ impl AdminStep<'_> {
     ) -> Option<(StepRule, Step)> {
         let leader = context.run.leader.leader().await;
         let now = context.reachability();
-        // A member that was reachable before the call may have become unreachable only after it.
+        // A member that was reachable before the call may not have become unreachable until after the call.
         let away = |at: u16| {
             let mut away = before.unreachable_from(at);
             away.retain(|node| now.unreachable_from(at).contains(node));
@@ -188,7 +188,7 @@ impl AdminStep<'_> {
             .rule_after_change(step, &self.expect, outcome, (leader, self.named), away)
     }
 
-    /// Returns the facts of the call's outcome. `halted` has the members that it halted.
+    /// Returns the facts about the call's outcome. `halted` lists the members that the call halted.
     fn facts(
         &self,
         context: &StepContext<'_>,
@@ -257,7 +257,7 @@ impl AdminStep<'_> {
         }
         let names = |node: u16| context.run.cluster.id(node).to_owned();
         let is_old = |keys: &KeyState| context.rollout.was_shown(keys);
-        // A node that is catching up passes through key states that the others have already superseded.
+        // A node that is catching up passes through key states that are already outdated on the other nodes.
         let were_apart = before
             .values()
             .any(|keys| before.values().next() != Some(keys));
@@ -284,7 +284,7 @@ impl AdminStep<'_> {
                     names(node)
                 ),
             ),
-            // Nodes without keys report none, and have none that could change.
+            // Nodes that have no keys report nothing, so there is nothing that could have changed.
             (None, None) => (
                 Outcome::Unchanged,
                 format!(
@@ -303,8 +303,8 @@ impl AdminStep<'_> {
     }
 }
 
-/// Returns a node whose keys after a rejected call differ from all keys reported before it. Two cases are not
-/// changes: a lagging node that has caught up, and a node that was unreachable and still has old keys.
+/// Returns a node whose keys after a rejected call differ from all keys reported before the call. Two cases do not
+/// count as changes: a lagging node that has caught up, and a previously unreachable node that still has old keys.
 fn changed(
     before: &BTreeMap<u16, KeyState>,
     after: &BTreeMap<u16, KeyState>,
@@ -383,7 +383,7 @@ impl Fault for AdminStep<'_> {
             CallResult::Accepted(index) if context.rollout.majority_applies() => {
                 let nodes = nodes_that_can_apply(context);
                 let applied = context.operator.applied(*index, &nodes).await;
-                // Killing a container can take longer than the call, so its victim may have been counted as up.
+                // Killing a container can take longer than the call, so the killed node may have been counted as up.
                 let survivors = nodes_that_can_apply(context);
                 if applied.is_err() && self.hit && survivors.len() < nodes.len() {
                     return context.operator.applied(*index, &survivors).await;

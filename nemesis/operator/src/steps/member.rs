@@ -204,7 +204,7 @@ async fn add(
             response
         }
         Err(error) => {
-            // The exit of the process may only be noticed after this step has finished.
+            // The process's exit might not be noticed until after this step has finished.
             context.rollout.exited(node);
             let reason = context.exit_reason(node, None).await;
             let line = reason.map(|reason| reason.line).unwrap_or_default();
@@ -221,8 +221,8 @@ async fn add(
     }
 }
 
-/// Waits until a joining node has applied the entries that the others had when it joined. The checks of later steps
-/// assume this.
+/// Waits until a joining node has applied all entries that the other nodes had when it joined. The checks of later
+/// steps rely on this.
 async fn catch_up(context: &StepContext<'_>, node: u16) {
     let mut goal = 0;
     for other in context.run.nodes_up() {

@@ -141,7 +141,7 @@ pub struct Supervision<'a> {
     pub rollout: &'a Rollout,
     /// Identifies the release that a node is running.
     pub releases: &'a dyn Releases,
-    /// Is notified when a step moves the leader of a group.
+    /// Receives a notification when a step moves the leader of a group.
     pub keeper: &'a LeaderKeeper,
 }
 

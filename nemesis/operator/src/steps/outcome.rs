@@ -14,7 +14,7 @@ use super::StepContext;
 use crate::operator::ExitReason;
 use crate::rollout::{Members, OutageChange, StepRule, must_exit};
 
-/// The invariant of members that can't apply a committed entry.
+/// The invariant that applies to members that can't apply a committed entry.
 pub(super) const HALT: Invariant = Invariant::RolHalt;
 /// How long a member that must halt may take to exit.
 const HALT_WITHIN: Duration = Duration::from_secs(15);
@@ -82,8 +82,8 @@ impl StepContext<'_> {
         }
     }
 
-    /// Waits for the outcomes of the members that a step affects, and records them. `from` has the lengths of their
-    /// logs before the step.
+    /// Waits for the outcomes of the members that a step affects, and records them. `from` holds the length of each
+    /// member's log file before the step.
     pub(super) async fn members(
         &self,
         rule: &StepRule,
@@ -252,8 +252,8 @@ impl fmt::Display for StoppedNode {
     }
 }
 
-/// Classifies an exit as a halt at a log entry or a refusal to start. Without a logged reason, this depends on
-/// whether the node had `served`.
+/// Classifies an exit as a halt at a log entry or a refusal to start. If no reason was logged, the result depends on
+/// `served`, which is whether the node had started serving.
 pub(super) fn outcome_of_exit(reason: Option<&ExitReason>, served: bool) -> Outcome {
     let name = reason.and_then(|reason| reason.name.clone());
     let reason = reason.filter(|reason| !reason.crashed);

@@ -151,7 +151,7 @@ impl Fault for RollStep<'_> {
         for &node in &self.nodes {
             let (pid, serves, release_info) =
                 self.restart(context, node).await.map_err(|error| {
-                    // Skip the remaining nodes, because a second node down would cause an outage.
+                    // Skip the remaining nodes, because taking a second node down would cause an outage.
                     let before = seen.iter().map(|done| format!("{done}; "));
                     before.chain([error]).collect::<String>()
                 })?;

@@ -1,4 +1,4 @@
-//! Detects a committed call that halts every node that applies it. The halt appears in the response or, if the
+//! Detects a committed call that halts every node that applies it. The halt is reported in the response or, if the
 //! response was lost, in the members' logs.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use crate::rollout::{Members, StepRule};
 const HALT_LOG_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long members are watched after a lost response.
 const WATCH_WINDOW: Duration = Duration::from_millis(500);
-/// The interval at which their logs are read.
+/// The interval at which the members' logs are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const RULE: &str =
@@ -38,9 +38,9 @@ pub(super) fn no_halt_rule() -> StepRule {
 }
 
 impl StepContext<'_> {
-    /// Checks whether a call halted the cluster, and returns the members that halted. If it did, the outcome in
-    /// `response` becomes the halt, with log lines as evidence. `may` has the members that the rules allow to halt, and
-    /// `from` has the lengths of the logs before the call.
+    /// Checks whether a call halted the cluster, and returns the members that halted. If so, the outcome in `response`
+    /// is replaced by the halt, with log lines as evidence. `may` lists the members that the rules allow to halt, and
+    /// `from` holds the length of each log file before the call.
     pub(super) async fn detect_halt(
         &self,
         response: &mut Answer,

@@ -13,7 +13,7 @@ use crate::operator::DiskState;
 use crate::request::Roll;
 use crate::rollout::{Expect, StepRule, must_exit};
 
-/// How long a node that must not serve may keep serving before it exits.
+/// How long a node that is required to exit may keep serving first.
 const EXIT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The parameters of a node start.
@@ -26,8 +26,8 @@ pub(crate) struct Start<'a> {
     pub(crate) saves: bool,
     /// The outcomes that the plan expects.
     pub(crate) expect: &'a Expect,
-    /// Whether the start is a step of its own, whose outcome is always recorded. A start that is part of another
-    /// fault is only recorded if the node does not simply serve again.
+    /// Whether the start is a standalone step, in which case its outcome is always recorded. A start that is part of
+    /// another fault is recorded only if the node does not resume serving normally.
     pub(crate) step: bool,
 }
 
@@ -78,7 +78,7 @@ impl Start<'_> {
         let members = rule.iter().flat_map(|rule| rule.members.keys().copied());
         let exit_guard = context.rollout.exit_checks(members.chain([node]));
         let mut ends = context.log_ends().await;
-        // Only what the node logs from now on counts.
+        // Ignore everything that the node has logged up to this point.
         let own = ends.remove(&node).unwrap_or_else(|| log_end(&before));
         let stopped = context.run.cluster.stop(node, GRACE).await;
         stopped.map_err(|error| format!("failed to stop {name} (previously {was}): {error}"))?;
@@ -208,13 +208,13 @@ impl Start<'_> {
             setup,
             tampers: tampers.to_vec(),
             cloned: context.rollout.last_saved_other(self.node),
-            // A node that a fault terminated was serving, unlike one that halted or refused to start.
+            // A node that was terminated by a fault had been serving, unlike a node that halted or refused to start.
             was_serving: !context.rollout.has_exited(self.node),
         })
     }
 
-    /// Recomputes the rule for a node that serves although it should exit. Its persisted state may be missing
-    /// entries, which the process then reapplies.
+    /// Recomputes the rule for a node that is serving although it should have exited. Its persisted state may be
+    /// missing entries, which the process then reapplies.
     async fn rule_by_state(
         &self,
         context: &StepContext<'_>,
@@ -322,7 +322,7 @@ impl Start<'_> {
         }
     }
 
-    /// Checks that a refused start left the files that a later start reads unchanged, and records the result.
+    /// Checks that a refused start did not modify any file that a later start reads, and records the result.
     fn unchanged(
         &self,
         context: &StepContext<'_>,

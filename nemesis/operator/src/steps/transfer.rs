@@ -1,4 +1,4 @@
-//! The `transfer` step: transfers leadership to a node, which leads until the next election.
+//! The `transfer` step: transfers leadership to a node, which remains the leader until the next election.
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, FaultKind, Field, PlannedFault, Target, Targets};

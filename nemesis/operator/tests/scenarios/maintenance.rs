@@ -16,8 +16,8 @@ use crate::in_flight::{evidence, when};
 use crate::operator::{admin, perform};
 use crate::stage::{Fixture, block_on};
 
-/// A mock store that passes its next key to nodes as a release name. Only its `compact` task succeeds, and
-/// `hang` never responds.
+/// A mock store that passes its next key to nodes as a release name. Its `compact` task is the only one that succeeds,
+/// and its `hang` task never responds.
 struct NextKey(&'static str);
 
 #[async_trait]

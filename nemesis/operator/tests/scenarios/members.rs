@@ -16,7 +16,7 @@ use crate::actors::{
 };
 use crate::stage::{Fixture, block_on};
 
-/// A mock store with three members that adds a node without contacting it. A joining node starts on the release
+/// A three-member mock store that adds nodes without contacting them. A joining node starts on the release
 /// `joining_node`.
 struct Members {
     now: Mutex<BTreeSet<u16>>,

@@ -25,7 +25,7 @@ pub struct MockOperator<'a> {
     pub takes: Duration,
     /// Whether the responses to its calls are lost.
     pub loses: bool,
-    /// Maps the number of a node's start to the entry at which the node reports a halt.
+    /// Given how many times a node has been started, returns the entry at which it reports a halt.
     pub halts_at: Option<fn(u64) -> u64>,
     /// The change that a start makes to the disk, if any; `Err` if the disk can't be read.
     pub disk: Result<Option<&'static str>, &'static str>,
@@ -254,7 +254,7 @@ pub fn expecting(mut planned: PlannedFault, outcomes: Vec<Outcome>) -> PlannedFa
     planned
 }
 
-/// Runs one step on a cluster that n2 leads, and runs `sabotage` once the step has taken effect.
+/// Runs one step on a cluster whose leader is n2, and runs `sabotage` once the step has taken effect.
 pub async fn perform(
     fixture: &Fixture,
     planned: PlannedFault,

@@ -12,7 +12,7 @@ use crate::in_flight::{evidence, when};
 use crate::operator::{IDLE, MockOperator, admin, perform_watched, roll_to};
 use crate::stage::block_on;
 
-/// Runs a schedule on three nodes that n2 leads. Returns the records, and whether each entry took effect.
+/// Runs a schedule on three nodes, with n2 as the leader. Returns the records, and whether each entry took effect.
 fn run_schedule(
     mock: MockOperator<'static>,
     schedule: &[PlannedFault],

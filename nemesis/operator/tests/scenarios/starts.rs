@@ -10,8 +10,8 @@ use crate::actors::{BROKEN, serving};
 use crate::operator::{IDLE, MockOperator, expecting, perform_with, roll, roll_to};
 use crate::stage::block_on;
 
-/// Starts n1 `times` times with a binary that exits immediately, as expected. Returns the outcomes other than those
-/// of the starts.
+/// Starts n1 `times` times with a binary that exits immediately, as the plan expects. Returns all outcomes except those
+/// of the starts themselves.
 fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<String> {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -70,7 +70,8 @@ pub fn halts_elsewhere() {
             "{prefix}changed: n1 previously halted at entry {first}, but now halted at entry {now}"
         )
     };
-    // The fixture's initial start served and counts as start 1. The rollout still remembers n1's halts from above.
+    // The fixture's initial, successful start counts as start 1. The rollout still remembers n1's halts from the cases
+    // above.
     let elsewhere = [same, another(17), another(18)];
     assert_eq!(halts(|starts| 15 + starts), elsewhere);
 }

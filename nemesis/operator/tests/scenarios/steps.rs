@@ -143,7 +143,7 @@ pub fn roll_undone() {
     });
 }
 
-/// Sends a call through a mock operator that returns these results for the call and for its application.
+/// Sends a call through a mock operator that returns the given results for sending the call and for applying it.
 fn call(
     call: Result<u64, &'static str>,
     applied: Result<&'static str, &'static str>,

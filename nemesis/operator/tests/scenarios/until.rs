@@ -60,7 +60,8 @@ pub fn steps_precede_snapshot() {
     });
 }
 
-/// Kills n3 until the other nodes have taken a snapshot, for at most `hold_ms`. Calls `meanwhile` while n3 is down.
+/// Kills n3 and keeps it down until the other nodes have taken a snapshot, for at most `hold_ms`. Calls `meanwhile`
+/// while n3 is down.
 fn away(
     hold_ms: u64,
     meanwhile: impl Fn(&Watch),

@@ -95,7 +95,7 @@ pub fn operations_missed() {
     assert!(!effective);
     let why = missed(&records, 0);
     assert!(why.starts_with("operation 1000000: only "), "{why}");
-    // A count that was reached before the trigger was armed does not fire it.
+    // An operation count that was reached before the trigger was armed does not fire the trigger.
     let kill = [kill_when(Trigger::Operations(1))];
     let watch = Watch::new(1_000_000.0, &[]);
     watch.operations_done();

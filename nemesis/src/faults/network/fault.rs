@@ -48,7 +48,7 @@ impl ImpairedLinks {
         }
     }
 
-    /// Returns the counts of the nodes' own packets that have been affected so far.
+    /// Returns how many of the nodes' own packets have been affected so far.
     fn counts(&self, cluster: &Cluster) -> Result<LinkCounts, String> {
         let mut sum = LinkCounts::default();
         for &link in &self.impaired {
@@ -63,7 +63,7 @@ impl ImpairedLinks {
         Ok(sum)
     }
 
-    /// Waits for a packet from the nodes on the selected port. Without one, the fault has no effect.
+    /// Waits until the nodes send a packet on the selected port. Without such traffic, the fault has no effect.
     async fn uses_port(&self, cluster: &Cluster) -> Result<(), String> {
         let Some(port) = &self.settings.port else {
             return Ok(());

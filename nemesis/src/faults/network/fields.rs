@@ -194,7 +194,7 @@ fn check_response_fields(method: &str, details: &Table) -> Result<(), String> {
     }
 }
 
-/// Returns the name of the port on which a fault withholds individual responses, if it does.
+/// If the fault withholds individual responses, returns the name of the port that it applies to.
 pub fn proxied_port(planned: &PlannedFault) -> Option<&str> {
     let port = planned.details.get(PORT.name).and_then(Value::as_str);
     let affects_responses = planned.details.contains_key(ANSWERS_TO.name);
@@ -212,7 +212,8 @@ pub(super) fn describe(details: &Table, fields: &[Field], hold: bool) -> Result<
     Ok(parts.join(", "))
 }
 
-/// Rejects `way` and `with` if the target is links or groups, which already determine the affected links.
+/// Rejects `way` and `with` if the target is a list of links or groups, because such a target already determines the
+/// affected links.
 pub(super) fn check_target(details: &Table, target: &Target) -> Result<(), String> {
     let of_nodes = [WAY.name, WITH.name].into_iter();
     let mut given = of_nodes.filter(|name| details.contains_key(*name));

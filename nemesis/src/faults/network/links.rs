@@ -1,4 +1,4 @@
-//! Resolves a target to links. The clients are the endpoint whose index follows the last node.
+//! Resolves a target to links. All clients share one endpoint, whose index follows that of the last node.
 
 use super::fields::{Settings, Way, With};
 use crate::fault::ResolvedTarget;

@@ -28,7 +28,7 @@ const NETWORK: FaultKind = FaultKind {
     nodes_min: 2,
     needs_links: true,
     needs_switch: true,
-    // Stored schedules were generated without these faults.
+    // Stored schedules were generated without these faults, so enabling them by default would change those schedules.
     only_by_name: true,
     targets: Targets {
         fits: |_| true,

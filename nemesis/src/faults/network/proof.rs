@@ -8,12 +8,12 @@ use super::datagrams::{MeasuredLink, described, link_name, measured, receive_for
 
 /// How long to wait for evidence of the impairment. This leaves enough time for rare effects.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
-/// How long nothing may arrive on a link before it counts as blocked.
+/// How long a link must deliver nothing before it counts as blocked.
 const SILENT_FOR: Duration = Duration::from_millis(50);
 /// The time between two bursts of datagrams.
 const PAUSE: Duration = Duration::from_millis(10);
-/// An effect that hits one datagram in `n` counts as missing after `TRIES * n` unaffected datagrams. That happens by
-/// chance about once in a million times.
+/// An effect that should hit one datagram in `n` is considered absent after `TRIES * n` unaffected datagrams. The
+/// chance of a false alarm is about one in a million.
 const TRIES: f64 = 14.0;
 /// The size of a datagram's IP and UDP headers, in bytes.
 const HEADERS: usize = 28;
@@ -177,7 +177,8 @@ impl Proof<'_> {
         }
         let sum = |of: fn(&LinkFigures) -> u32| hit.iter().map(|(_, one)| of(one)).sum::<u32>();
         let (arrived, lost) = (sum(|one| one.arrived), sum(|one| one.lost));
-        // The other datagrams are still in flight. So are the missing ones, if later datagrams have overtaken them.
+        // Datagrams that have not arrived are still in flight. This includes those that appear lost because later
+        // datagrams have overtaken them.
         let in_order = if lost == 0 { arrived } else { 0 };
         [
             // A receiver drops packets with a bad checksum, and UDP has no resets, so both appear as losses.
@@ -210,7 +211,8 @@ impl Proof<'_> {
         let hit = hit.iter().map(|(link, figures)| {
             let mut figures = *figures;
             if loss + corrupt + reset == 0.0 {
-                // Without losses, a missing datagram was overtaken and is still in flight.
+                // If the link is not configured to drop packets, a missing datagram was overtaken and is still in
+                // flight.
                 figures.lost = 0;
             }
             format!("{} {}", link_name(*link, self.clients), described(&figures))

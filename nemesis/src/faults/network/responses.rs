@@ -10,7 +10,7 @@ use super::datagrams::end_names;
 use super::fields::Settings;
 use crate::fault::{Context, Fault};
 
-/// How long to wait for the first matching response. A step may have to cause it first.
+/// How long to wait for the first matching response. There may be none until a step sends the request.
 const HIT_WITHIN: Duration = Duration::from_secs(10);
 /// How long released responses may take to be delivered.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(5);

@@ -27,7 +27,7 @@ use super::{BINARY, SUBCOMMAND};
 
 /// How often the init process checks whether the job has to halt.
 const TICK: Duration = Duration::from_millis(10);
-/// The number of ticks after a snapshot during which a new seed perturbs the VM.
+/// After resuming from a snapshot with a new seed, the VM is perturbed for this many ticks.
 const DISTURBED: u32 = 20;
 
 /// Runs as the VM's init process, and powers the VM off at the end.
@@ -59,7 +59,8 @@ fn run() -> anyhow::Result<()> {
     watch(&mut mailbox, &mut job)
 }
 
-/// Checks whether the VM has to halt until the job exits. The checks happen at the same times in every run.
+/// Periodically checks whether the VM has to halt, until the job exits. The checks happen at the same times in every
+/// run.
 fn watch(mailbox: &mut Mailbox, job: &mut Child) -> anyhow::Result<()> {
     setup::run_before_all_others()?;
     let mut next = now()?;
@@ -93,7 +94,7 @@ fn now() -> anyhow::Result<Duration> {
     Ok(clock_gettime(ClockId::CLOCK_MONOTONIC)?.into())
 }
 
-/// Pauses the VM until the host resumes it or a copy of it.
+/// Pauses the VM until the host resumes either this VM or a copy of it.
 fn pause() -> anyhow::Result<()> {
     #[cfg(target_arch = "x86_64")]
     {

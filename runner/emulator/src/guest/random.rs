@@ -33,7 +33,8 @@ pub fn add(seed: u64) -> anyhow::Result<()> {
         bytes: 64,
         content: [seed; 8],
     };
-    // SAFETY: the kernel also reads the `bytes` bytes after the two integers, and the struct contains them.
+    // SAFETY: the kernel reads the two integers and the `bytes` bytes that follow them, all of which are inside the
+    // struct.
     unsafe { add_entropy(random.as_raw_fd(), (&raw const entropy).cast()) }.context(failed)?;
     // SAFETY: the ioctl takes no argument.
     unsafe { reseed(random.as_raw_fd()) }.context(failed)?;

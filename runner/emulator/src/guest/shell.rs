@@ -20,7 +20,7 @@ pub const START_FILE: &str = "/etc/keyquake-shell";
 pub fn open(job: u32, tools: &[u8]) -> anyhow::Result<()> {
     copy_served_disks(job)?;
     kill(Pid::from_raw(-1), Signal::SIGSTOP).context("failed to stop the processes")?;
-    // Do not overwrite binaries of the run that have the same path.
+    // Do not overwrite any of the run's binaries with a tool that has the same path.
     let mut archive = tar::Archive::new(tools);
     archive.set_overwrite(false);
     for entry in archive.entries()? {

@@ -1,5 +1,5 @@
-//! Extends generated clock faults over the next fault. Clock skew mostly does harm in combination with another fault.
-//! For example, an overlong lease only matters if the leader is isolated.
+//! Extends each generated clock fault so that it overlaps the next fault. Clock skew is mostly harmful in combination
+//! with another fault. For example, an overlong lease only matters if the leader is isolated.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ pub fn over_next_faults(schedule: &mut [PlannedFault]) {
         let next = &schedule[index];
         let (end, is_of_clocks) = (next.at + next.hold, next.kind.needs_clocks);
         let planned = &mut schedule[index - 1];
-        // The longer a monotonic clock has run fast, the longer it takes to heal, which would delay the schedule.
+        // Skip monotonic clocks that run fast. The longer they have done so, the longer they take to heal, which would
+        // delay the schedule.
         let heals_at_once =
             planned_clock_change(planned).is_some_and(|change| change.monotonic_drift <= 0.0);
         if heals_at_once && !is_of_clocks {

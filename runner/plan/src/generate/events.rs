@@ -8,7 +8,7 @@ use keyquake_operator::{MEMBER, Member, ROLL, Roll, SAVE, TASK, TRANSFER};
 
 use crate::{Encryption, Plan};
 
-/// The estimated number of each event in a run.
+/// The estimated number of times that each event occurs in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ExpectedEvents {
     pub elections: f64,
@@ -40,7 +40,8 @@ impl ExpectedEvents {
         ]
     }
 
-    /// Returns the score of a plan. A few of every event score higher than many of one.
+    /// Returns the score of a plan. A plan with a few events of every kind scores higher than a plan with many events
+    /// of one kind.
     fn worth(&self) -> f64 {
         self.counts().iter().map(|(_, count)| count.sqrt()).sum()
     }

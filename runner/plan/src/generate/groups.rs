@@ -12,14 +12,14 @@ use toml::Table;
 use crate::{ClusterPlan, Encryption};
 
 const KEY: [u8; 32] = *b"faults and steps of raft groups ";
-/// How long before a fault a step is placed, so that the fault hits while the step's effects are fresh.
+/// How long before a fault to schedule a step, so that the fault hits while the step's effects are still fresh.
 const BEFORE_FAULT: Duration = Duration::from_millis(300);
 /// The interval between steps in a run without faults.
 const STEP_EVERY: Duration = Duration::from_millis(2 * FAULT_GAP.1);
 /// The characters at which ranges are split. They are the ones that occur in key names.
 const KINDS: &str = "abcdehlrstz";
 
-/// Retargets each fault on the leader of group 1 to the leader of a random group.
+/// Redirects each fault that targets the leader of group 1 to the leader of a random group.
 pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     let mut rng = SeededRng::new(KEY, seed);
     for fault in faults.iter_mut().filter(|one| one.target == Target::Leader) {

@@ -53,7 +53,7 @@ pub fn plan(
             (longer, note)
         }
         (Some(_), Some(longer)) => {
-            // With operator steps, no duration is enough for every seed.
+            // With operator steps, there is no single duration that is long enough for every seed.
             let enough = untried::time_for_all(&plan, &plan.untried).map_or_else(
                 || {
                     let seconds = longer.time.as_secs();

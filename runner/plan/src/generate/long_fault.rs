@@ -1,5 +1,5 @@
-//! Extends one fault beyond the time that a store may take to recover, so that the unaffected nodes must serve during
-//! it.
+//! Makes one fault last longer than the store's allowed recovery time, so that the unaffected nodes must serve during
+//! the fault.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Generates the plan of a seed within the given options.
+//! Generates a plan from a seed, subject to the given options.
 
 mod clocks;
 mod events;
@@ -59,8 +59,8 @@ pub struct HostCapabilities<'a> {
 
 /// Generates the plan for a seed, as one candidate among the plans of many seeds.
 ///
-/// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and this plan prefers the
-/// rare ones. If no faults are requested, all that the host supports are used. `binaries` has the releases of an
+/// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and this plan prefers the rare
+/// ones. If no faults are requested, all faults that the host supports are used. `binaries` provides the releases of an
 /// external store.
 pub fn candidate_plan(
     shape: &PlanOptions,
@@ -196,7 +196,8 @@ fn plan_with_duration(
     } else {
         None
     };
-    // The steps of a rollout and of Raft groups need a predictable cluster, so they don't tolerate a swarm's faults.
+    // Rollout steps and Raft group steps need a predictable cluster, so they can't be combined with the faults of a
+    // swarm schedule.
     let is_swarm = purpose == Purpose::Trial && (!operator || maintenance_steps.is_some());
     let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
     // Candidates differ only in the upper half of the seed. Choices that must cycle across seeds use the lower half.
@@ -233,7 +234,7 @@ fn plan_with_duration(
             clocks::over_next_faults(&mut faults);
         }
         if !plan.cluster.runtime.is_process() {
-            // Only links between containers can be impaired.
+            // With containers, links to clients can't be impaired, so use the links between nodes instead.
             let of_clients = faults.iter_mut().filter(|planned| hits_clients(planned));
             of_clients.for_each(|planned| drop(planned.details.remove("with")));
         }
@@ -249,7 +250,7 @@ fn plan_with_duration(
     };
     let chosen = events::most_eventful((0..candidates).map(with_schedule));
     let mut plan = chosen.unwrap_or(plan);
-    // Pauses test an idle cluster, and the probe would fill them.
+    // Pauses in the load test an idle cluster, and the probe would keep the cluster busy during them.
     plan.probe = plan
         .workloads
         .iter()
@@ -331,7 +332,7 @@ fn releases(args: &[String]) -> anyhow::Result<(Option<String>, BTreeMap<String,
     Ok((all, some))
 }
 
-/// Returns the newest release if every member was given its own. Nodes that join later use it.
+/// Returns the newest release, if a release was specified for every member. Nodes that join later use this release.
 fn newest_of_all(releases: &BTreeMap<String, String>, nodes: u16) -> Option<String> {
     let mut members = (0..nodes).map(node_name);
     let are_named = members.all(|node| releases.contains_key(&node));
@@ -370,7 +371,7 @@ fn workloads(
         shape.cluster.system,
         shape.protocol.as_deref().unwrap_or_default()
     );
-    // Any store would slow down under a ramp of megabyte-sized values.
+    // Any store would slow down under a load that ramps up with megabyte-sized values.
     let has_large = chosen.iter().any(|options| options.large_values);
     let load = match variety::load(seed) {
         Load::Ramp if has_large => Load::Steady,
@@ -382,7 +383,7 @@ fn workloads(
             options.rate = shape.rate.unwrap_or(options.rate);
             options.clients = shape.clients.unwrap_or(options.clients);
             if store.reads_late_at_followers() {
-                // Clients of other nodes would see stale values by design.
+                // Clients connected to followers would read stale values by design.
                 options.target = Target::Leader;
             } else {
                 options.readers = 1;

@@ -12,8 +12,8 @@ pub struct PlanOptions {
     pub seed: Option<u64>,
     /// How long the workloads run.
     pub time: Option<Duration>,
-    /// The cluster to start from. Generation sets its releases, spares and disks, and its snapshot interval if it has
-    /// none.
+    /// The base cluster. The generator sets its releases, spares and disks, and also its snapshot interval if that is
+    /// unset.
     pub cluster: ClusterPlan,
     /// The release of all nodes (`RELEASE`), or of single nodes (`n1=RELEASE`).
     pub release: Vec<String>,

@@ -12,7 +12,7 @@ use crate::{ClusterPlan, FORMAT, Plan};
 /// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
 static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
 
-/// Returns the plan of a scenario with these seeded bugs, using those options of `shape` that apply to scenarios.
+/// Returns the plan of a scenario with these seeded bugs. Only the options in `shape` that apply to scenarios are used.
 pub fn plan(
     scenario: &Scenario,
     seed: u64,

@@ -1,4 +1,5 @@
-//! Varies the state in which faults hit a trial's store: which workloads use it, and whether it is empty or saturated.
+//! Varies the state of a trial's store at the time that faults hit it: which workloads are running, and whether the
+//! store is empty or saturated.
 
 use std::time::Duration;
 
@@ -11,9 +12,10 @@ use crate::{Encryption, Plan};
 const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
 /// The maximum number of default workloads in a trial.
 const WORKLOADS_MAX: u64 = 3;
-/// Shorter trials keep their workloads, because they would complete too few operations to check.
+/// In trials shorter than this, the workloads are left unchanged, because they would otherwise complete too few
+/// operations to check.
 const LONG_ENOUGH: Duration = Duration::from_secs(20);
-/// A rate that few stores reach on a test host, so that the number of clients is the limit.
+/// A rate that few stores reach on a test host, so that throughput is limited by the number of clients.
 const FULL_SPEED: f64 = 5_000.0;
 const FULL_SPEED_CLIENTS: u32 = 32;
 
@@ -36,7 +38,7 @@ pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
     }
 }
 
-/// Keeps a few workloads, which take over the operations of the others.
+/// Keeps only a few workloads and, if `may_change_rates` is set, raises their rates to make up for the dropped ones.
 fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
     let all = plan.workloads.len();
     plan.workloads = rng.shuffled(&plan.workloads);
@@ -59,7 +61,7 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
 /// Starts the workloads after a quarter of the run, so that the first faults hit an empty store.
 fn start_late(plan: &mut Plan) {
     let start = Duration::from_secs(plan.time.as_secs() / 4);
-    // The other faults only take effect if the store is in use.
+    // All other faults take effect only while the store is in use.
     let works_when_idle = |fault: &PlannedFault| {
         fault.when.is_none() && fault.kind.isolates.is_some() || fault.kind.step
     };

@@ -1,7 +1,8 @@
 //! Generates the schedules of campaign trials, following swarm testing (Groce et al., ISSTA 2012).
 //!
 //! A schedule is a sequence of episodes, each of which has one or more faults and ends with a healed cluster. A trial
-//! repeats a few [`Pattern`]s of episodes many times, because most bugs need a narrow window to be hit.
+//! repeats a few [`Pattern`]s of episodes many times, because most bugs appear only if a fault hits a narrow time
+//! window.
 
 use std::time::Duration;
 
@@ -17,15 +18,16 @@ use super::maintenance::{MaintenanceSteps, TAKES};
 const KEY: [u8; 32] = *b"keyquake swarm   ________ plan 1";
 /// The range of start times of the first episode. All times are in milliseconds, in multiples of 100.
 const FIRST_AT: (u64, u64) = (500, 2_400);
-/// Durations that are mostly too short for an election.
+/// The range of brief fault durations, most of which are too short for an election.
 const BRIEF: (u64, u64) = (300, 900);
-/// Durations in which a majority must have recovered, and after which a node may need a snapshot.
+/// The range of long fault durations. A majority must recover within this time, and the affected node may need a
+/// snapshot afterwards.
 const LONG: (u64, u64) = (9_000, 12_000);
 /// The time between the faults of an episode.
 const SOON: (u64, u64) = (0, 500);
 /// The time that is reserved for a task.
 const TASK_TAKES: u64 = 1_000;
-/// The time that is reserved for the start of a damaged node, which may only fail after a timeout.
+/// The time reserved for starting a damaged node. The start might not fail until a timeout expires.
 const DAMAGED_START_TAKES: Duration = Duration::from_secs(5);
 /// The maximum number of patterns in a trial.
 const PATTERNS_MAX: u64 = 3;
@@ -39,7 +41,7 @@ enum Pattern {
     Recovery,
     /// A second fault starts and is healed while the first is held.
     Overlap,
-    /// A node is absent for a long time, and a second fault hits while it catches up.
+    /// A node is down or isolated for a long time, and a second fault hits while it catches up.
     Absence,
     /// Brief faults follow each other quickly.
     Burst,
@@ -126,7 +128,7 @@ fn healed_at(episode: &[PlannedFault]) -> u64 {
     (end.as_millis() as u64).next_multiple_of(100)
 }
 
-/// Checks whether a correct store survives this kind on any set of nodes, however brief it is.
+/// Checks whether a correct store survives a fault of this kind on any set of nodes, no matter how brief the fault is.
 fn stops_nodes(kind: &FaultKind) -> bool {
     kind.isolates.is_some() && !kind.needs_links
 }
@@ -142,7 +144,7 @@ struct Swarm {
 impl Swarm {
     /// Returns an episode that starts with `kind`, or `None` if the kinds or the cluster don't allow the pattern.
     ///
-    /// Only the first fault may target a role. Later, there may be no leader.
+    /// Only the first fault may target a role, because there might be no leader after it.
     fn episode(
         &mut self,
         at: u64,
@@ -232,7 +234,8 @@ impl Swarm {
             let at = step.at + Duration::from_millis(BRIEF.0);
             return vec![fault, PlannedFault { at, ..step }];
         }
-        // Tasks take between a millisecond and a second, and a `during` trigger is missed if the task finishes first.
+        // Use a `sent` trigger. Tasks take between a millisecond and a second, and a `during` trigger is missed if the
+        // task finishes first.
         fault.when = step.call().map(|task| When {
             trigger: Trigger::Sent(task.to_owned()),
             within: None,
@@ -242,7 +245,7 @@ impl Swarm {
         vec![step, fault]
     }
 
-    /// Returns a fault on a random set of nodes, or `None` if the kind may not be brief.
+    /// Returns a fault on a random set of nodes, or `None` if this kind is not suitable for brief faults.
     fn fault_on_some(
         &mut self,
         at: u64,

@@ -9,23 +9,26 @@ use keyquake_workloads::{
 };
 
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
-/// The numbers of entries between snapshots, where `None` is the store's default. With a few hundred, a node that was
-/// down for a few seconds receives a snapshot instead of the entries that it missed.
+/// The choices for the number of entries between snapshots, where `None` is the store's default. With an interval of a
+/// few hundred entries, a node that was down for a few seconds receives a snapshot instead of the entries that it
+/// missed.
 const SNAPSHOTS_EVERY: [Option<u64>; 4] = [None, Some(200), Some(500), Some(3_000)];
-/// Shorter runs only use the register and list workloads. The others would complete too few operations to check.
+/// Runs shorter than this use only the register and list workloads. The others would complete too few operations to
+/// check.
 const LONG_ENOUGH: Duration = Duration::from_secs(10);
 /// The number of workloads in addition to registers and lists. More would starve each other.
 const FURTHER: usize = 2;
-/// The operations per second on registers over a second protocol. This is enough to observe a stale value.
+/// The operations per second of the register workload that uses a second protocol. This is enough to observe a stale
+/// value.
 const SECOND_RATE: f64 = 100.0;
 /// The operations per second on registers with values of up to 12 MB.
 const LARGE_RATE: f64 = 20.0;
 /// The maximum value size in bytes if disks are copied at each step. A run may keep 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
-/// The maximum value size in bytes on disks that can lose power. These disks are slow, and a leader that writes
-/// larger values to them is presumed dead.
+/// The maximum value size in bytes on disks that can lose power. These disks are slow, so a leader that writes larger
+/// values would stall long enough to be presumed dead.
 pub const LONGEST_SYNCED: u64 = 2 << 20;
-/// The number of connections that disconnect immediately, in every second plan.
+/// The number of connections that disconnect immediately. Every second plan has such connections.
 const QUITTERS: u32 = 300;
 
 fn pick<T: Copy>(of: [T; 4], number: u64) -> T {
@@ -79,7 +82,7 @@ pub fn workloads(
     let all = WORKLOADS.iter().copied();
     let mut possible = Vec::from_iter(all.map(WorkloadOptions::of));
     for options in &mut possible {
-        // A store with its own protocol offers it instead of RESP.
+        // A store with its own protocol offers that protocol instead of RESP.
         let usual = [options.protocol, Protocol::Resp]
             .into_iter()
             .find(|&protocol| {
@@ -93,7 +96,7 @@ pub fn workloads(
     possible.retain(can);
     let is_basic = |options: &WorkloadOptions| [&REGISTER, &APPEND].contains(&options.name);
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = possible.into_iter().partition(is_basic);
-    // A store without registers and lists runs the workloads that it has, at their own rates.
+    // If the store supports neither registers nor lists, run the workloads that it does support, at their own rates.
     if chosen.is_empty() {
         return others;
     }
@@ -131,11 +134,12 @@ pub fn workloads(
     };
     second.extend(Some(in_parts).filter(can));
     second.retain(|_| protocol.is_none());
-    // The cycle has one more position than there are choices. At that position, the plan has no second register
+    // The cycle has one more position than there are choices. At the extra position, the plan has no second register
     // workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;
     chosen.extend(second.get(turn).cloned());
-    // Scale the total rate to that of registers and lists alone, so that small hosts can run all workloads too.
+    // Scale the rates so that their total equals that of the register and list workloads alone. This lets small hosts
+    // run all workloads too.
     let rate = |of: &[WorkloadOptions]| of.iter().map(|options| options.rate).sum::<f64>();
     let share = basic_rate / rate(&chosen);
     for options in &mut chosen {

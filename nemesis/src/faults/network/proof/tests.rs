@@ -4,7 +4,7 @@ use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Evaluates the measurements `hit` of an impaired link, alongside a healthy link that delivers ten datagrams without
+/// Evaluates `hit`, the measurements of an impaired link, alongside a healthy link that delivers ten datagrams without
 /// delay.
 fn doubt(impairment: Impairment, hit: LinkFigures) -> Option<Unconfirmed> {
     let proof = Proof {
