@@ -167,12 +167,12 @@ pub fn run_all<Q: TrialQueue>(
                         continue 'all;
                     }
                 };
-                running.fetch_sub(1, Ordering::SeqCst);
+                let were_running = running.fetch_sub(1, Ordering::SeqCst);
                 progress.end(&shown);
                 let (trial, result) = receiver.unwrap_or_else(|panic| resume_unwind(panic));
                 queue.done(trial, result)?;
                 progress.set_results(queue.results());
-                width.adapt();
+                width.adapt(were_running);
             }
         };
         let outcome = run();

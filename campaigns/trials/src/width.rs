@@ -81,8 +81,9 @@ impl Width {
         self.load.is_none()
     }
 
-    /// Measures the host's load, and changes the width by at most one.
-    pub fn adapt(&mut self) {
+    /// Measures the host's load, and changes the width by at most one. `running` is the number of trials that
+    /// were running.
+    pub fn adapt(&mut self, running: usize) {
         let Some(before) = &mut self.load else {
             return;
         };
@@ -98,16 +99,18 @@ impl Width {
         let busy = of_quotas.fold(cpus.busy_since(before.cpu_times), f64::max);
         let of_groups = before.groups.free_memory().map(|(part, _)| part);
         let free = free_memory().into_iter().chain(of_groups);
-        self.now = next(self.now, busy, free.fold(1.0, f64::min));
+        self.now = next(self.now, running, busy, free.fold(1.0, f64::min));
         before.since = Instant::now();
         (before.cpu_times, before.quotas) = (cpus, quotas);
     }
 }
 
 /// Returns the next width. `busy` is the CPU utilization and `free_memory` the fraction of free memory.
-fn next(now: usize, busy: f64, free_memory: f64) -> usize {
+fn next(now: usize, running: usize, busy: f64, free_memory: f64) -> usize {
     match (busy, free_memory) {
         _ if busy > TOO_BUSY || free_memory < FREE_MEMORY => now.saturating_sub(1).max(1),
+        // The host is also idle while a trial runs in isolation, which says nothing about the width.
+        _ if running < now => now,
         _ if busy < NOT_BUSY && free_memory > 2.0 * FREE_MEMORY => (now + 1).min(MOST),
         _ => now,
     }
@@ -184,13 +187,14 @@ mod tests {
 
     #[test]
     fn width_adapts_to_cpu_and_memory() {
-        assert_eq!(next(2, 0.3, 0.9), 3);
-        assert_eq!(next(2, 0.9, 0.9), 2);
-        assert_eq!(next(2, 0.98, 0.9), 1);
-        assert_eq!(next(1, 0.98, 0.9), 1);
-        assert_eq!(next(4, 0.3, 0.1), 3);
-        assert_eq!(next(4, 0.3, 0.4), 4);
-        assert_eq!(next(MOST, 0.1, 0.9), MOST);
+        assert_eq!(next(2, 2, 0.3, 0.9), 3);
+        assert_eq!(next(2, 2, 0.9, 0.9), 2);
+        assert_eq!(next(2, 2, 0.98, 0.9), 1);
+        assert_eq!(next(1, 1, 0.98, 0.9), 1);
+        assert_eq!(next(4, 4, 0.3, 0.1), 3);
+        assert_eq!(next(4, 4, 0.3, 0.4), 4);
+        assert_eq!(next(3, 1, 0.3, 0.9), 3);
+        assert_eq!(next(MOST, MOST, 0.1, 0.9), MOST);
     }
 
     #[test]
