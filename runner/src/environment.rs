@@ -10,6 +10,7 @@ use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
     Cluster, Disks, Groups, Network, NetworkKind, NodeSpec, ProcessRuntime, Runtime,
 };
+use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
 use keyquake_plan::{Encryption, Plan};
 use keyquake_results::{PhaseTiming, RunDir, RunInUse, RunInfo, Runs, counted};
@@ -38,6 +39,7 @@ pub struct Environment {
     pub system: Arc<dyn System>,
     pub specs: Vec<NodeSpec>,
     pub recorder: Recorder,
+    pub active: ActiveFaults,
     /// `None` if the store has no operator.
     pub operator: Option<Arc<dyn Operator>>,
     pub observer: Arc<dyn Observer>,
@@ -154,6 +156,7 @@ impl Environment {
                 system: system.clone(),
                 specs,
                 recorder,
+                active: ActiveFaults::default(),
                 operator,
                 observer: options.observer.clone(),
                 stop: options.stop.clone(),

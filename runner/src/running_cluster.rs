@@ -68,7 +68,7 @@ impl RunningCluster {
             recorder: environment.recorder.clone(),
             observer: environment.observer.clone(),
             rollout: rollout(environment),
-            active: ActiveFaults::default(),
+            active: environment.active.clone(),
             requests,
             releases: known_releases(&environment.info),
             keeper: LeaderKeeper::default(),

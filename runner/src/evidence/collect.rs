@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use keyquake_audit::{Collection, NodeCopy, NodeResponse};
 use keyquake_cluster::{FrozenNode, NodeStatus};
+use keyquake_nemesis::{ActiveFault, BIT_FLIP};
 use keyquake_record::fault_number;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -186,7 +187,13 @@ impl Collector {
         join_all(copies).await.into_iter().flatten().collect()
     }
 
+    /// Pauses a node. Returns `None` if its files cannot be copied now.
     async fn freeze(&self, node: u16) -> Option<(FrozenNode<'_>, Instant)> {
+        // Until the fault is healed, the page cache may return the flipped bit, which is not on the disk.
+        let flips = |fault: &ActiveFault| fault.kind == &BIT_FLIP && fault.nodes.contains(&node);
+        if self.shared.active.now().iter().any(flips) {
+            return None;
+        }
         let started = Instant::now();
         let frozen = self.shared.cluster.freeze(node).await;
         Some((self.shared.or_lost(frozen)?, started))

@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anyhow::Context;
 use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_cluster::{Cluster, NodeSpec};
+use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
 use keyquake_results::RunDir;
 use keyquake_workloads::Recorder;
@@ -39,6 +40,7 @@ struct Shared {
     key_files: Vec<PathBuf>,
     specs: Vec<NodeSpec>,
     recorder: Recorder,
+    active: ActiveFaults,
     folder: RunDir,
     /// The absolute path of the run directory, as the nodes see it.
     run: PathBuf,
@@ -110,6 +112,7 @@ impl Evidence {
             key_files: key_files.map(PathBuf::from).collect(),
             specs: environment.specs.clone(),
             recorder: environment.recorder.clone(),
+            active: environment.active.clone(),
             folder: environment.folder.clone(),
             run: environment.folder.path().canonicalize()?,
             index: Arc::new(Mutex::new(EvidenceIndex {
