@@ -15,8 +15,8 @@ use tokio::sync::watch;
 
 use super::memory::Fixed;
 
-/// A delay longer than half of any TTL, which is when the history allows a string to disappear.
-const LATE: Duration = Duration::from_secs(2);
+/// A delay that is as long as any TTL.
+const LATE: Duration = Duration::from_secs(3);
 
 /// A store that is slow to acknowledge writes of expiring strings, and rejects everything else.
 struct LateStore;

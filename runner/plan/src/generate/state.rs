@@ -15,6 +15,8 @@ const WORKLOADS_MAX: u64 = 3;
 /// In trials shorter than this, the workloads are left unchanged, because they would otherwise complete too few
 /// operations to check.
 const LONG_ENOUGH: Duration = Duration::from_secs(20);
+/// The maximum increase of a workload's rate. Beyond it, contended transactions starve each other.
+const RATE_FACTOR_MAX: f64 = 3.0;
 /// A rate that few stores reach on a test host, so that throughput is limited by the number of clients.
 const FULL_SPEED: f64 = 5_000.0;
 const FULL_SPEED_CLIENTS: u32 = 32;
@@ -53,7 +55,7 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
         let factor = all as f64 / plan.workloads.len() as f64;
         // The rate of large values is limited by the disk.
         for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
-            workload.rate = (workload.rate * factor).ceil();
+            workload.rate = (workload.rate * factor.min(RATE_FACTOR_MAX)).ceil();
         }
     }
 }
