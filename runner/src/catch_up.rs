@@ -142,7 +142,7 @@ async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
 /// Returns why a member is allowed to be down or stalled. Other invariants check whether that state is legal.
 async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     if running.active.is_damaged(node) {
-        return Some("the plan damaged its files".to_owned());
+        return Some("a planned fault damaged its files".to_owned());
     }
     let spec = running.cluster.spec(node).await.ok()?;
     let setup = running.operator.as_ref()?.setup(&spec).ok();

@@ -139,8 +139,9 @@ impl RunningCluster {
 
     fn require_operator(&self) -> Result<&dyn Operator, String> {
         let operator = self.operator.as_deref();
-        operator
-            .ok_or_else(|| "this store has no operator, so its nodes cannot be queried".to_owned())
+        operator.ok_or_else(|| {
+            "this store has no admin interface, so its nodes cannot be queried".to_owned()
+        })
     }
 }
 

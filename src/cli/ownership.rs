@@ -24,8 +24,8 @@ pub fn check(file: &Path, repository: &Path) -> anyhow::Result<()> {
         && !is_safe_directory(repository)
     {
         bail!(
-            "{} belongs to another user (uid {owner}), who could name any binary in it. If you trust it, run: git \
-             config --global --add safe.directory {}",
+            "{} belongs to another user (uid {owner}), who could use it to make keyquake run any binary. If you \
+             trust it, run: git config --global --add safe.directory {}",
             path.display(),
             repository.display()
         );

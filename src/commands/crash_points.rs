@@ -35,7 +35,7 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let results = &args.results.root;
     let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;
     if listing.mounts_disks() {
-        let instead = "use a host that allows mounts, which crash-points requires";
+        let instead = "run crash-points on a host that allows mounting file systems";
         enter_own_mounts().map_err(|error| without_mounts(error, instead))?;
     }
     let then = "stopping the running trials; run the same command to resume";

@@ -50,7 +50,7 @@ pub fn replay_exact(args: &ReplayArgs) -> Result<Done, Failure> {
     let (Some(found), Some(run)) = (found, run) else {
         println!(
             "did not reproduce in {}. The bug may still exist, because an emulated VM has a single CPU and cannot \
-             trigger races that need two",
+             trigger races that need two CPUs",
             keyquake_results::counted(u64::from(tried), "exact run")
         );
         return Ok(Done::Judged(Verdict::Inconclusive));

@@ -69,7 +69,7 @@ fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
         .unwrap_or(Level::StrictSerializable);
     if args.initial.is_some() {
         return Err(input(anyhow!(
-            "--initial applies only to models of single operations; {model} is a transaction model"
+            "--initial applies only to non-transactional models; {model} is a transaction model"
         )));
     }
     if model != Model::Bank {

@@ -54,7 +54,7 @@ fn combine(available: &Available) -> String {
     text += &list("variant", strings(available.variants.clone()));
     text += "# Each trial picks one to three faults.";
     if available.has_operator {
-        text += " Three out of four trials also have the steps of the operator.";
+        text += " Three out of four trials also include operator steps.";
     }
     text += "\n";
     text += &list(

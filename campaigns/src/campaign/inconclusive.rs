@@ -96,7 +96,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     if !untried.is_empty() {
         let untried = untried.join(", ");
         gaps.push(format!(
-            "no trial covered these values of the campaign file: {untried}"
+            "no trial covered these values from the campaign file: {untried}"
         ));
     }
     gaps

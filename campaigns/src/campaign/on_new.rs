@@ -92,7 +92,9 @@ impl Hook {
             node: NAME.to_owned(),
         })?;
         let result = self.run_marked(finding, &journal);
-        let left = journal.kill(NAME).context("failed to list its processes")?;
+        let left = journal
+            .kill(NAME)
+            .context("failed to list the command's processes")?;
         if !left.is_empty() {
             bail!("it left processes running: {}", left.join(", "));
         }

@@ -97,7 +97,7 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     };
     (!trials.iter().any(takes_none)).then(|| {
         format!(
-            "no plan feature explains it so far, but every trial took snapshots; set `snapshot-every = \
+            "no plan feature explains this finding yet, but every trial took snapshots; set `snapshot-every = \
              [{NO_SNAPSHOTS}]` in [combine] to check whether it depends on them"
         )
     })

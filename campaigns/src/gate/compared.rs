@@ -86,7 +86,7 @@ impl ComparedFinding {
                 candidate.median_extent, previous.median_extent
             );
         } else if self.is_known_from_another_plan() {
-            text += ", which shows it under another plan";
+            text += ", where a different plan triggers it";
         }
         text
     }

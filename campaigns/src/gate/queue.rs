@@ -90,7 +90,7 @@ pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateT
 fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     ensure!(
         keyquake_systems::system(file.system).has_rollout(),
-        "`startup-guards` needs a store with releases and keys; remove it from [gate]"
+        "`startup-guards` needs a store with the staged encryption rollout; remove it from [gate]"
     );
     let mut plan = Plan::parse(include_str!("startup-guards.toml"))?;
     plan.cluster.system = file.system;

@@ -17,7 +17,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
          ```sh\n{command}\n```\n\n"
     );
     let _ = writeln!(page, "{}", summary(matrix));
-    page += "Evidence on disk is timed at the end of the run.\n";
+    page += "For evidence found on disk, the time to evidence is measured to the end of the run.\n";
     let is_missed = |row: &&BugRow| row.found < row.runs;
     let missed: Vec<_> = matrix.bugs.iter().filter(is_missed).collect();
     if !missed.is_empty() {

@@ -57,7 +57,7 @@ impl Table {
             };
             ensure!(
                 entry.breaks == info.breaks,
-                "{} breaks {} in the catalogue, but {} in the table",
+                "{} violates {} according to the bug catalogue, but {} according to the table",
                 info.name,
                 info.breaks,
                 entry.breaks
@@ -103,7 +103,7 @@ mod tests {
         assert!(parsed("format = 1", "format = 2").contains("format 2"));
         assert!(parsed("stale-read", "stale-reads").contains("no entry for stale-read"));
         let other = parsed("breaks = \"LIN\"", "breaks = \"DUR\"");
-        assert!(other.contains("LIN in the catalogue"), "{other}");
+        assert!(other.contains("LIN according to the bug"), "{other}");
         let none = parsed("plans = [\"a.toml\"]", "plans = []");
         assert!(none.contains("needs either `plans` or"), "{none}");
         let two = parsed("plans = ", "unreachable = \"so\", plans = ");

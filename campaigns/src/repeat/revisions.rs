@@ -23,7 +23,7 @@ pub fn revisions(good: &str, bad: &str) -> anyhow::Result<Vec<String>> {
     let all: Vec<String> = text.lines().map(str::to_owned).collect();
     ensure!(
         !all.is_empty(),
-        "there is no revision after {good} that leads to {bad}"
+        "there are no revisions on the ancestry path from {good} to {bad}"
     );
     Ok(all)
 }

@@ -215,7 +215,10 @@ fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
 /// standard AWS environment variables.
 fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
     let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-    ensure!(!bucket.is_empty(), "the share s3://{path} names no bucket");
+    ensure!(
+        !bucket.is_empty(),
+        "the share s3://{path} has no bucket name"
+    );
     match CredentialSource::of(|name| env::var(name).ok()) {
         CredentialSource::Missing => bail!(
             "there are no credentials for the share s3://{path}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -308,7 +311,7 @@ mod tests {
     fn rejects_invalid_share_locations() {
         for (name, why) in [
             ("gs://bucket/x", "neither a directory nor s3://"),
-            ("s3:///x", "names no bucket"),
+            ("s3:///x", "has no bucket name"),
             ("/none/such/folder", "failed to create the share directory"),
         ] {
             let error = ShareStore::open(name)

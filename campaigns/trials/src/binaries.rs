@@ -37,7 +37,7 @@ fn add(
     let (release, what) = split_release(spec);
     ensure!(
         !what.is_empty() && release != Some(""),
-        "invalid {option} {spec}: expected RELEASE=…, or a value without a release for all other releases"
+        "invalid {option} {spec}: expected RELEASE=…, or a plain value, which applies to all other releases"
     );
     let is_new = binaries.add(release, source(what));
     let releases = release.map_or("all other releases".to_owned(), |one| {

@@ -141,8 +141,8 @@ fn check_flags(state: &NodeState) -> anyhow::Result<()> {
     );
     ensure!(
         !given || state.one_by_one || release >= first,
-        "{node} would get encryption flags on release {release}, but they require {first} or later; add encryption \
-         = \"off\", or set the flags individually"
+        "{node} would get encryption flags on release {release}, but those flags require {first} or later; add \
+         encryption = \"off\", or set the flags individually"
     );
     Ok(())
 }

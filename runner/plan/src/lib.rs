@@ -314,7 +314,7 @@ impl Plan {
         let all = nodes + spares;
         ensure!(
             self.time >= Duration::from_secs(1) && self.time <= Duration::from_secs(7 * 24 * 3600),
-            "the time must be from 1s to 7days, not {}",
+            "the run time must be from 1s to 7days, not {}",
             humantime::format_duration(self.time)
         );
         ensure!(

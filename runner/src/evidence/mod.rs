@@ -108,7 +108,8 @@ impl Evidence {
         let operator = environment.operator.clone();
         let shared = Shared {
             cluster: cluster.clone(),
-            operator: operator.context("encryption keys require a store with an operator")?,
+            operator: operator
+                .context("encryption keys require a store that supports operator steps")?,
             key_files: key_files.map(PathBuf::from).collect(),
             specs: environment.specs.clone(),
             recorder: environment.recorder.clone(),

@@ -91,7 +91,7 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
     );
     ensure!(
         !system.has_query_commands(),
-        "the VM of an exact run contains only the store's binary, but {system} also needs the commands of its queries"
+        "the VM of an exact run contains only the store's binary, but {system} also needs external query commands"
     );
     let binary = |release: Option<&str>, path: &Path, inside: PathBuf| -> anyhow::Result<Program> {
         let path = std::path::absolute(path)?;

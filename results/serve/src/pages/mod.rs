@@ -74,7 +74,7 @@ fn notes(overview: &Overview) -> Markup {
     html! {
         @if overview.unread > 0 {
             p.soft { "Still loading " (keyquake_results::counted(overview.unread as u64, "run")) ". "
-                "Some findings may be missing until that finishes." }
+                "Some findings may be missing until loading finishes." }
         }
         @if let Some(problem) = &overview.problem { p.soft { "No finding is shown as accepted: " (problem) } }
     }

@@ -48,7 +48,7 @@ pub fn plan(
         (None, Some(longer)) => {
             let needed = humantime::format_duration(longer.time);
             let note = format!(
-                "the run takes {needed}, because the default of {time} is too short for {missing}"
+                "the run is extended to {needed}, because the default of {time} is too short for {missing}"
             );
             (longer, note)
         }
