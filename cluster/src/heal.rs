@@ -197,7 +197,7 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read ({text:?}), so everything with the run's marker is undone instead"
+            "line {number} can't be read ({text:?}), so all resources with the run's marker are cleaned up instead"
         ));
     }
     let wanted =

@@ -38,7 +38,7 @@ pub enum DiskError {
     #[error(
         "failed to mount {} for a node: {source}; disks require root (or unprivileged user namespaces, if nodes \
          run as processes), and power-loss and `file` triggers also require /dev/fuse; alternatively, remove \
-         these, `disk` and full-disk from the plan",
+         power-loss, `file` triggers, `disk` and full-disk from the plan",
         path.display()
     )]
     Mount { path: PathBuf, source: io::Error },

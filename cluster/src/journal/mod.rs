@@ -97,8 +97,8 @@ pub(crate) struct GroupLeader {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error(
-        "the heal journal {} can't be {done}: {source}; nothing is started without it, so check the owner, mode and \
-         free space",
+        "the heal journal {} can't be {done}: {source}; keyquake starts nothing without the journal, so check \
+         its owner and mode, and the free disk space",
         path.display()
     )]
     Io {

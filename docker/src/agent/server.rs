@@ -192,7 +192,7 @@ impl NodeNetwork {
                 Ok(Response::Withheld(counts))
             }
             Request::Device { .. } => Err(io::Error::other(
-                "a device request needs a response with a descriptor",
+                "the response to a device request must carry a file descriptor",
             )),
             Request::Census => Ok(Response::Census(census_of_others()?)),
             Request::Clocks(order) => {

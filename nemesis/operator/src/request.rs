@@ -112,7 +112,7 @@ impl CallRequest {
         let call = request.call;
         if request.epoch.is_some() && matches!(call, Call::Bootstrap | Call::Resync) {
             return Err(format!(
-                "`{call}` does not take `epoch`; only the other calls send their node's epoch"
+                "`{call}` does not take `epoch`, because this call does not send a node's epoch"
             ));
         }
         if let Some(mistake) = request.mistake

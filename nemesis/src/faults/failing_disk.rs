@@ -112,8 +112,9 @@ impl FailingDisks {
                 .cluster
                 .disk_failures_shown(node)
                 .map_err(|error| error.to_string())?;
-            let shown =
-                shown.ok_or_else(|| format!("the disk of {name} should fail, but works"))?;
+            let shown = shown.ok_or_else(|| {
+                format!("the disk of {name} should be failing, but is working normally")
+            })?;
             if shown > 0 {
                 return Ok(format!(
                     "{kind} in `{file}` on {name}: {shown} (status: {status})"

@@ -128,7 +128,9 @@ impl Fault for FileDamage {
         let description = file.to_string();
         match blocking(move || file.is_damaged()).await {
             Ok(true) => Ok(format!("{name} is down, and {description}")),
-            Ok(false) => Err(format!("it is no longer true on {name} that {description}")),
+            Ok(false) => Err(format!(
+                "the file damage on {name} is no longer present (expected: {description})"
+            )),
             Err(error) => Err(format!(
                 "failed to read the damaged file of {name}: {error}"
             )),
@@ -149,7 +151,7 @@ impl Fault for FileDamage {
             .map_err(|error| format!("failed to repair the damaged file of {name}: {error}"))?;
         if !is_repaired {
             return Ok(format!(
-                "{first}; it has changed the damaged file, which therefore can't be repaired, so it stays down"
+                "{first}; the node stays down: it has modified the damaged file, so the file can't be repaired"
             ));
         }
         let second = serve_or_stop(context, node).await?;

@@ -46,7 +46,7 @@ impl FullDisk {
         })?;
         if !status.is_up() {
             return Err(format!(
-                "{name} would not notice a full disk: it is not up ({status})"
+                "cannot fill the disk of {name}: the node is not up ({status})"
             ));
         }
         if !disk.is_used() {

@@ -34,7 +34,8 @@ impl DamagedNodes {
         if damaged > allowed {
             return Err(format!(
                 "`{FILE_DAMAGE}` may hit {damaged} nodes in this run, but at most {allowed} of {nodes} may be \
-                 damaged; name the same node each time, because every role such as \"leader\" counts as another node"
+                 damaged; name the same node each time, because each use of a role such as \"leader\" counts as \
+                 a different node"
             ));
         }
         if damaged > 0 && self.has_step {

@@ -64,7 +64,7 @@ impl WrittenTrigger {
         });
         let log = self.log.map(|text| {
             if text.is_empty() {
-                Err("`log` must not be empty, because an empty text matches every line".to_owned())
+                Err("`log` must not be empty, because it would match every log line".to_owned())
             } else {
                 Ok(Trigger::Log { text, node })
             }

@@ -192,7 +192,7 @@ impl Between<'_> {
             true if after.is_zero() => {
                 let all = responses.names(|_| true);
                 format!(
-                    "{call}: all members ({all}) had applied it by the next query after the first one did"
+                    "{call}: all members ({all}) applied it within one polling round of the first member"
                 )
             }
             true => format!(
@@ -200,7 +200,7 @@ impl Between<'_> {
                 after.as_secs_f64() * 1e3
             ),
             false => format!(
-                "{call}: a member applied it, but {late} did not confirm the old state afterwards"
+                "{call}: a member applied it, but no later response from {late} showed the state before the call"
             ),
         }
     }

@@ -224,7 +224,7 @@ pub fn repaired() {
         let reason = lost(fixture, failing, mend).await;
         assert_eq!(
             reason,
-            "the fault lost its effect: the disk of n2 should fail, but works"
+            "the fault lost its effect: the disk of n2 should be failing, but is working normally"
         );
     });
 }

@@ -94,7 +94,7 @@ impl FileMaintenance {
             let pointer = fill(pointer, names).map_err(unknown)?;
             let found = part(&response, &pointer);
             let found = found
-                .ok_or_else(|| format!("the response has nothing at {pointer}: {response}"))?;
+                .ok_or_else(|| format!("the response has no value at {pointer}: {response}"))?;
             Ok((name.clone(), found))
         });
         Ok(found.collect())

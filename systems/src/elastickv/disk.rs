@@ -161,7 +161,7 @@ impl NodeFiles {
             Tamper::SidecarOlder => {
                 let older = kept.join(KEYS).join(file_name(&self.sidecar));
                 if kept.exists() && !older.exists() && !self.sidecar.exists() {
-                    return Ok("there is no sidecar, as in the saved copy".to_owned());
+                    return Ok("neither the node nor its saved copy has a sidecar".to_owned());
                 }
                 if kept.exists() && !older.exists() {
                     fs::remove_file(&self.sidecar).map_err(io)?;

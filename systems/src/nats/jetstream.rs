@@ -307,7 +307,7 @@ async fn get(
         ApiResponse {
             error: Some(error), ..
         } => Err(Failure::refused(error)),
-        _ => Err(unexpected("neither a message nor an error")),
+        _ => Err(unexpected("it has neither a message nor an error")),
     }
 }
 

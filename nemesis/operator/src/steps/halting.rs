@@ -40,7 +40,7 @@ impl StepContext<'_> {
             HaltComparison::Unstated => (
                 Outcome::Unknown,
                 format!(
-                    "{name} halted before and {now}; it is unknown whether the entry is the same"
+                    "{name} halted previously and {now}; it is unknown whether both halts were at the same entry"
                 ),
             ),
         };

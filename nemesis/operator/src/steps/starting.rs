@@ -90,7 +90,7 @@ impl Start<'_> {
         }
         if stays {
             done.push(
-                "its files were not restored, because it has run since they were tampered with and would lose \
+                "its files were not restored, because the node has run since the tampering and would lose \
                  acknowledged writes"
                     .to_owned(),
             );

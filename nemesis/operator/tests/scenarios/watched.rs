@@ -215,7 +215,7 @@ pub fn between_missed() {
     assert!(!effective);
     assert_eq!(
         missed(&records, 1),
-        "rotate-storage: all members (n1, n2, n3) had applied it by the next query after the first one did"
+        "rotate-storage: all members (n1, n2, n3) applied it within one polling round of the first member"
     );
     let (records, effective) = between(Ok(7), |_| ());
     assert!(!effective);

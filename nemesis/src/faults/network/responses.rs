@@ -114,7 +114,7 @@ impl Fault for DelayedResponses {
             } = counts;
             if !goes_on {
                 return Err(format!(
-                    "{} withheld, but the proxy no longer withholds any",
+                    "{} withheld, but the proxy has stopped withholding responses",
                     counted(withheld, "response")
                 ));
             }

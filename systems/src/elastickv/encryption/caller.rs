@@ -83,7 +83,7 @@ impl Caller {
             Send::Late | Send::Older => match self.earlier(order.call, order.send) {
                 Some(request) => attempts.run(RequestSource::Earlier(&request)).await.0,
                 None if order.send == Send::Older => Answer::failed(format!(
-                    "there is no {} older than the last one to resend",
+                    "nothing to resend: no {} request precedes the most recent one",
                     order.call
                 )),
                 None => Answer::failed(format!("there is no earlier {} to resend", order.call)),

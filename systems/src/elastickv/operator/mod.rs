@@ -91,7 +91,7 @@ impl Operator for StoreOperator {
             Ok(format!("the keys on {names} are at index {index} or later"))
         } else {
             Err(format!(
-                "only {count} of {of} nodes have applied the change to their keys [{names}]"
+                "only {count} of {of} nodes have applied the key change [{names}]"
             ))
         }
     }

@@ -34,7 +34,7 @@ impl StoreOperator {
                 let leader = view.map(|view| view.leader_id).unwrap_or_default();
                 if leader.is_empty() {
                     // During an election, a node knows neither the old nor the new leader.
-                    return Err("the node knows no leader".to_owned());
+                    return Err("the node reports no leader".to_owned());
                 }
                 leader
             }
