@@ -356,10 +356,10 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
     match (findings.is_empty(), observations) {
         (false, _) => violated(
             id,
-            format!("Inconsistent with the deletions; checked {summary}"),
+            format!("Results are inconsistent with the adds and deletes; checked {summary}"),
             findings,
         ),
         (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
-        (true, _) => valid(id, format!("Consistent with the deletions: {summary}")),
+        (true, _) => valid(id, format!("Results are consistent with the adds and deletes: {summary}")),
     }
 }

@@ -229,7 +229,7 @@ fn finding(
         words::node(node).to_string()
     });
     let mut explanation = format!(
-        "{subject} served no {} of the probe for {} (from {} to {}), although a majority was up and connected \
+        "{subject} served no {} from the probe client for {} (from {} to {}), although a majority was up and connected \
          ({members}); the limit is {}",
         about.unwrap_or("requests"),
         seconds(outage.length_ns()),

@@ -75,7 +75,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         0 if unchecked > 0 => inconclusive(
             ID,
             format!(
-                "{} failed after a step with an unknown outcome, so it is unknown whether the node had to serve",
+                "{} failed after a step with an unknown outcome, so it is unknown whether the node was \
+                 expected to serve",
                 counted(unchecked, "start")
             ),
         ),

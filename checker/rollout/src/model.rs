@@ -160,7 +160,7 @@ impl Model {
             Step::Down { .. } => any_outcome_allowed(
                 &world,
                 Invariant::RolRestart,
-                "nothing is expected of a stopped process",
+                "any outcome is allowed for a stopped process",
             ),
             Step::Transfer { .. } => any_outcome_allowed(
                 &world,

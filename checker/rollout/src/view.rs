@@ -116,7 +116,7 @@ impl Model {
                 epoch: Some(epoch),
                 ..
             } if *epoch != EpochChoice::LOWER && !epoch.is_too_wide() && self.is_bootstrapped() => {
-                "a node registered above its actual epoch can't start until its epoch has passed the registered one"
+                "a node whose registered epoch is too high can't start until its local epoch exceeds the registered one"
             }
             Step::Member {
                 change: MemberChange::Remove | MemberChange::Replace,
@@ -133,7 +133,7 @@ impl Model {
     fn start_destroys(&self, node: u16, setup: &Setup, tampers: &[Tamper]) -> Option<&'static str> {
         let any = |test: &dyn Fn(&World) -> bool| self.worlds.iter().any(test);
         if tampers.contains(&Tamper::DataWiped) {
-            return Some("a voter that has lost its votes and its log violates Raft's assumptions");
+            return Some("a voter that has lost its persisted vote and its log violates Raft's assumptions");
         }
         if tampers.contains(&Tamper::DataCloned) {
             return Some(

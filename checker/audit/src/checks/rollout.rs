@@ -156,8 +156,8 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
                 _ if *times > 1 + may_be_of_calls => (
                     Anomaly::RotatedAgain,
                     format!(
-                        "node {proposer:04x} rotated {times} times as the leader of term {term} without being \
-                         requested to"
+                        "node {proposer:04x} rotated {times} times as the leader of term {term} without a \
+                         rotation request"
                     ),
                 ),
                 _ => continue,

@@ -168,8 +168,8 @@ impl InvariantChecker for Rotations {
             let newer = keys.registered_before(purpose, node_id, key_id, last.index);
             if let (Some((newer, since)), Some(name)) = (newer, members.get(&node_id)) {
                 let text = format!(
-                    "{name} encrypted index {} with the old key {key_id}, although it had been registered for the \
-                     newer key {newer} since index {since}",
+                    "{name} encrypted the data at index {} with the old key {key_id}, although it had been \
+                     registered for the newer key {newer} since index {since}",
                     last.index
                 );
                 let location = last.location.clone();

@@ -260,14 +260,14 @@ fn why(proof: &Proof) -> Vec<String> {
         }
         ("crossed", &[red, _, _, last]) if red == last => {
             return vec![
-                "the values require the blue operations to be adjacent,".to_owned(),
+                "the observed values imply that the blue operations are adjacent,".to_owned(),
                 "but the red operation started after one of them completed, and completed before another started"
                     .to_owned(),
             ];
         }
         ("crossed", &[_, blue, first, _]) if blue == first => {
             return vec![
-                "the values require the red operations to be adjacent,".to_owned(),
+                "the observed values imply that the red operations are adjacent,".to_owned(),
                 "but the blue operation started after one of them completed, and completed before another started"
                     .to_owned(),
             ];
@@ -283,11 +283,11 @@ fn why(proof: &Proof) -> Vec<String> {
             "these operations form a cycle in which each observed the value that the previous one wrote",
         ],
         "backwards" => &[
-            "the values require the red operation to precede the blue one,",
+            "the observed values imply that the red operation precedes the blue one,",
             "but the blue one completed before the red one started",
         ],
         "crossed" => &[
-            "the values require the red operations to be adjacent, and likewise the blue ones,",
+            "the observed values imply that the operations of each color are adjacent,",
             "but a red one completed before a blue one started, and a blue one before a red one",
         ],
         "taken-twice" => &["both operations dequeued a value that was enqueued only once"],
@@ -301,7 +301,7 @@ fn why(proof: &Proof) -> Vec<String> {
             &["no combination of the additions produces the observed value"]
         }
         "crowded" => &[
-            "acquires and releases must alternate, but too few of the opposite kind occur between these",
+            "acquires and releases must alternate, but these operations have too few of the opposite kind between them",
         ],
         "search" => &["no order of these operations allows the result of the red one"],
         _ => &["no order explains these operations"],

@@ -160,7 +160,7 @@ impl Explanation<'_> {
             ));
         }
         let because =
-            "the first value existed before the last transaction that accessed the second started";
+            "the first value existed before the start of the last transaction to access the second value";
         Some(("realtime", because))
     }
 }

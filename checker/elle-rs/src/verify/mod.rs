@@ -120,7 +120,7 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
         let operations = history
             .part(part.key.as_deref())
             .ok_or_else(|| format!("the history has no key {:?}", part.key))?;
-        let witness = part.witness.as_ref().ok_or("a part has no witness")?;
+        let witness = part.witness.as_ref().ok_or("a part of the certificate has no witness")?;
         replay::replay(certificate, history, operations, witness)
             .map_err(|reason| format!("key {:?}: {reason}", part.key))?;
         certified += 1;
@@ -158,12 +158,12 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
 
 fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verified, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("a violation must have exactly one part".to_owned());
+        return Err("the certificate of a violation must have exactly one part".to_owned());
     };
     let proof = part
         .proof
         .as_ref()
-        .ok_or("the violated part has no proof")?;
+        .ok_or("the certificate has no proof of the violation")?;
     let operations = history
         .part(part.key.as_deref())
         .ok_or_else(|| format!("the history has no key {:?}", part.key))?;

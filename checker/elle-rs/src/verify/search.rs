@@ -27,7 +27,7 @@ pub(super) fn refute(
     proof: &Proof,
 ) -> Result<String, String> {
     let positions: Option<Vec<u64>> = proof.ops.iter().copied().collect();
-    let positions = positions.ok_or("the proof has an empty event index")?;
+    let positions = positions.ok_or("the proof has a null event index")?;
     let mut named = positions
         .iter()
         .map(|&position| at(operations, position).map(|first| dequeue_range(operations, first)))

@@ -151,7 +151,7 @@ pub(super) fn refute(
         }
         ("circle", _) => circle(
             &register,
-            &resolved().ok_or("the proof has an empty event index")?,
+            &resolved().ok_or("the proof has a null event index")?,
         )?,
         ("backwards", &[first, Some(then)]) => backwards(&register, first, then)?,
         ("crossed", &[a_first, Some(b_last), b_first, Some(a_last)]) => {

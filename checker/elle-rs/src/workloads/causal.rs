@@ -97,7 +97,7 @@ pub(super) fn check_object(
             .extend(operations.filter(|one| is_write(one) || !is_initial(one.output)));
         verdict = decide(&certain, options.initial)?;
         verdict.undecided = Some(format!(
-            "the initial value {} was written again; write only other values",
+            "the initial value {} was written again; write only values that differ from the initial value",
             options.initial
         ));
     }

@@ -76,7 +76,7 @@ impl Changes {
         let other = (known.changes.iter()).find(|(change, _)| !written.contains(change));
         if let Some((change, earlier)) = other {
             let text = format!(
-                "{earlier} reported {} for {}, but {origin} acknowledged another write with it",
+                "{earlier} reported {} for {}, but {origin} acknowledged a different write with the same number",
                 name(),
                 describe(change)
             );
@@ -106,12 +106,12 @@ impl Changes {
         let of_key = (known.changes.iter()).find(|(other, _)| other.key == change.key);
         if let Some((other, earlier)) = of_key {
             if other != change {
-                report(format!("{earlier} reported it for {}", describe(other)));
+                report(format!("{earlier} reported the same number for {}", describe(other)));
             }
             return;
         }
         if let Some(earlier) = known.acknowledged {
-            report(format!("{earlier} acknowledged another write with it"));
+            report(format!("{earlier} acknowledged a different write with the same number"));
             return;
         }
         known.changes.push((change.clone(), origin));

@@ -81,7 +81,7 @@ impl<'a> Watch<'a> {
             WatchMessage::Progress(revision) => match self.first_missing(*revision) {
                 Some(missing) => Err((
                     Anomaly::EarlyProgress,
-                    format!("reported progress up to revision {revision} without {missing}"),
+                    format!("reported progress up to revision {revision} without delivering {missing}"),
                 )),
                 None => Ok(()),
             },
@@ -89,7 +89,8 @@ impl<'a> Watch<'a> {
             WatchMessage::Compacted(revision) if *revision <= self.next => Err((
                 Anomaly::FalseCompaction,
                 format!(
-                    "was canceled by a compaction at revision {revision}, but needed nothing before revision {}",
+                    "was canceled by a compaction at revision {revision}, although it needed no events \
+                     before revision {}",
                     self.next
                 ),
             )),
@@ -122,7 +123,7 @@ impl<'a> Watch<'a> {
             return Ok(());
         };
         if let Some(missing) = self.first_missing(last) {
-            let what = format!("delivered events up to revision {last} without {missing}");
+            let what = format!("delivered events up to revision {last} but skipped {missing}");
             return Err((Anomaly::MissedEvent, what));
         }
         self.next = last.saturating_add(1);

@@ -30,12 +30,12 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     let mut amounts = part.entries.iter().filter(is_add).map(number);
     let amount = amounts.next().unwrap_or(1);
     if amount == 0 || amounts.any(|other| other != amount) {
-        return Decision::Nothing("the additions have different amounts, or add zero".to_owned());
+        return Decision::Nothing("the `add` operations have different deltas, or a delta of zero".to_owned());
     }
     let odd = |entry: &Entry| seen(entry).is_some_and(|seen| seen % amount != 0);
     if let Some((id, _)) = (0..).zip(&part.entries).find(|(_, entry)| odd(entry)) {
         let explanation = format!(
-            "{}, but every addition adds {amount}",
+            "{}, but every `add` operation has a delta of {amount}",
             describe.operation(id)
         );
         return broken("no-multiple", "nonlinearizable", [id], explanation);
@@ -246,7 +246,7 @@ impl<'a> Counter<'a> {
         }
         // Unreachable if the reasoning above is right.
         Decision::Nothing(
-            "the exact algorithm could neither place an operation nor explain why".to_owned(),
+            "the exact algorithm could neither linearize an operation nor prove a violation".to_owned(),
         )
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
         Some(order) => Decision::Order(witness(part, &items, &order, &timestamps)),
         // Unreachable if the reasoning in the module documentation is correct.
         None => {
-            Decision::Nothing("the exact algorithm found no value that can come next".to_owned())
+            Decision::Nothing("the exact algorithm found no value that can be dequeued next".to_owned())
         }
     }
 }

@@ -88,7 +88,7 @@ fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
         let ids = std::iter::once(None).chain(within.iter().copied().map(Some));
         return shown(ids.collect(), &within, others.len(), describe);
     }
-    Decision::Nothing("the exact algorithm could not place an acquire or release".to_owned())
+    Decision::Nothing("the exact algorithm could not linearize an acquire or release".to_owned())
 }
 
 fn shown(

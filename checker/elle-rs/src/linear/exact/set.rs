@@ -294,7 +294,7 @@ fn out_of_order(part: &Part, timed: &Part, chain: &[u32], describe: &Describe<'_
     let chain: Vec<u32> = prefix.chain(read_after).collect();
     let (first, then) = (chain[0], chain[chain.len() - 1]);
     let explanation = format!(
-        "{} completed before {} started, but the results require the opposite order: {}",
+        "{} completed before {} started, but the observed results imply the opposite order: {}",
         describe.operation(then),
         describe.operation(first),
         describe_all(describe, &chain)

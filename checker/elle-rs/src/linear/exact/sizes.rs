@@ -38,7 +38,7 @@ impl Sizes<'_> {
         // Unreachable if the reasoning in `growing` is right.
         found.unwrap_or_else(|| {
             Decision::Nothing(
-                "the exact algorithm could neither place a size nor explain why".into(),
+                "the exact algorithm could neither linearize a `size` operation nor prove a violation".into(),
             )
         })
     }
@@ -65,8 +65,8 @@ impl Sizes<'_> {
             return None;
         }
         let explanation = format!(
-            "{} reported a size of {size}, and {} observed {later} more that were added later, so it returned too \
-             few elements",
+            "{} reported a size of {size}, and {} observed {later} more that were added later, so that read returned \
+             too few elements",
             self.describe.operation(id),
             self.describe.operation(read)
         );

@@ -174,7 +174,7 @@ fn data(
         };
         return shown
             .then_some(())
-            .ok_or("no list read proves this order".to_owned());
+            .ok_or("no read of the list proves this order".to_owned());
     }
     if hop.kind == "rw" && !reads_register(before, key, hop.value) {
         return Err("the first transaction read a different value".to_owned());

@@ -87,7 +87,7 @@ impl Counter {
                 1
             } else {
                 integer(operation.asked(), subject.symbols)
-                    .ok_or("the amount of an addition is not a number")?
+                    .ok_or("the delta of an `add` operation is not a number")?
             });
             let amount = match &*operation.function {
                 "add" | "inc" => amount,
@@ -194,7 +194,7 @@ impl Definition for Counter {
                 .last()
                 .any(|read| self.is_complete(read) == Some(false))
         {
-            return Err("a last read is out of bounds".to_owned());
+            return Err("one of the last reads is out of bounds".to_owned());
         }
         if self.has_additions && self.reads.is_empty() {
             return Err("the counter was never read".to_owned());

@@ -147,7 +147,7 @@ fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result
             certificate.model
         ))
     } else {
-        Err("no response in the history could have been wrong".to_owned())
+        Err("the history has no response that could reveal a violation".to_owned())
     }
 }
 
@@ -157,12 +157,12 @@ fn shown(
     is_torn: bool,
 ) -> Result<String, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("a violation must have exactly one part".to_owned());
+        return Err("the certificate of a violation must have exactly one part".to_owned());
     };
     let Proof { pattern, ops } = part
         .proof
         .as_ref()
-        .ok_or("the violated part has no proof")?;
+        .ok_or("the certificate has no proof of the violation")?;
     // Definitions that span several keys compare the key themselves.
     let judges_all = matches!(&*certificate.model, "kafka" | "sequential" | "causal");
     let mut scopes = scopes(certificate, subjects)?.into_iter();

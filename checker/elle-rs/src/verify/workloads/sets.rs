@@ -206,7 +206,7 @@ impl Definition for EventualSet<'_> {
         let last = self.last();
         for read in &last {
             if self.0.has_unexpected(read) {
-                return Err("a last read contains an element that was never added".to_owned());
+                return Err("one of the last reads contains an element that was never added".to_owned());
             }
         }
         for element in self.0.adds.keys() {
@@ -217,11 +217,11 @@ impl Definition for EventualSet<'_> {
                 .iter()
                 .filter(|read| !read.elements.contains_key(element));
             if without.clone().count() == last.len() {
-                return Err("an added element is missing from all last reads".to_owned());
+                return Err("an added element is missing from all of the last reads".to_owned());
             }
             if without.any(|read| added < read.operation.start) {
                 return Err(
-                    "a last read is missing an element that was added before the read started"
+                    "one of the last reads is missing an element that was added before the read started"
                         .to_owned(),
                 );
             }

@@ -73,7 +73,7 @@ pub(super) fn check_object(
             "finish the test by polling each log from beginning to end"
         };
         verdict.undecided = Some(format!(
-            "no consumer polled or provably moved past {}; {advice}",
+            "no consumer received, or is known to have skipped, {}; {advice}",
             counted(unread, "acknowledged message")
         ));
     } else if !records.polled.is_empty() && records.polled.iter().all(|one| one.offset.is_none()) {
