@@ -32,7 +32,7 @@ fn detects_consumer_anomalies() {
     polls(
         &["[0 10] [1 11]"],
         "undecided",
-        "moved past 1 acknowledged message;",
+        "have skipped, 1 acknowledged message;",
     );
     polls(&["[0 10]", "[2 12]"], "violated", "lost-write: ");
     polls(&["[1 11] [2 12]"], "violated", "lost-write: ");
