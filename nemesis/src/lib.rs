@@ -1,8 +1,8 @@
 //! Injects faults according to a schedule, and records evidence when each fault is armed, takes effect and is healed.
 //!
 //! A schedule is an explicit list of [`PlannedFault`]s, written by hand or generated from a seed ([`generate`]).
-//! [`run`] executes it on a cluster. Each fault must prove that it took effect and that it was healed. A fault that can't is
-//! recorded as [`FaultStep::Ineffective`] or [`FaultStep::HealFailed`], and is never silently skipped.
+//! [`run`] executes it on a cluster. Each fault must prove that it took effect and that it was healed. A fault that
+//! can't is recorded as [`FaultStep::Ineffective`] or [`FaultStep::HealFailed`], and is never silently skipped.
 //!
 //! Each fault has a file in `faults/`, with a [`FaultKind`] that describes it and a [`Fault`] that implements it.
 //! This crate knows nothing about specific stores. Operator steps implement the same trait as faults, and a

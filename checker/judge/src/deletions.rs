@@ -360,6 +360,9 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
             findings,
         ),
         (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
-        (true, _) => valid(id, format!("Results are consistent with the adds and deletes: {summary}")),
+        (true, _) => valid(
+            id,
+            format!("Results are consistent with the adds and deletes: {summary}"),
+        ),
     }
 }

@@ -133,7 +133,9 @@ impl Model {
     fn start_destroys(&self, node: u16, setup: &Setup, tampers: &[Tamper]) -> Option<&'static str> {
         let any = |test: &dyn Fn(&World) -> bool| self.worlds.iter().any(test);
         if tampers.contains(&Tamper::DataWiped) {
-            return Some("a voter that has lost its persisted vote and its log violates Raft's assumptions");
+            return Some(
+                "a voter that has lost its persisted vote and its log violates Raft's assumptions",
+            );
         }
         if tampers.contains(&Tamper::DataCloned) {
             return Some(

@@ -159,8 +159,7 @@ impl Explanation<'_> {
                 "one process accessed the two values in this order",
             ));
         }
-        let because =
-            "the first value existed before the start of the last transaction to access the second value";
+        let because = "the first value existed before the start of the last transaction to access the second value";
         Some(("realtime", because))
     }
 }

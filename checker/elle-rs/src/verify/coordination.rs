@@ -78,7 +78,9 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
         }
         "violated" => {
             let [certified] = &certificate.parts[..] else {
-                return Err(refuted("the certificate of a violation must have exactly one part".to_owned()));
+                return Err(refuted(
+                    "the certificate of a violation must have exactly one part".to_owned(),
+                ));
             };
             let ops = certified.proof.as_ref().map(|proof| &proof.ops[..]);
             let Some([Some(culprit), ..]) = ops else {

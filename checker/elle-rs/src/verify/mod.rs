@@ -120,7 +120,10 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
         let operations = history
             .part(part.key.as_deref())
             .ok_or_else(|| format!("the history has no key {:?}", part.key))?;
-        let witness = part.witness.as_ref().ok_or("a part of the certificate has no witness")?;
+        let witness = part
+            .witness
+            .as_ref()
+            .ok_or("a part of the certificate has no witness")?;
         replay::replay(certificate, history, operations, witness)
             .map_err(|reason| format!("key {:?}: {reason}", part.key))?;
         certified += 1;

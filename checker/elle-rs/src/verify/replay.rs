@@ -90,7 +90,10 @@ pub(super) fn replay(
         }
     }
     if !unseen.settle(false) {
-        return Err("an indeterminate dequeue in the witness has no value that it could have removed".to_owned());
+        return Err(
+            "an indeterminate dequeue in the witness has no value that it could have removed"
+                .to_owned(),
+        );
     }
     match operations
         .iter()

@@ -106,12 +106,17 @@ impl Changes {
         let of_key = (known.changes.iter()).find(|(other, _)| other.key == change.key);
         if let Some((other, earlier)) = of_key {
             if other != change {
-                report(format!("{earlier} reported the same number for {}", describe(other)));
+                report(format!(
+                    "{earlier} reported the same number for {}",
+                    describe(other)
+                ));
             }
             return;
         }
         if let Some(earlier) = known.acknowledged {
-            report(format!("{earlier} acknowledged a different write with the same number"));
+            report(format!(
+                "{earlier} acknowledged a different write with the same number"
+            ));
             return;
         }
         known.changes.push((change.clone(), origin));

@@ -81,7 +81,9 @@ impl<'a> Watch<'a> {
             WatchMessage::Progress(revision) => match self.first_missing(*revision) {
                 Some(missing) => Err((
                     Anomaly::EarlyProgress,
-                    format!("reported progress up to revision {revision} without delivering {missing}"),
+                    format!(
+                        "reported progress up to revision {revision} without delivering {missing}"
+                    ),
                 )),
                 None => Ok(()),
             },

@@ -71,7 +71,8 @@ pub(super) fn epoch(
         }
         (_, EpochChoice::Relative(RelativeEpoch::Lower)) => {
             let lower = known && of_storage && row.under_active > 0 && !is_active;
-            let text = "the epoch is lower than the registered epoch, unless the registered epoch is 0";
+            let text =
+                "the epoch is lower than the registered epoch, unless the registered epoch is 0";
             add(found, Invariant::RolGate, BEHIND, lower, text);
         }
         // The store accepts a higher epoch. The node then can't restart until its local epoch exceeds the registered

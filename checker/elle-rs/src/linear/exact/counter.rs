@@ -30,7 +30,9 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     let mut amounts = part.entries.iter().filter(is_add).map(number);
     let amount = amounts.next().unwrap_or(1);
     if amount == 0 || amounts.any(|other| other != amount) {
-        return Decision::Nothing("the `add` operations have different deltas, or a delta of zero".to_owned());
+        return Decision::Nothing(
+            "the `add` operations have different deltas, or a delta of zero".to_owned(),
+        );
     }
     let odd = |entry: &Entry| seen(entry).is_some_and(|seen| seen % amount != 0);
     if let Some((id, _)) = (0..).zip(&part.entries).find(|(_, entry)| odd(entry)) {
@@ -246,7 +248,8 @@ impl<'a> Counter<'a> {
         }
         // Unreachable if the reasoning above is right.
         Decision::Nothing(
-            "the exact algorithm could neither linearize an operation nor prove a violation".to_owned(),
+            "the exact algorithm could neither linearize an operation nor prove a violation"
+                .to_owned(),
         )
     }
 }

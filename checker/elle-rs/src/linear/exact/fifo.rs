@@ -37,9 +37,9 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     match in_order(&items.items) {
         Some(order) => Decision::Order(witness(part, &items, &order, &timestamps)),
         // Unreachable if the reasoning in the module documentation is correct.
-        None => {
-            Decision::Nothing("the exact algorithm found no value that can be dequeued next".to_owned())
-        }
+        None => Decision::Nothing(
+            "the exact algorithm found no value that can be dequeued next".to_owned(),
+        ),
     }
 }
 

@@ -275,7 +275,10 @@ impl Check<'_> {
             .find(|pair| pair[0].0.0 == pair[1].0.0 && pair[0].1 > pair[1].1);
         match wrong {
             None => Ok(()),
-            Some(pair) => Err(format!("the value {} is ordered before a smaller value", pair[1].0.1)),
+            Some(pair) => Err(format!(
+                "the value {} is ordered before a smaller value",
+                pair[1].0.1
+            )),
         }
     }
 }

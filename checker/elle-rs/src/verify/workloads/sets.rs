@@ -206,7 +206,9 @@ impl Definition for EventualSet<'_> {
         let last = self.last();
         for read in &last {
             if self.0.has_unexpected(read) {
-                return Err("one of the last reads contains an element that was never added".to_owned());
+                return Err(
+                    "one of the last reads contains an element that was never added".to_owned(),
+                );
             }
         }
         for element in self.0.adds.keys() {
