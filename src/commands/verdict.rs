@@ -198,7 +198,7 @@ fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &s
     }
 }
 
-/// Prints the full form, with the same content as the output to a pipe.
+/// Prints the detailed summary, which has the same content as redirected output.
 fn details(screen: &mut Screen, summary: &Summary) {
     causes(screen, summary, usize::MAX, usize::MAX);
     screen.blank();

@@ -80,7 +80,7 @@ fn reword_json(path: &Path) {
     fs::write(path, reworded).expect("the file is writable");
 }
 
-/// Removes the host's load from the evidence. Otherwise a busy host would make every outage inconclusive.
+/// Strips the host load measurements from the evidence. Otherwise a busy host would make every outage inconclusive.
 fn remove_host_load(path: &Path) {
     let mut evidence: Value =
         serde_json::from_slice(&fs::read(path).expect("evidence")).expect("JSON");

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::named::Untried;
 
-/// A campaign is inconclusive if at least one in `FAILED` trials failed to run.
+/// A campaign is inconclusive if the fraction of trials that failed to run is at least `1 / FAILED`.
 const FAILED: usize = 10;
 /// The maximum length of a reason, in characters.
 const REASON: usize = 300;

@@ -160,7 +160,10 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
             format!("last covered {}", minute(last))
         });
         let [first, second] = pair.each_ref().map(|feature| feature_name(feature));
-        rows.push(row("oldest gap", format!("{first} with {second}: {last}")));
+        rows.push(row(
+            "oldest gap",
+            format!("\"{first}\" with \"{second}\": {last}"),
+        ));
     }
     rows
 }

@@ -26,7 +26,7 @@ pub(crate) struct Duplicates {
 }
 
 impl Duplicates {
-    /// Processes a client's note on a response. Returns `false` if the note is not about a duplicate.
+    /// Handles a client's annotation of a response. Returns `false` unless it reports a duplicate.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
         let tagged = note.split_once(": ").and_then(|(class, what)| {
             let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;

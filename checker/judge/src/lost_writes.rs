@@ -84,7 +84,7 @@ fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
         ops: lost.iter().map(|one| one.index).collect(),
         explanation: format!(
             "key {key} lost {} of {}. The store keeps every version of a row, but no disk has these values \
-             (with the time of their acknowledgement): {}{more}",
+             (acknowledgement times shown): {}{more}",
             grouped(lost.len()),
             counted(all, "acknowledged write"),
             shown.join(", "),

@@ -98,7 +98,7 @@ impl DamagedFile {
         Ok(None)
     }
 
-    /// Checks that the file still has the damage, without reading all of it.
+    /// Checks that the injected damage is still present, without reading the whole file.
     pub(super) fn is_damaged(&self) -> io::Result<bool> {
         let file = File::open(&self.path)?;
         match self.damage {

@@ -80,7 +80,7 @@ pub enum KeyEntry {
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum KeyEntryError {
     /// The entry is truncated or has trailing bytes.
-    #[error("entry 0x{0:02x} is cut short or too long")]
+    #[error("entry 0x{0:02x} is truncated or too long")]
     Length(u8),
     /// The entry has a version, sub-tag or purpose from a later release.
     #[error("entry 0x{opcode:02x} has unknown {what} 0x{value:02x}")]

@@ -43,7 +43,7 @@ pub(crate) struct Known<'a> {
     rings: Vec<Keyring>,
     /// Every key that appeared in any sidecar during the run.
     pub(crate) ever: Keyring,
-    /// The nonce reuses that earlier audits of this cluster found.
+    /// The reused nonces found by earlier audits of this cluster.
     pub(crate) earlier_reuses: Vec<SetReuse>,
     /// The nodes that presumably had a sidecar, but whose sidecar is missing.
     without_sidecar: BTreeSet<&'a str>,

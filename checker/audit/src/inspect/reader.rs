@@ -24,7 +24,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) tally: Tally,
     /// The number of decryption failures that were submitted for diagnosis.
     pub(super) diagnosed: u32,
-    /// Cached diagnoses of missing keys, keyed by node name, whether the disk is final, and key ID.
+    /// Cached diagnoses of missing keys, by (node name, is final disk, key ID).
     pub(super) unknown_keys: BTreeMap<(String, bool, u32), Diagnosis>,
     /// Hashes of the deleted rows that were already decrypted in a copy.
     pub(super) deleted_opened: FxHashSet<u64>,

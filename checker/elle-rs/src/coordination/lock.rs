@@ -28,7 +28,7 @@ enum LockOp {
 struct LockState {
     /// Each holder with its hold count, sorted by holder.
     held: Vec<(Holder, u32)>,
-    /// The fencing token of the current hold.
+    /// The fencing token of the current lock acquisition.
     fence: Option<i64>,
     highest_fence: i64,
 }

@@ -137,7 +137,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a call to a follower, if the follower must reject it.
+    /// Adds a call that is sent to a follower, but only if followers are required to reject that call.
     fn call_follower(&mut self, step: &Step) -> bool {
         let mut aside = step.clone();
         if let Step::Call { leads, .. } = &mut aside {

@@ -24,7 +24,7 @@ use blocks::{Cause, Id, NONE};
 pub(super) use explain::unexplained;
 use register::{Effect, Operation};
 
-/// The result of checking a part by its values.
+/// The result of the value-based check of one part of a history.
 pub(super) enum Decision {
     Order(Vec<u32>),
     /// The part is not linearizable, with the finding and its proof.

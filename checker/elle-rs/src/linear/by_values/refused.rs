@@ -124,7 +124,7 @@ impl Gaps {
         before.checked_sub(1).map_or(0, |at| self.finished[at].1)
     }
 
-    /// Returns the last gap before all operations that started after `finish`.
+    /// Returns the last gap that precedes every operation invoked after `finish`.
     fn latest(&self, finish: Time) -> usize {
         let after = self.started.partition_point(|&(start, _)| start <= finish);
         self.started
