@@ -11,7 +11,7 @@ use keyquake_nemesis::{
     FILE_DAMAGE, FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When,
     confine_damage,
 };
-use keyquake_operator::TASK;
+use keyquake_operator::{ROTATE_KEY, TASK};
 
 use super::maintenance::{MaintenanceSteps, TAKES};
 
@@ -79,7 +79,7 @@ pub fn generate(
     let end = last_heal(time);
     let mut schedule = Vec::new();
     let mut kinds = swarm.kinds.clone().into_iter().cycle();
-    let mut is_step = false;
+    let mut is_step = swarm.rng.once_in(2);
     // An episode that is too long for the remaining time is dropped, and a shorter one may still fit.
     for _ in 0..end / BRIEF.0 {
         is_step = steps.is_some() && (!is_step || swarm.kinds.is_empty());
@@ -96,7 +96,9 @@ pub fn generate(
                     .unwrap_or_else(|| swarm.single(at, kind))
             }
         };
-        if healed_at(&episode) > end {
+        // A rotation restarts every node, so a second one would leave little time for faults.
+        let rotates = |entries: &[PlannedFault]| entries.iter().any(|one| one.kind == &ROTATE_KEY);
+        if healed_at(&episode) > end || rotates(&episode) && rotates(&schedule) {
             swarm.has_spare = had_spare;
             continue;
         }
