@@ -99,7 +99,10 @@ mod tests {
                 let file = CampaignFile::parse(&text).unwrap();
                 assert_eq!(file.system, system);
                 assert_eq!(available.unused(&file.combine), [].into());
+                assert!(file.combine.faults.len() > 1);
             }
+            let text = CAMPAIGN.example(system.as_str(), system, &available);
+            assert_eq!(CampaignFile::parse(&text).unwrap().keep, 20_000_000_000);
         }
     }
 
