@@ -3,6 +3,7 @@
 //! The file is written at the start of a run, so that it exists even if the run is killed, and again at the end.
 
 use jiff::Timestamp;
+use keyquake_rollout::UNNAMED_RELEASE;
 use serde::{Deserialize, Serialize};
 
 use crate::counted;
@@ -10,9 +11,6 @@ use crate::exact_run::ExactRun;
 
 /// The version of `run.json` that this code writes, and the newest that it can read.
 pub const RUN_FORMAT: u32 = 1;
-
-/// The release name that a plan records for a binary whose release was not specified.
-const UNNAMED_RELEASE: &str = "unnamed";
 
 /// The configuration and environment of a run. The fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

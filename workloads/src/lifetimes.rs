@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use elle_rs::history::{Kind, Value};
+use keyquake_record::EARLY_EXPIRY;
 use tokio::time::Instant;
 
 use crate::client::Completion;
@@ -19,8 +20,6 @@ use crate::object::{Collection, ObjectAction};
 use crate::operation::Operation;
 use crate::recorder::{ObjectRecord, RecordError, Recorder};
 
-/// How early an element may expire. This allows for a busy host being late to wake the task that records the removal.
-const EARLY_SLACK: Duration = Duration::from_millis(500);
 /// How late an element may expire. Nodes use their own clocks with millisecond resolution, and may be busy.
 const LATE_SLACK: Duration = Duration::from_millis(250);
 
@@ -237,7 +236,7 @@ impl Lifetime {
         if is_change && self.is_over() {
             return None;
         }
-        let may_expire = ttl.map(|ttl| now + ttl.saturating_sub(EARLY_SLACK));
+        let may_expire = ttl.map(|ttl| now + ttl.saturating_sub(EARLY_EXPIRY));
         self.request = Some(Request { may_expire });
         self.may_revive = is_change;
         may_expire

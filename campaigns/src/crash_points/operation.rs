@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use keyquake_cluster::StepPattern;
+use keyquake_operator::UNNAMED_RELEASE;
 use keyquake_plan::Plan;
-use keyquake_plan::generate::UNNAMED_RELEASE;
 use keyquake_systems::SystemName;
 use toml::Value;
 

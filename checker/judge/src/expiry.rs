@@ -10,13 +10,10 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
-use keyquake_record::{ObjectEntry, object_entries};
+use keyquake_record::{EARLY_EXPIRY, ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::expectations::WrongClock;
-
-/// How early an element may expire when clocks are correct. The synthetic removals use the same slack.
-const EARLY_SLACK_MS: u64 = 500;
 
 /// An expiring element, identified by its key and value.
 type Element = (Option<Key>, u64);
@@ -138,7 +135,7 @@ fn read(history: &Path) -> io::Result<(Vec<OperationLines>, HashMap<Element, Lif
             lifetime.must_go_ns = u64::MAX;
             if lifetime_ms > 0 {
                 let least_ns = lifetime_ms
-                    .saturating_sub(EARLY_SLACK_MS)
+                    .saturating_sub(EARLY_EXPIRY.as_millis() as u64)
                     .saturating_mul(1_000_000);
                 lifetime.may_go_ns = lifetime
                     .may_go_ns

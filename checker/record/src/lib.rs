@@ -26,7 +26,7 @@ pub use elle_rs::history::FaultStep;
 pub use facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, facts_line, facts_path};
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
-pub use object_entry::{ObjectEntry, object_entries};
+pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
 pub use observations::{FailedProcess, Leadership, Observations, StarvedTime, TimeApart};
 pub use operations::{MALFORMED_RESPONSE_CLASS, RecordedOperation, changes};
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};

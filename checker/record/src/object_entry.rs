@@ -3,10 +3,15 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
+use std::time::Duration;
 
 use elle_rs::history::{Key, Kind};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+
+/// How early an element may expire when clocks are correct. This allows for a busy host being late to record the
+/// expiry. The workloads and the checker must use the same value.
+pub const EARLY_EXPIRY: Duration = Duration::from_millis(500);
 
 /// An invocation or a completion in an object history.
 #[derive(Clone, Debug, Deserialize)]

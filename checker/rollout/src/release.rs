@@ -3,6 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+/// The release name of a binary that was given without one. The binary may be of any release.
+pub const UNNAMED_RELEASE: &str = "unnamed";
+
 /// The rollout stage that a release implements. Later stages compare as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Release {
@@ -71,7 +74,7 @@ impl FromStr for Release {
 
     /// Parses a stage name. `head` and `unnamed` mean a store's newest build.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if matches!(text, "head" | "unnamed") {
+        if matches!(text, "head" | UNNAMED_RELEASE) {
             return Ok(Release::R6F);
         }
         let mut all = Release::ALL.into_iter();

@@ -31,7 +31,7 @@ pub use groups::{LeaderKeeper, Leaders, Placement};
 pub use keyquake_nemesis::{InFlight, Progress};
 pub use keyquake_rollout::{
     Call, EpochChoice, FlagChange, KekFile, MemberChange, Mistake, Outcome, Release, Send, Setup,
-    SidecarPath, Switch, Tamper,
+    SidecarPath, Switch, Tamper, UNNAMED_RELEASE,
 };
 pub use maintenance::{
     Maintained, Maintenance, MemberRequests, ROTATE_KEY, TASK, check_step, exit_line,

@@ -29,7 +29,7 @@ use elle_rs::history::{Action, Key};
 use futures_util::future::join_all;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::{Maintenance, Operator};
+use keyquake_operator::{Maintenance, Operator, UNNAMED_RELEASE};
 use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
 use keyquake_workloads::{Capabilities, ClientError, Completion, Connect, ObjectAction, Protocol};
 use tokio::net::TcpStream;
@@ -46,8 +46,6 @@ use crate::{addresses, aws, errors, etcd, nats, resp};
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
 
-/// The release name if the run does not specify one. The binary may be of any release.
-const UNNAMED: &str = "unnamed";
 /// The timeout for a query. It is short so that a paused node does not delay queries to the others.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 /// The timeout for one probe write, after which it is retried.
@@ -252,7 +250,7 @@ impl System for DescribedSystem {
             .zip(&ids)
             .zip(&at)
             .map(|((index, id), addresses)| {
-                let binary = self.program(&options.release_of(id, UNNAMED));
+                let binary = self.program(&options.release_of(id, UNNAMED_RELEASE));
                 Ok(NodeText {
                     id: id.clone(),
                     number: index + 1,
@@ -276,7 +274,7 @@ impl System for DescribedSystem {
             launch.env.extend(options.env.iter().cloned());
             Ok(NodeSpec {
                 index,
-                release: options.release_of(&id, UNNAMED),
+                release: options.release_of(&id, UNNAMED_RELEASE),
                 data_dir: texts[position].data_dir.clone(),
                 log_dir: dir.join("logs"),
                 addresses: at[position].clone(),

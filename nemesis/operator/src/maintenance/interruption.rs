@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use keyquake_nemesis::{ActiveFault, Context};
+use keyquake_record::fault_number;
 
 /// How long a request may continue once a fault affects it. A running step delays all later entries of the schedule.
 const TIMEOUT_UNDER_FAULT: Duration = Duration::from_secs(2);
@@ -77,7 +78,7 @@ async fn find_faults(
 }
 
 fn describe(fault: &ActiveFault) -> String {
-    format!("fault {} ({})", fault.fault + 1, fault.title)
+    format!("fault {} ({})", fault_number(fault.fault), fault.title)
 }
 
 /// Checks that the faults affect neither of two nodes, nor the links between them.

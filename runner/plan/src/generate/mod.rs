@@ -20,7 +20,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, hits_clients};
-use keyquake_operator::{CATALOGUE, Scenario};
+use keyquake_operator::{CATALOGUE, Scenario, UNNAMED_RELEASE};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
@@ -36,8 +36,6 @@ pub use self::options::PlanOptions;
 
 /// The number of candidate schedules from which a run's schedule is chosen.
 const CANDIDATES: u64 = 8;
-/// The release name of a binary that was given without one.
-pub const UNNAMED_RELEASE: &str = "unnamed";
 
 /// What a plan is generated for.
 #[derive(Clone, Copy, PartialEq, Eq)]
