@@ -85,7 +85,7 @@ impl PlannedFault {
         self.details.get(self.kind.call_field?)?.as_str()
     }
 
-    /// Checks whether the fault terminates a node at the moment that the node performs a given file operation.
+    /// Checks whether the fault terminates a node exactly when the node performs a given file operation.
     pub(crate) fn crashes_at_file(&self) -> bool {
         let at_file = |when: &When| matches!(when.trigger, Trigger::File { .. });
         self.kind.terminates_nodes && self.when.as_ref().is_some_and(at_file)

@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
     use crate::cli::{Cli, Command};
-    use keyquake_plan::generate::UNNAMED_RELEASE;
+    use keyquake_operator::UNNAMED_RELEASE;
 
     /// The length of a run without `--time`.
     const DEFAULT_TIME: Duration = Duration::from_secs(30);

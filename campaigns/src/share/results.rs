@@ -12,7 +12,7 @@ use super::kind::JobKind;
 use super::session::{ShardSession, ShardWork, is_segment};
 use super::store::ShareStore;
 
-/// The number of objects to read per batch. Batching avoids holding all the full records in memory at once.
+/// The number of objects to read per batch. Batching avoids holding all the full records in memory.
 const BATCH: usize = 64;
 
 /// The content of a share. Only campaigns store trial records outside their sessions.

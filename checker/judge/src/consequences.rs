@@ -197,11 +197,11 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
         let (Some(node), Some(observed)) = (event.node, observed) else {
             continue;
         };
-        // An outcome that describes the node's files or keys says nothing about the state of its process.
+        // An outcome that describes the node's files or keys implies nothing about the state of its process.
         if matches!(observed, Outcome::Changed | Outcome::Unchanged) {
             continue;
         }
-        // Any other outcome ends the node's previous halt, because the node has either restarted or halted again.
+        // Any other outcome clears the node's previous halt, because the node has either restarted or halted again.
         for halt in halts.iter_mut().filter(|halt| halt.node == node) {
             halt.until_ns.get_or_insert(event.time_ns);
         }

@@ -27,7 +27,7 @@ struct FailedAttempts {
     /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
     /// The time of the first failure since `since_ns`. The bound is measured from this time. After a pause of the whole
-    /// host, many requests fail at once and the next ones succeed, and that must not count as an outage.
+    /// host, many requests fail together and the next ones succeed, and that must not count as an outage.
     failed_ns: Option<u64>,
     tried: Tried,
     is_reported: bool,

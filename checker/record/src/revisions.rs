@@ -1,6 +1,6 @@
 //! The revision log, in which clients record the numbers that a store assigns to writes.
 //!
-//! "Revision" stands for any such number, including the sequence number of a message in a stream.
+//! "Revision" refers to any such number, including the sequence number of a message in a stream.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;

@@ -1,6 +1,6 @@
 //! Cgroups that limit the CPU time and memory of nodes that run as processes.
 //!
-//! Each node runs in its own cgroup from the moment it starts, because memory stays charged to the cgroup that
+//! Each node runs in its own cgroup from its start, because memory stays charged to the cgroup that
 //! allocated it. The cgroups are created under the directory `keyquake-<marker>`, after that directory has been
 //! recorded in the heal journal.
 

@@ -56,7 +56,7 @@ impl SampleCache {
         })
     }
 
-    /// Returns a set of samples, drawn from all plans, that covers every violation seen in this build.
+    /// Returns a set of samples, selected from all plans, that covers every violation seen in this build.
     pub fn examples(&self) -> Vec<BuildSample> {
         let files = fs::read_dir(&self.directory)
             .into_iter()

@@ -47,7 +47,7 @@ pub struct Decision<'a> {
     pub sighting: &'a FindingOccurrence,
     pub violation: &'a Violation,
     pub result: ComparisonResult,
-    /// Whether more trials are needed. If there is no time to run them, `result` stands.
+    /// Whether more trials are needed. If there is no time to run them, `result` is final.
     pub is_open: bool,
     /// Whether the violation looks like a regression so far: it is frequent on the candidate, and rare or less
     /// widespread on the previous release.

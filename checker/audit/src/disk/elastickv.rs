@@ -22,7 +22,7 @@ const SPOOL: &str = "elastickv-etcd-snapshot-";
 
 /// Returns whether `data_dir` belongs to elastickv.
 ///
-/// The reference store uses the same top-level names, but can be told apart by the subdirectories in its log and the
+/// The reference store uses the same top-level names, but is distinguished by the subdirectories in its log and the
 /// keyspaces in its state.
 pub(super) fn is_elastickv(data_dir: &Path) -> bool {
     let logs = entries(&data_dir.join("wal")).unwrap_or_default();

@@ -352,7 +352,7 @@ fn classify(hops: &[Hop], deduced_from: Kinds) -> (CycleKind, Kinds) {
     let missed = (0..hops.len()).filter(|&at| is_rw(at)).count();
     let adjacent = (0..hops.len()).any(|at| is_rw(at) && is_rw(at + 1));
     let kind = match missed {
-        // An edge inferred from process or real-time order stands for a read that would have missed a write.
+        // An edge inferred from process or real-time order represents a read that would have missed a write.
         0 if deduced => CycleKind::GSingle,
         0 if has(Kinds::WR) => CycleKind::G1c,
         0 => CycleKind::G0,

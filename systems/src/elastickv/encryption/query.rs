@@ -1,7 +1,7 @@
 //! Frequent read-only queries to a node, used for triggers and evidence collection.
 //!
 //! One connection is kept per node, because reconnecting for a query every few milliseconds would be too costly. The
-//! connection is re-established automatically when a node comes back up.
+//! connection is re-established automatically when a node restarts.
 
 use std::time::Duration;
 

@@ -124,7 +124,7 @@ pub(in crate::linear) fn unexplained(
     describe.finding(anomaly, &ids, explanation)
 }
 
-/// Formats a value. Synthetic values that stand for appended strings are formatted as numbers.
+/// Formats a value. Synthetic values that represent appended strings are formatted as numbers.
 pub(super) fn value(describe: &Describe<'_>, value: u64) -> String {
     ValueId::try_from(value).map_or_else(|_| value.to_string(), |value| describe.value(value))
 }
