@@ -12,7 +12,7 @@ tier=$1
 shift
 
 tools=$PWD/target/tools
-PATH=$PATH:$tools/nextest/bin:$tools/moto/bin
+PATH=$PATH:$tools/nextest/bin:$tools/moto/bin:$tools/vault/bin
 # The nextest filterset of the tests to run, and the reason for each group of tests that it excludes.
 selected='all()'
 skipped=()
@@ -45,22 +45,27 @@ need() { # binary, Debian package, filterset of the tests that use it
     has "$1" || apt_install "$2" || missing "$3" "$1 is missing (on Debian: apt-get install $2)"
 }
 
-install_nextest() {
+conda_install() { # directory in $tools, package from conda-forge
     local manager
     for manager in micromamba mamba conda; do
         if has "$manager" &&
-            "$manager" create --yes --quiet --prefix "$tools/nextest" --override-channels --channel conda-forge \
-                cargo-nextest=0.9.132; then
+            "$manager" create --yes --quiet --prefix "$tools/$1" --override-channels --channel conda-forge "$2"; then
             return
         fi
     done
-    cargo install --locked --root "$tools/nextest" --version 0.9.132 cargo-nextest
+    return 1
+}
+
+install_nextest() {
+    conda_install nextest cargo-nextest=0.9.132 ||
+        cargo install --locked --root "$tools/nextest" --version 0.9.132 cargo-nextest
 }
 
 install_moto() {
     python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv || return 1
     python3 -m venv "$tools/moto" &&
-        "$tools/moto/bin/pip" install --quiet --disable-pip-version-check 'moto[s3,sqs,dynamodb]==5.2.7' flask flask-cors
+        "$tools/moto/bin/pip" install --quiet --disable-pip-version-check 'moto[s3,sqs,dynamodb,kms]==5.2.7' \
+            flask flask-cors
 }
 
 docker_responds() { has docker && timeout 10 docker info >/dev/null 2>&1; }
@@ -114,7 +119,13 @@ need chromium-headless-shell chromium-headless-shell 'test(/^manual::.*browser::
 if [ "$tier" = slow ]; then
     need go golang 'test(_in_go) | package(process-clock)'
 fi
-has moto_server || install_moto || missing 'test(/^aws::/)' "moto could not be installed (on Debian: apt-get install python3-venv)"
+# The seeded bugs and plans that need a KMS. They may use either server.
+kms_plans='binary(live-plans) & test(/kms|old-kek-destroyed/)'
+has moto_server || install_moto ||
+    missing "test(/^aws::|^key_lifecycle::.*moto/) | ($kms_plans)" \
+        "moto could not be installed (on Debian: apt-get install python3-venv)"
+has vault || conda_install vault vault=2.0.1 ||
+    missing "test(/^key_lifecycle::.*vault/) | ($kms_plans)" "vault is missing (conda install -c conda-forge vault)"
 docker_responds || start_docker ||
     missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
         "no Docker daemon responds (on Debian, as root: apt-get install docker.io)"

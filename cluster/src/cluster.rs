@@ -15,6 +15,7 @@ use crate::disk::{
     Disk, DiskError, DiskFailure, DiskStep, Disks, HeldStep, Loss, Lost, StepPattern,
 };
 use crate::journal::{Journal, JournalError, UndoId};
+use crate::kms::Kms;
 use crate::matrix::Matrix;
 use crate::network::{Capabilities, LinkRule, Network, NetworkError};
 use crate::proc::ThreadCensus;
@@ -48,6 +49,7 @@ pub struct Cluster {
     network: Arc<Network>,
     journal: Arc<Journal>,
     disks: Option<Arc<Disks>>,
+    kms: Option<Arc<Kms>>,
     nodes: Vec<Mutex<Node>>,
     ids: Vec<String>,
     /// The intended state of the links, as set by faults.
@@ -98,6 +100,7 @@ impl Cluster {
             network,
             journal,
             disks: None,
+            kms: None,
         })
     }
 
@@ -105,6 +108,16 @@ impl Cluster {
     pub fn with_disks(mut self, disks: Arc<Disks>) -> Self {
         self.disks = Some(disks);
         self
+    }
+
+    /// Gives each node access to a KMS.
+    pub fn with_kms(mut self, kms: Arc<Kms>) -> Self {
+        self.kms = Some(kms);
+        self
+    }
+
+    pub fn kms(&self) -> Option<&Kms> {
+        self.kms.as_deref()
     }
 
     pub fn disk(&self, node: u16) -> Option<&Disk> {
@@ -364,7 +377,11 @@ impl Cluster {
             let (node, what) = (node.spec.id.clone(), "write the launch files of");
             RuntimeError::Io { node, what, source }
         })?;
-        let pid = self.runtime.start(&node.spec).await?;
+        let mut spec = node.spec.clone();
+        if let Some(kms) = &self.kms {
+            spec.launch.env.extend(kms.environment(spec.index));
+        }
+        let pid = self.runtime.start(&spec).await?;
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
             // Errors are ignored because `heal` can find most nodes by their environment alone.

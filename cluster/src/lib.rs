@@ -21,6 +21,8 @@ mod cluster;
 mod disk;
 mod heal;
 pub mod journal;
+mod kms;
+mod kms_server;
 mod matrix;
 mod network;
 mod proc;
@@ -36,6 +38,8 @@ pub use disk::{
     FileSystem, HeldStep, Loss, Lost, NodeDirs, StepPattern, path_ends_with,
 };
 pub use heal::{HealReport, HealedRun, heal};
+pub use kms::{KMS_RECORD_FILE, Kms, KmsCounts, KmsFailure, KmsKey, KmsKind, KmsProbe};
+pub use kms_server::KmsServer;
 pub use lossy_switch::{Affected, Diversion, Impairment, LinkCounts, PacketSwitch, check_devices};
 pub use matrix::Matrix;
 pub use network::{

@@ -43,6 +43,9 @@ pub struct FaultKind {
     /// Whether the fault changes the clocks of nodes.
     #[serde(skip)]
     pub needs_clocks: bool,
+    /// Whether the fault needs a cluster that takes its keys from a KMS.
+    #[serde(skip)]
+    pub needs_kms: bool,
     /// Whether the fault is generated only if the user requests it by name, because it may terminate even a correct
     /// node.
     #[serde(skip)]
@@ -106,6 +109,7 @@ impl FaultKind {
         needs_disks: false,
         needs_power: false,
         needs_clocks: false,
+        needs_kms: false,
         only_by_name: false,
         holds_nodes: true,
         isolates: None,

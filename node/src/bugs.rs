@@ -316,6 +316,38 @@ bugs! {
         "every 500th command gets an empty array as its reply",
     SidecarWorldReadable "sidecar-world-readable" breaks "ENC-KEYS-SECRET":
         "the sidecar is written with mode 0644",
+    RewrapStaleKeys "rewrap-stale-keys" breaks "RWR-SAME":
+        "a rewrap replaces the whole key set with the one that the leader read 500 ms earlier, so a concurrent \
+         rotation is lost",
+    RewrapLiftsIndex "rewrap-lifts-index" breaks "RWR-SAME":
+        "a node that waits for the KMS at a rotation skips that entry if a rewrap follows, and the rewrap raises its \
+         sidecar's index past the missing key",
+    RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
+        "a rewrap omits the inactive keys",
+    StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
+        "startup verifies the KEK with a wrapped key that no rewrap renews",
+    RetireCountsLiveRows "retire-counts-live-rows" breaks "RET-GONE":
+        "rewrite and retirement consider only the live rows, and ignore older versions in snapshots, journals and the \
+         log",
+    RetireSkipsOffline "retire-skips-offline" breaks "RET-GONE":
+        "retirement ignores unreachable members, whose data is still encrypted with the key",
+    RetireAcceptsActiveKey "retire-accepts-active-key" breaks "RET-REFUSE":
+        "the leader accepts a request to retire the active key",
+    RetiredKeyReturns "retired-key-returns" breaks "RET-ID":
+        "a late duplicate of a rotation reactivates a retired key",
+    CursorBeforeRows "cursor-before-rows" breaks "RET-READ":
+        "the rewrite job commits its cursor 100 ms before the rows, so a crash skips them, and retirement trusts the \
+         cursor",
+    RewriteDropsExpiry "rewrite-drops-expiry" breaks "RWT-SAME":
+        "the rewrite job removes the expiry of each row that it rewrites",
+    RewriteRevivesRows "rewrite-revives-rows" breaks "RWT-SAME":
+        "the rewrite job writes rows back 100 ms after reading them, even if they were replaced in the meantime",
+    RewriteSecondCounter "rewrite-second-counter" breaks "ENC-NONCE":
+        "the rewrite job takes its nonces from a copy of the write counter",
+    KmsTimeoutHalts "kms-timeout-halts" breaks "KMS-RUN":
+        "a node that cannot reach the KMS while applying an entry halts as if the key were wrong",
+    KmsOutageIsMismatch "kms-outage-is-mismatch" breaks "KMS-START":
+        "a node that cannot reach the KMS at startup reports a wrong KEK",
 }
 
 /// The bugs that are enabled in this process.

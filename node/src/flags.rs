@@ -32,7 +32,7 @@ macro_rules! flags {
               #[arg(long = $slong, num_args = 0..=1, require_equals = true, default_value = "false",
                     default_missing_value = "true", action = ArgAction::Set, value_parser = go_bool)]
               pub $switch: bool,)*
-            /// Emulate this release: 5d, 6a, 6b, 6c, 6d, 6e or 6f.
+            /// Emulate this release: 5d, 6a, 6b, 6c, 6d, 6e, 6f or 9.
             #[arg(long, default_value_t)]
             pub release: Release,
             /// Enable a seeded bug. Can be repeated.
@@ -104,6 +104,8 @@ flags! {
             /// The file with the key-encryption key: 32 raw bytes, accessible only to its owner. Releases before 6B
             /// ignore it.
             kek_file "kekFile" = "",
+            /// The key-encryption key in a KMS, as vault-transit://MOUNT/KEY or aws-kms://ARN. Replaces --kekFile.
+            kek_uri "kekUri" = "",
         }
         switches {
             /// Bootstrap a single-node cluster.

@@ -21,11 +21,13 @@ pub enum Release {
     /// Adds rotation on startup.
     #[default]
     Stage6F,
+    /// Adds rewrap, the rewrite job and key retirement.
+    Stage9,
 }
 
 impl Release {
     /// Every release, oldest first.
-    pub const ALL: [Release; 7] = [
+    pub const ALL: [Release; 8] = [
         Release::Stage5D,
         Release::Stage6A,
         Release::Stage6B,
@@ -33,6 +35,7 @@ impl Release {
         Release::Stage6D,
         Release::Stage6E,
         Release::Stage6F,
+        Release::Stage9,
     ];
 
     /// Returns the name used on the command line.
@@ -45,6 +48,7 @@ impl Release {
             Release::Stage6D => "6d",
             Release::Stage6E => "6e",
             Release::Stage6F => "6f",
+            Release::Stage9 => "9",
         }
     }
 }
@@ -62,7 +66,9 @@ impl FromStr for Release {
         Self::ALL
             .into_iter()
             .find(|release| release.name().eq_ignore_ascii_case(text))
-            .ok_or_else(|| format!("unknown release '{text}'; known: 5d, 6a, 6b, 6c, 6d, 6e, 6f"))
+            .ok_or_else(|| {
+                format!("unknown release '{text}'; known: 5d, 6a, 6b, 6c, 6d, 6e, 6f, 9")
+            })
     }
 }
 

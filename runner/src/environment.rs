@@ -8,7 +8,8 @@ use anyhow::{Context, anyhow};
 use jiff::Timestamp;
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
-    Cluster, Disks, Groups, Network, NetworkKind, NodeSpec, ProcessRuntime, Runtime,
+    Cluster, Disks, Groups, KMS_RECORD_FILE, Kms, KmsServer, Network, NetworkKind, NodeSpec,
+    ProcessRuntime, Runtime,
 };
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
@@ -52,6 +53,8 @@ pub struct Environment {
     groups: Option<Arc<Groups>>,
     /// `None` if the nodes store their data directly in the run directory.
     disks: Option<Arc<Disks>>,
+    /// `None` if the key-encryption key is in a file.
+    kms: Option<KmsServer>,
     cluster: Option<Arc<Cluster>>,
     /// The leader at the time when the cluster started serving.
     pub first_leader: Option<u16>,
@@ -92,6 +95,7 @@ impl Environment {
             collide: plan.cluster.collide,
             bugs: plan.cluster.bugs.clone(),
             encryption: plan.cluster.encryption != Encryption::Off,
+            kms: plan.cluster.kms,
             first_port: plan.cluster.first_port,
             snapshot_every: plan.cluster.snapshot_every,
             sharding: plan.cluster.sharding(),
@@ -165,6 +169,7 @@ impl Environment {
                 journal,
                 groups: None,
                 disks: None,
+                kms: None,
                 cluster: None,
                 first_leader: None,
                 started,
@@ -184,8 +189,14 @@ impl Environment {
         if let Some(disks) = &self.disks {
             cluster = cluster.with_disks(disks.clone());
         }
+        let kms = self.start_kms(&dir).await;
+        if let Ok(Some(kms)) = &kms {
+            cluster = cluster.with_kms(kms.clone());
+        }
         let cluster = Arc::new(cluster);
         self.cluster = Some(cluster.clone());
+        // Return this error only now, so that `tear_down` removes the cluster's network.
+        kms?;
         cluster.start_first(self.plan.cluster.nodes).await?;
         let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         for spec in self.members() {
@@ -193,6 +204,24 @@ impl Environment {
         }
         self.first_leader = Some(self.system.serving(self.members(), deadline).await?);
         Ok(cluster)
+    }
+
+    /// Starts the plan's KMS, if it has one. The nodes' network must exist.
+    async fn start_kms(&mut self, dir: &Path) -> anyhow::Result<Option<Arc<Kms>>> {
+        let Some(kind) = self.plan.cluster.kms else {
+            return Ok(None);
+        };
+        let (record, network) = (
+            dir.join(KMS_RECORD_FILE),
+            (&self.network, self.plan.all_nodes()),
+        );
+        let server = KmsServer::start(kind, &record, network, &self.journal, self.started).await;
+        let server = server.with_context(|| format!("failed to start the KMS `{kind}`"))?;
+        let kms = self.kms.insert(server).kms();
+        if let Some(operator) = &self.operator {
+            operator.use_kms(kms.key().clone());
+        }
+        Ok(Some(kms.clone()))
     }
 
     /// Returns the initial members. The remaining nodes are spares.
@@ -294,10 +323,15 @@ impl Environment {
             Some(cluster) => cluster.shutdown(GRACE).await,
             None => Ok(()),
         };
+        let kms_stopped = match self.kms.take() {
+            Some(server) => server.stop().await,
+            None => Ok(()),
+        };
         if let Some(docker) = &self.docker {
             docker.clear().await?;
         }
         stopped?;
+        kms_stopped.context("failed to stop the KMS")?;
         if let Some(groups) = &self.groups {
             groups.clear(&self.journal)?;
         }

@@ -44,6 +44,16 @@ pub enum AdminCall {
         #[command(flatten)]
         proposer: ProposerArgs,
     },
+    /// Wrap every key with the current KEK (release 9)
+    RewrapDeks,
+    /// Remove the data that is encrypted with inactive keys from every member's disk (release 9)
+    Rewrite,
+    /// Remove an inactive key that no member needs any more (release 9)
+    RetireDek {
+        /// The ID of the key
+        #[arg(long, alias = "key-id", value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
+        dek_id: u32,
+    },
     /// Register a writer under a key
     RegisterWriter {
         /// The ID of the key

@@ -213,7 +213,7 @@ pub struct RunArgs {
     /// Run this plan instead of generating one: a file, or the plan of a stored run (ID, prefix or `latest`)
     #[arg(long, value_name = "FILE|RUN", conflicts_with_all = ["seed", "time", "nodes", "workload", "faults", "rate",
         "clients", "protocol", "target", "scenario", "release", "encryption", "bug", "network", "first_port", "cas", "without",
-        "snapshot_every", "groups", "leaders_apart"])]
+        "snapshot_every", "groups", "leaders_apart", "kms"])]
     pub plan: Option<PathBuf>,
     /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
     #[arg(skip)]

@@ -1,7 +1,7 @@
 //! The options of `run` and `plan` that constrain a generated plan.
 
 use clap::{Args, ValueEnum};
-use keyquake_cluster::NetworkMode;
+use keyquake_cluster::{KmsKind, NetworkMode};
 use keyquake_operator::Leaders;
 use keyquake_plan::generate::PlanOptions;
 use keyquake_plan::{ClusterPlan, Encryption, RuntimeName};
@@ -31,7 +31,7 @@ pub struct ShapeArgs {
     /// The workloads to run concurrently (default: register, append and others chosen by the seed)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
-    /// The faults to choose from: fault names, `partition` or `network` for all faults with that prefix, `operator`
+    /// The faults to choose from: fault names, `partition`, `network` or `kms` for all faults with that prefix, `operator`
     /// for operator steps, or `none` (default: all faults that this host supports, except opt-in faults and operator
     /// steps)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
@@ -63,6 +63,10 @@ pub struct ShapeArgs {
     /// The encryption stage of the cluster when the workloads start
     #[arg(long, value_enum, default_value_t)]
     pub encryption: Encryption,
+    /// Keep the key-encryption key in a local KMS server instead of a file; this needs --encryption, and makes
+    /// 9 the default release of the reference store
+    #[arg(long, value_name = "vault|aws")]
+    pub kms: Option<KmsKind>,
     /// Enable a seeded bug in the reference store (may be repeated)
     #[arg(long, value_name = "NAME")]
     pub bug: Vec<String>,
@@ -94,6 +98,7 @@ impl ShapeArgs {
             runtime: self.runtime.unwrap_or_default(),
             network: self.network.into(),
             encryption: self.encryption,
+            kms: self.kms,
             first_port: self.first_port,
             snapshot_every: self.snapshot_every,
             bugs: self.bug.clone(),

@@ -12,6 +12,7 @@ use keyquake_campaigns::campaign::example::CAMPAIGN;
 use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
 use keyquake_campaigns::campaign::fixed::{FixedTrial, FixedTrials, fixed_trials};
 use keyquake_campaigns::campaign::inconclusive::CampaignNotes;
+use keyquake_campaigns::campaign::kms::check_servers;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::new_findings::NewFindings;
 use keyquake_campaigns::campaign::nightly::{CampaignQueue, TRIAL_OVERHEAD};
@@ -60,6 +61,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let fixed = fixed_trials(&file).map_err(input)?;
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let binaries = file.programs().map_err(input)?;
+    check_servers(&file.combine).map_err(input)?;
     let configured = Untried::of(&file);
     let missing = drop_missing_releases(&mut file, &binaries).map_err(input)?;
     if args.coverage {

@@ -114,6 +114,7 @@ fn faults() -> Vec<CompletionCandidate> {
         (OPERATOR, "operator steps"),
         ("partition", "any partition"),
         ("network", "any packet loss, delay or throttling"),
+        ("kms", "any failure of the KMS"),
         (NONE, "no faults"),
     ];
     let faults = FAULTS.iter().map(|kind| (kind.name, kind.does)).chain(more);

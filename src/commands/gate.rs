@@ -8,6 +8,7 @@ use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
 use keyquake_campaigns::campaign::file::CampaignFile;
+use keyquake_campaigns::campaign::kms::check_servers;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::nightly::TRIAL_OVERHEAD;
 use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
@@ -73,6 +74,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let binaries = file.programs().map_err(input)?;
     let builds = compared_builds(&args, &file, &binaries).map_err(input)?;
+    check_servers(&file.combine).map_err(input)?;
     let configured = match file.gate.random {
         0 => Untried::default(),
         _ => Untried::for_random_trials(&file),

@@ -188,6 +188,10 @@ fn call_name(call: Call) -> &'static str {
         Call::RotateRaft => "Raft key rotation",
         Call::RegisterWriter => "writer registration",
         Call::Resync => "sidecar resync",
+        Call::RewrapDeks => "key rewrap",
+        Call::Rewrite => "rewrite",
+        Call::RetireDek => "key retirement",
+        Call::RetireRaftDek => "Raft key retirement",
     }
 }
 

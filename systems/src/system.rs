@@ -36,6 +36,8 @@ pub struct SystemOptions {
     /// Whether to start all nodes with the encryption flags, using the
     /// [`KeyFiles`](crate::elastickv::encryption::KeyFiles) in the run directory.
     pub encryption: bool,
+    /// The KMS that holds the KEK. By default, the KEK is a file.
+    pub kms: Option<keyquake_cluster::KmsKind>,
     /// The first port on loopback. By default, the suite searches for free ports.
     pub first_port: Option<u16>,
     /// The number of log entries between snapshots. Defaults to the store's own setting.
@@ -96,6 +98,8 @@ pub enum SystemError {
          --system reference"
     )]
     BinaryMissing,
+    #[error("{path} has no --kekUri flag; use a build that supports a KMS, or run without --kms", path = .path.display())]
+    NoKekUri { path: PathBuf },
     #[error("cannot run {path}: {reason}; pass the path of an executable file", path = .path.display())]
     BadBinary { path: PathBuf, reason: String },
     #[error("system {0} has no seeded bugs: remove --bug, or use --system reference")]
@@ -265,7 +269,7 @@ pub trait System: Send + Sync {
 
     /// Returns the first release of the rollout in which a member can be replaced.
     fn replaces_members_since(&self) -> Release {
-        Release::NEWEST
+        Release::DEFAULT
     }
 
     /// Returns true if an older release refuses to start on a disk that has been through a cutover that the release

@@ -17,6 +17,7 @@ mod exported;
 mod gate;
 mod groups;
 mod histories;
+mod kms;
 mod library;
 mod links;
 mod many_runs;

@@ -82,7 +82,7 @@ fn every_seed_gives_a_valid_plan_that_runs_on_any_host() {
         let mut plan = plan(&[scenario.name]);
         let (mut first_targets, mut first_times) = (BTreeSet::new(), BTreeSet::new());
         for seed in (0..200).chain([u64::MAX]) {
-            plan.faults = scenario.schedule(seed, plan.time);
+            plan.faults = scenario.schedule(seed, plan.time, false);
             plan.check()
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:#}"));
             assert_eq!(Plan::parse(&plan.to_toml().unwrap()).unwrap(), plan);

@@ -14,6 +14,7 @@ mod evidence;
 mod exact;
 mod groups;
 mod inherited_settings;
+mod key_lifecycle;
 mod library;
 mod links;
 mod matrix;

@@ -12,6 +12,7 @@ use keyquake_systems::SystemName;
 use keyquake_trials::needs::HostLimits;
 
 use super::file::{Combine, DEFAULT_VARIANT};
+use super::kms::KekSource;
 use super::named::{Named, NamedKind, by_kind};
 
 /// The cluster sizes: a single node, the smallest cluster that tolerates one failure, and the smallest that tolerates
@@ -25,17 +26,29 @@ pub struct Available {
     pub nodes: Vec<u16>,
     pub groups: Vec<u16>,
     pub encryption: Vec<Encryption>,
+    pub kms: Vec<KekSource>,
     pub variants: Vec<String>,
     pub faults: Vec<&'static FaultKind>,
     pub has_operator: bool,
-    /// The unavailable faults, grouped by the reason they are excluded.
+    /// The unavailable faults and KMS servers, grouped by the reason they are excluded.
     pub excluded: BTreeMap<String, Vec<&'static str>>,
 }
 
 impl Available {
     pub fn on_this_host(system: SystemName, network: &NetworkKind) -> Available {
         let host = HostLimits::find(network);
-        Available::new(system, |kind| host.prevent(kind))
+        let mut available = Available::new(system, |kind| host.prevent(kind));
+        for source in std::mem::take(&mut available.kms) {
+            match source.host_limit() {
+                Some(reason) => available
+                    .excluded
+                    .entry(reason)
+                    .or_default()
+                    .push(source.as_str()),
+                None => available.kms.push(source),
+            }
+        }
+        available
     }
 
     /// `host_limit` returns the reason the host cannot inject a given fault, or `None` if it can.
@@ -43,7 +56,9 @@ impl Available {
         let store = keyquake_systems::system(system);
         let unpromised = unpromised(system, None);
         let (mut faults, mut excluded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        for kind in FAULTS {
+        // No other store is known to support a KMS.
+        let has_kms = store.is_built_in();
+        for kind in FAULTS.into_iter().filter(|kind| has_kms || !kind.needs_kms) {
             let of_store = unpromised.get(kind.name).cloned();
             match of_store.or_else(|| host_limit(kind)) {
                 Some(reason) => excluded.entry(reason).or_default().push(kind.name),
@@ -70,24 +85,26 @@ impl Available {
                 .collect(),
             has_operator: has_operator(system),
             encryption,
+            kms: KekSource::all().filter(|_| has_kms).collect(),
             variants,
             faults,
             excluded,
         }
     }
 
-    /// Returns the values for the `faults` key. All partition faults share one name, so that they don't dominate the
-    /// trials.
+    /// Returns the values for the `faults` key. The partition faults share one name, and so do the KMS faults, so that
+    /// they don't dominate the trials.
     pub fn fault_names(&self) -> Vec<&'static str> {
         let family = |name: &'static str| {
-            let kinds = CATALOGUE.family("partition").unwrap_or_default();
-            let is_complete = kinds.iter().all(|kind| self.faults.contains(kind));
-            let is_member = kinds.iter().any(|kind| kind.name == name);
-            if is_complete && is_member {
-                "partition"
-            } else {
-                name
-            }
+            let stands_for_name = |family: &&str| {
+                let kinds = CATALOGUE.family(family).unwrap_or_default();
+                let is_complete = kinds.iter().all(|kind| self.faults.contains(kind));
+                is_complete && kinds.iter().any(|kind| kind.name == name)
+            };
+            ["partition", "kms"]
+                .into_iter()
+                .find(stands_for_name)
+                .unwrap_or(name)
         };
         let mut names: Vec<_> = self.faults.iter().map(|kind| family(kind.name)).collect();
         names.dedup();
@@ -126,6 +143,10 @@ impl Available {
             .chain(Named::all(
                 NamedKind::Nodes,
                 missing(&self.nodes, &combine.nodes, 3),
+            ))
+            .chain(Named::all(
+                NamedKind::Kms,
+                missing(&self.kms, &combine.kms, KekSource::FILE),
             ))
             .chain(Named::all(NamedKind::Groups, groups))
             .chain(Named::all(NamedKind::Variant, variants))

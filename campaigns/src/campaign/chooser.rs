@@ -4,22 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
-use keyquake_operator::{CATALOGUE, Leaders};
+use keyquake_operator::{CATALOGUE, Leaders, Release};
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::{NONE, OPERATOR};
-use keyquake_plan::{ClusterPlan, Plan, Programs};
+use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::{Coverage, Features, Shard};
 use toml::{Table, Value};
 
 use super::available::unpromised;
-use super::file::{CampaignFile, DEFAULT_VARIANT};
+use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
+use super::kms::{KekSource, needs_kms};
 use super::named::{Named, NamedKind};
 
 /// The number of random plans from which each trial is chosen.
 const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
+/// One in this many trials with an operator tests the key lifecycle, if the file allows it.
+const LIFECYCLE_EVERY: u64 = 3;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -74,9 +77,11 @@ impl<'a> Chooser<'a> {
     pub fn survey(&mut self, coverage: &mut Coverage) -> anyhow::Result<()> {
         let mut used = BTreeSet::new();
         let mut refused = None;
+        let lifecycle = for_lifecycle(&self.file.combine);
         for sample in 0..SAMPLES {
             self.turn += 1;
-            let choice = self.choice(sample % 2 == 0);
+            let narrowed = lifecycle.as_ref().filter(|_| sample % 4 == 0);
+            let choice = self.choice(narrowed.unwrap_or(&self.file.combine), sample % 2 == 0);
             match self.plan(&choice, &BTreeMap::new()) {
                 Ok(plan) => {
                     coverage.is_possible(&features(&plan));
@@ -110,13 +115,17 @@ impl<'a> Chooser<'a> {
         // one would never win.
         let operates = !self.rng.once_in(4);
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
+        // The same applies to the key lifecycle, whose plans have fewer distinct steps.
+        let lifecycle = for_lifecycle(&self.file.combine)
+            .filter(|_| operates && self.rng.once_in(LIFECYCLE_EVERY));
+        let combine = lifecycle.as_ref().unwrap_or(&self.file.combine);
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
             // If few of the file's values are compatible, all of the first candidates may be invalid.
             if candidate >= CANDIDATES && best.is_some() {
                 break;
             }
-            let choice = self.choice(operates);
+            let choice = self.choice(combine, operates);
             match self.plan(&choice, &tried) {
                 Ok(plan) => {
                     let features = features(&plan);
@@ -159,25 +168,36 @@ impl<'a> Chooser<'a> {
         Ok(plan)
     }
 
-    /// Picks a random value of each kind from the file. Includes the operator if `operates` is set and the file lists
+    /// Picks a random value of each kind from `combine`. Includes the operator if `operates` is set and the file lists
     /// it.
-    fn choice(&mut self, operates: bool) -> Choice {
-        let combine = &self.file.combine;
+    fn choice(&mut self, combine: &Combine, operates: bool) -> Choice {
         let release = pick(&mut self.rng, &combine.release);
         let protocol = pick(&mut self.rng, &combine.protocol);
         let target = pick(&mut self.rng, &combine.target);
         let bug = combine.bug.get(self.turn % combine.bug.len().max(1));
         let variant = pick(&mut self.rng, &combine.variant);
         let selected = variant.clone().filter(|name| name != DEFAULT_VARIANT);
+        let kek_source = pick_kek_source(&mut self.rng, combine, release.as_deref());
+        let kms = kek_source.and_then(|source| source.0);
         let faults = promised(self.file, selected.as_deref()).into_iter();
-        let (operator, others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
+        let (operator, mut others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
+        // If no trial has a KMS, keep its faults, so that they are reported as unusable.
+        if kms.is_none() && combine.has_kms() && others.iter().any(|name| needs_kms(name)) {
+            others.retain(|name| !needs_kms(name));
+            // An empty list would select all faults.
+            if others.is_empty() && operator.is_empty() {
+                others.push(NONE.to_owned());
+            }
+        }
         let mut faults = some(&mut self.rng, &others, 3);
         // Operator steps expect every node to serve requests, so they can't be combined with file damage.
         let allows_steps = !faults.iter().any(|name| name == FILE_DAMAGE.name);
         let operates = !operator.is_empty() && allows_steps && (operates || others.is_empty());
         faults.extend(operator.into_iter().filter(|_| operates));
         let workload = some(&mut self.rng, &combine.workload, 4);
-        let encryption = pick(&mut self.rng, &combine.encryption);
+        let mut levels = combine.encryption.clone();
+        levels.retain(|level| kms.is_none() || *level != Encryption::Off);
+        let encryption = pick(&mut self.rng, &levels);
         // Operator steps have their own triggers.
         let when = pick(&mut self.rng, &combine.when).filter(|_| !operates && self.rng.once_in(2));
         let split = |values: Option<&String>| -> Vec<String> {
@@ -199,6 +219,7 @@ impl<'a> Chooser<'a> {
                 groups: groups.unwrap_or(1),
                 leaders: leaders.unwrap_or(Leaders::Together),
                 encryption: encryption.unwrap_or_default(),
+                kms,
                 bugs: split(bug.filter(|bug| *bug != "none")),
                 variant: selected,
                 runtime: runtime.unwrap_or_default(),
@@ -222,6 +243,7 @@ impl<'a> Chooser<'a> {
             .chain(Named::all(NamedKind::Fault, &shape.faults))
             .chain(Named::all(NamedKind::Workload, &shape.workload))
             .chain(Named::all(NamedKind::Encryption, encryption))
+            .chain(Named::all(NamedKind::Kms, kek_source))
             .chain(Named::all(NamedKind::Variant, variant))
             .chain(Named::all(NamedKind::When, &when))
             .chain(Named::all(NamedKind::Nodes, nodes))
@@ -231,6 +253,40 @@ impl<'a> Chooser<'a> {
             .collect();
         Choice { shape, when, named }
     }
+}
+
+/// Returns the values with which the operator tests the key lifecycle: release 9, keys, and a single Raft group. Returns
+/// `None` if the file has no such combination.
+fn for_lifecycle(combine: &Combine) -> Option<Combine> {
+    let mut narrowed = combine.clone();
+    narrowed
+        .release
+        .retain(|release| release == Release::R9.as_str());
+    narrowed
+        .encryption
+        .retain(|level| *level != Encryption::Off);
+    narrowed.groups.retain(|groups| *groups == 1);
+    let has_operator = combine.faults.iter().any(|name| name == OPERATOR);
+    let has_one_group = combine.groups.is_empty() || !narrowed.groups.is_empty();
+    let has_keys = !narrowed.release.is_empty() && !narrowed.encryption.is_empty();
+    (has_operator && has_one_group && has_keys).then_some(narrowed)
+}
+
+/// Picks a value of `kms`. Releases other than 9 use the KEK file, if it is listed.
+fn pick_kek_source(
+    rng: &mut SeededRng,
+    combine: &Combine,
+    release: Option<&str>,
+) -> Option<KekSource> {
+    // Draw no random number, so that the seeds of files without `kms` keep their plans.
+    if combine.kms.is_empty() {
+        return None;
+    }
+    let is_older = release.is_some_and(|release| release != Release::R9.as_str());
+    if is_older && combine.kms.contains(&KekSource::FILE) {
+        return Some(KekSource::FILE);
+    }
+    pick(rng, &combine.kms)
 }
 
 /// Returns the faults in the campaign file, minus those that the store promises to survive by default but not in this

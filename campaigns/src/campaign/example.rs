@@ -10,7 +10,7 @@ use super::available::Available;
 /// The maximum length of a line in an example.
 const WIDTH: usize = 120;
 
-/// The templates for an example file, with the placeholders `{system}`, `{combine}` and `{random}`.
+/// The templates for an example file, with the placeholders `{system}`, `{combine}`, `{lifecycle}` and `{random}`.
 pub struct Templates {
     /// The template for stores that support a rollout of releases and keys.
     pub rollout: &'static str,
@@ -32,7 +32,10 @@ impl Templates {
         };
         // Trials prefer values that have not been tried yet, so one trial per fault is enough to cover them all.
         let random = available.fault_names().len();
+        // Only the reference store is known to have release 9.
+        let is_built_in = keyquake_systems::system(system).is_built_in();
         template
+            .replacen("{lifecycle}", if is_built_in { "\"9\", " } else { "" }, 1)
             .replacen("{random}", &random.to_string(), 1)
             .replacen("{combine}\n", &combine(available), 1)
             .replacen("\"{system}\"", &Value::from(spelling).to_string(), 1)
@@ -51,6 +54,13 @@ fn combine(available: &Available) -> String {
         text += &list("leaders", ["together", "apart"].map(Value::from));
     }
     text += &list("encryption", strings(encryption.collect()));
+    text += &list(
+        "kms",
+        available
+            .kms
+            .iter()
+            .map(|source| Value::from(source.as_str())),
+    );
     text += &list("variant", strings(available.variants.clone()));
     text += "# Each trial picks one to three faults.";
     if available.has_operator {
@@ -86,8 +96,12 @@ fn list(key: &str, values: impl IntoIterator<Item = Value>) -> String {
 #[cfg(test)]
 mod tests {
     use keyquake_nemesis::FaultKind;
+    use keyquake_plan::generate::HostCapabilities;
+    use keyquake_plan::{Plan, Programs};
+    use keyquake_trials::{Coverage, Features, Shard};
 
     use super::*;
+    use crate::campaign::chooser::Chooser;
     use crate::campaign::file::CampaignFile;
 
     #[test]
@@ -104,6 +118,38 @@ mod tests {
             let text = CAMPAIGN.example(system.as_str(), system, &available);
             assert_eq!(CampaignFile::parse(&text).unwrap().keep, 20_000_000_000);
         }
+    }
+
+    #[test]
+    fn only_the_reference_example_reaches_the_key_lifecycle() {
+        let example = |system: SystemName| {
+            let text = CAMPAIGN.example(system.as_str(), system, &Available::new(system, |_| None));
+            CampaignFile::parse(&text).unwrap()
+        };
+        let other = example("elastickv".parse().unwrap()).combine;
+        assert!(other.kms.is_empty() && !other.release.contains(&"9".to_owned()));
+        assert!(other.fault_kinds().iter().all(|kind| !kind.needs_kms));
+
+        let (file, programs) = (example(SystemName::Reference), Programs::default());
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
+        let mut chooser = Chooser::new(&file, &programs, host, 1, Shard::UNSHARDED);
+        let mut coverage = Coverage::default();
+        let plans = Vec::from_iter((0..24).map(|_| {
+            chooser
+                .next(&mut coverage, &Features::default())
+                .unwrap()
+                .plan
+        }));
+        let rewrites = |plan: &&Plan| {
+            plan.faults
+                .iter()
+                .any(|step| step.call() == Some("rewrite"))
+        };
+        assert!(plans.iter().filter(rewrites).count() >= 3);
+        assert!(plans.iter().any(|plan| plan.cluster.kms.is_some()));
     }
 
     #[test]

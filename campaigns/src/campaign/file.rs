@@ -12,6 +12,8 @@ use keyquake_trials::binaries::{self, split_release};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
 
+use super::kms::KekSource;
+
 const FORMAT: u32 = 1;
 /// The value of `variant` that selects the store's own settings.
 pub const DEFAULT_VARIANT: &str = "default";
@@ -105,6 +107,8 @@ pub struct Combine {
     pub leaders: Vec<Leaders>,
     pub release: Vec<String>,
     pub encryption: Vec<Encryption>,
+    /// The sources of the key-encryption key: `file` (the default), `vault` or `aws`.
+    pub kms: Vec<KekSource>,
     /// Variants from the store file, or [`DEFAULT_VARIANT`].
     pub variant: Vec<String>,
     /// Each trial has one to three of these faults. If the operator is listed, three out of four trials include it.
@@ -127,12 +131,17 @@ pub struct Combine {
 }
 
 impl Combine {
+    /// Returns whether any random trial may use a KMS.
+    pub fn has_kms(&self) -> bool {
+        self.kms.iter().any(|source| *source != KekSource::FILE)
+    }
+
     /// Returns the kinds of fault that random trials may use.
     pub fn fault_kinds(&self) -> Vec<&'static FaultKind> {
         if self.faults.is_empty() {
             return FAULTS
                 .into_iter()
-                .filter(|kind| !kind.only_by_name)
+                .filter(|kind| !kind.only_by_name || (kind.needs_kms && self.has_kms()))
                 .collect();
         }
         let families = self

@@ -13,6 +13,7 @@ pub mod example;
 pub mod file;
 pub mod fixed;
 pub mod inconclusive;
+pub mod kms;
 pub mod merge;
 pub mod named;
 pub mod new_findings;

@@ -25,6 +25,8 @@ pub enum NamedKind {
     Workload,
     Release,
     Encryption,
+    /// A source of the key-encryption key.
+    Kms,
     /// A variant of the store's settings.
     Variant,
     Nodes,
@@ -105,6 +107,7 @@ impl Untried {
             .chain(Named::all(NamedKind::Workload, &combine.workload))
             .chain(Named::all(NamedKind::Release, &combine.release))
             .chain(Named::all(NamedKind::Encryption, &combine.encryption))
+            .chain(Named::all(NamedKind::Kms, &combine.kms))
             .chain(Named::all(NamedKind::Variant, &combine.variant))
             .chain(Named::all(NamedKind::Nodes, &combine.nodes))
             .chain(Named::all(NamedKind::Groups, &combine.groups))

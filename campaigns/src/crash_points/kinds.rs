@@ -18,6 +18,12 @@ pub enum ClusterOperation {
     EnableStorageEnvelope,
     /// Start encrypting log entries
     EnableRaftEnvelope,
+    /// Wrap every key with the current KEK (release 9)
+    RewrapDeks,
+    /// Rewrite the data that is encrypted with an old key (release 9)
+    Rewrite,
+    /// Retire an old storage key (release 9)
+    RetireDek,
     /// Restart a single node with its next key (for stores defined by a store file)
     RotateKey,
     /// Restart the node, which registers it as a writer

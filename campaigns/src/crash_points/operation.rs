@@ -1,11 +1,12 @@
 //! Builds the plans of crash-point trials. Each plan runs the operation and crashes a node at one step.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use keyquake_cluster::StepPattern;
-use keyquake_operator::UNNAMED_RELEASE;
+use keyquake_operator::{Release, UNNAMED_RELEASE};
 use keyquake_plan::Plan;
 use keyquake_systems::SystemName;
 use toml::Value;
@@ -14,6 +15,9 @@ use super::kinds::{ClusterOperation, CrashKind};
 
 /// A step number that no operation reaches. It keeps the crash trigger from firing during the run that lists the steps.
 const NEVER: u32 = 1_000_000;
+
+/// The time that is added to a run for the entries that follow the crash.
+const FOLLOW_UP_TIME: Duration = Duration::from_secs(3);
 
 /// An operation with a plan that prepares the cluster for it.
 pub struct CrashedOperation {
@@ -37,6 +41,14 @@ impl CrashedOperation {
         crashes: &[CrashKind],
         like: Option<&str>,
     ) -> anyhow::Result<CrashedOperation> {
+        let cluster = cluster
+            .map(Plan::read)
+            .transpose()?
+            .map(|plan| plan.cluster);
+        let operation = prefer_task(
+            operation,
+            cluster.as_ref().map_or(system, |cluster| cluster.system),
+        );
         let node = node.unwrap_or(operation.node());
         let text = format!(
             "format = 1\nseed = 1\ntime = \"10s\"\nfaults = [{}]\n\
@@ -45,8 +57,8 @@ impl CrashedOperation {
             operation.entries(node)
         );
         let mut plan = Plan::parse(&text)?;
-        match cluster {
-            Some(path) => plan.cluster = Plan::read(path)?.cluster,
+        match &cluster {
+            Some(cluster) => plan.cluster = cluster.clone(),
             None if keyquake_systems::system(system).is_built_in() => {}
             None => {
                 plan.cluster.system = system;
@@ -59,6 +71,11 @@ impl CrashedOperation {
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
         }
         operation.prepare(&mut plan.cluster);
+        ensure!(
+            !operation.is_lifecycle() || plan.cluster.release == Release::R9.as_str(),
+            "{operation} needs release 9 of {}; pass --plan with a cluster that has release = \"9\"",
+            plan.cluster.system
+        );
         let crashed = CrashedOperation {
             plan,
             name: operation,
@@ -106,6 +123,8 @@ impl CrashedOperation {
             event.unwrap_or_default(),
             step.number,
         );
+        // The listing must contain only the steps of the operation itself.
+        let follow_up = self.name.follow_up().filter(|_| step.number != NEVER);
         let entry = format!(
             "format = 1\nseed = 1\ntime = \"60s\"\n\
              faults = [{{ when = {{ file = {file}, {event}node = \"{node}\", number = {number} }}, within = \"{within}\", \
@@ -116,8 +135,28 @@ impl CrashedOperation {
         let mut crash = Plan::parse(&entry)?;
         let mut plan = self.plan.clone();
         plan.faults.append(&mut crash.faults);
+        if let Some(entries) = follow_up {
+            let text = format!(
+                "format = 1\nseed = 1\ntime = \"60s\"\nfaults = [{entries}]\n\
+                 [cluster]\nsystem = \"reference\"\nnodes = 3\n[[workloads]]\nname = \"register\"\n"
+            );
+            plan.faults.extend(Plan::parse(&text)?.faults);
+            plan.time += FOLLOW_UP_TIME;
+        }
         plan.check()?;
         Ok(plan)
+    }
+}
+
+/// Replaces an operation of release 9 with the store's task of the same name, if there is one.
+fn prefer_task(operation: ClusterOperation, system: SystemName) -> ClusterOperation {
+    let name = operation.to_string();
+    let maintenance = keyquake_systems::system(system).maintenance(&[]);
+    let is_task = maintenance.is_some_and(|store| store.tasks().contains(&name.as_str()));
+    if operation.is_lifecycle() && is_task {
+        ClusterOperation::Task(name)
+    } else {
+        operation
     }
 }
 
@@ -154,6 +193,39 @@ mod tests {
         assert_eq!(plan.faults[0].target.named(), [1]);
         let error = prepare("defrag").err().unwrap().to_string();
         assert!(error.contains("add-voter, compact, defragment"), "{error}");
+    }
+
+    #[test]
+    fn crashed_rewrite_is_followed_by_a_retirement() {
+        let prepare = |operation| {
+            CrashedOperation::new(operation, None, SystemName::Reference, None, &[], None).unwrap()
+        };
+        prepare(ClusterOperation::RewrapDeks);
+        prepare(ClusterOperation::RetireDek);
+        let rewrite = prepare(ClusterOperation::Rewrite);
+        let step = StepPattern {
+            file: "*".to_owned(),
+            event: None,
+            before_folder_sync: false,
+            number: 1,
+        };
+        let plan = rewrite.with_crash(&step, 1, CrashKind::Kill).unwrap();
+        let calls = Vec::from_iter(
+            plan.faults
+                .iter()
+                .map(|entry| entry.call().unwrap_or("crash")),
+        );
+        assert_eq!(
+            calls,
+            [
+                "rotate-storage",
+                "rewrite",
+                "crash",
+                "rewrite",
+                "retire-dek"
+            ]
+        );
+        assert_eq!((rewrite.number(), &*plan.cluster.release), (1, "9"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Defines the cluster settings and plan entries for each operation.
 
+use keyquake_operator::{Call, Release};
 use keyquake_plan::{ClusterPlan, Encryption};
 use toml::Value;
 
@@ -22,9 +23,22 @@ impl ClusterOperation {
         }
     }
 
+    /// Returns whether the operation needs release 9.
+    pub(super) fn is_lifecycle(&self) -> bool {
+        matches!(
+            self,
+            ClusterOperation::RewrapDeks | ClusterOperation::Rewrite | ClusterOperation::RetireDek
+        )
+    }
+
     /// Changes the cluster so that the operation is possible.
     pub(super) fn prepare(&self, cluster: &mut ClusterPlan) {
-        let has_levels = keyquake_systems::system(cluster.system).has_rollout();
+        let store = keyquake_systems::system(cluster.system);
+        if self.is_lifecycle() && store.is_built_in() {
+            cluster.release = Release::R9.to_string();
+            cluster.releases.clear();
+        }
+        let has_levels = store.has_rollout();
         cluster.encryption = match (self, cluster.encryption) {
             (ClusterOperation::RotateKey, _) => Encryption::Storage,
             (_, of_the_plan) if !has_levels => of_the_plan,
@@ -58,6 +72,20 @@ impl ClusterOperation {
             format!("{{ at = \"{at}\", for = \"{hold}\", fault = \"kill\", target = \"{node}\" }}")
         };
         match self {
+            // The clients write under the first key until the rotation.
+            ClusterOperation::RewrapDeks | ClusterOperation::Rewrite => {
+                format!(
+                    "{}, {}",
+                    accepted("4s", Call::RotateStorage),
+                    call(QUIET, self)
+                )
+            }
+            ClusterOperation::RetireDek => [
+                accepted("2s", Call::RotateStorage),
+                accepted("3s", Call::Rewrite),
+                call(QUIET, self),
+            ]
+            .join(", "),
             ClusterOperation::Start => kill(QUIET, "100ms"),
             ClusterOperation::InstallSnapshot => kill("1s", "4300ms"),
             ClusterOperation::AddVoter => format!(
@@ -76,9 +104,30 @@ impl ClusterOperation {
                     "{{ at = \"{QUIET}\", fault = \"task\", name = {name}, target = \"{node}\" }}"
                 )
             }
-            _ => format!("{{ at = \"{QUIET}\", fault = \"admin\", call = \"{self}\" }}"),
+            _ => call(QUIET, self),
         }
     }
+
+    /// Returns the plan entries that follow the crash, if any. Rows that a resumed rewrite skips only become unreadable
+    /// when their key is retired.
+    pub(super) fn follow_up(&self) -> Option<String> {
+        (*self == ClusterOperation::Rewrite).then(|| {
+            [
+                accepted("8500ms", Call::Rewrite),
+                accepted("9500ms", Call::RetireDek),
+            ]
+            .join(", ")
+        })
+    }
+}
+
+fn call(at: &str, operation: &ClusterOperation) -> String {
+    format!("{{ at = \"{at}\", fault = \"admin\", call = \"{operation}\" }}")
+}
+
+/// Returns the plan entry of a call that the store must accept.
+fn accepted(at: &str, call: Call) -> String {
+    format!("{{ at = \"{at}\", fault = \"admin\", call = \"{call}\", expect = \"accepted\" }}")
 }
 
 #[cfg(test)]

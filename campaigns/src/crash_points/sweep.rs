@@ -40,6 +40,7 @@ pub fn sweep(
                 step: step.clone(),
                 node: operation.node.clone(),
                 by,
+                position: operation.number() + 1,
                 alone: 0,
             };
             trials.push(Trial { plan, about: crash });
@@ -70,6 +71,8 @@ struct PlannedCrash {
     step: ListedStep,
     node: String,
     by: CrashKind,
+    /// The index of the crash among the plan's entries.
+    position: usize,
     /// The number of times that the trial was rescheduled to run in isolation.
     alone: u32,
 }
@@ -120,7 +123,7 @@ impl TrialQueue for Sweep<'_> {
             Ok(run) => run,
         };
         let recorded = CrashRecording::read(&run, node).unwrap_or_default();
-        let crash = trial.plan.faults.len() - 1;
+        let crash = trial.about.position;
         (point.at, point.then) = recorded.crash_and_start(crash);
         point.hit = recorded.is_hit(step, crash);
         let check_result = &run.judgement;

@@ -113,7 +113,7 @@ fn advice(feature: &str) -> Option<String> {
             format!("set `without = [\"{value}\"]` in [combine]")
         }
         "step" => from("faults", "operator"),
-        "encryption" | "release" | "nodes" | "runtime" => from(kind, value),
+        "encryption" | "kms" | "release" | "nodes" | "runtime" => from(kind, value),
         "workload" => from("workload", value.split(' ').next()?),
         "snapshots" => format!("set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"),
         _ => return None,

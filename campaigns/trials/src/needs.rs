@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use keyquake_cluster::{
-    Groups, NetworkKind, can_lose_power, check_clocks, check_devices, enter_own_mounts,
+    Groups, KmsKind, NetworkKind, can_lose_power, check_clocks, check_devices, enter_own_mounts,
 };
 use keyquake_docker::{Engine, ImageSource};
 use keyquake_nemesis::FaultKind;
@@ -20,6 +20,8 @@ pub struct Needs {
     disks: bool,
     clocks: bool,
     containers: bool,
+    /// The KMS whose server must be installed.
+    kms: Option<KmsKind>,
 }
 
 /// A reason why some trials cannot run on this host.
@@ -42,6 +44,7 @@ impl Needs {
             disks: kind.needs_disks,
             clocks: kind.needs_clocks,
             containers: false,
+            kms: None,
         }
     }
 
@@ -55,6 +58,7 @@ impl Needs {
             disks: false,
             clocks: false,
             containers: true,
+            kms: None,
         }
     }
 
@@ -69,6 +73,7 @@ impl Needs {
             disks: plan.mounts_disks(),
             clocks: is_process && plan.needs_clocks(),
             containers: !is_process,
+            kms: plan.cluster.kms,
         }
     }
 }
@@ -121,6 +126,9 @@ impl HostLimits {
 
     /// Returns why this host cannot inject a fault, if it cannot.
     pub fn prevent(&self, kind: &FaultKind) -> Option<String> {
+        if kind.needs_kms && KmsKind::ALL.iter().all(|kms| kms.find_server().is_err()) {
+            return Some("no KMS server is installed".to_owned());
+        }
         self.unmet(&Needs::of_fault(kind)).next().cloned()
     }
 
@@ -153,7 +161,8 @@ pub fn missing(
     }
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for one in needs {
-        for why in limits.unmet(one) {
+        let no_server = one.kms.and_then(|kms| kms.find_server().err());
+        for why in limits.unmet(one).chain(&no_server) {
             all.entry(why.clone()).or_default().push(one.what.clone());
         }
     }

@@ -32,6 +32,9 @@ pub fn features(plan: &Plan) -> Features {
     add("encryption", &cluster.encryption.to_string());
     add("runtime", &cluster.runtime.to_string());
     add("nodes", &cluster.nodes.to_string());
+    if let Some(kms) = cluster.kms {
+        add("kms", kms.as_str());
+    }
     if let Some(variant) = &cluster.variant {
         add("variant", variant);
     }

@@ -61,6 +61,11 @@ pub(crate) struct Envelope {
 }
 
 impl Envelope {
+    /// Returns the first bytes of every envelope under a key.
+    pub(crate) fn header(key_id: u32) -> Vec<u8> {
+        [&[VERSION, FLAG][..], &key_id.to_be_bytes()].concat()
+    }
+
     /// Parses an envelope without verifying its tag. Returns `None` if `bytes` is too short.
     pub(crate) fn of(bytes: &[u8]) -> Option<Envelope> {
         let (header, rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;

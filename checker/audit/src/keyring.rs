@@ -40,9 +40,19 @@ impl Keyring {
     /// Adds the keys of a sidecar that are not yet in the keyring. Returns the IDs of keys that the KEK fails to
     /// unwrap.
     pub(crate) fn add(&mut self, sidecar: &Sidecar, kek: &Kek) -> Vec<u32> {
+        self.add_if(sidecar, kek, |_| true)
+    }
+
+    /// Like [`Self::add`], but only for the key IDs that `is_wanted` accepts.
+    pub(crate) fn add_if(
+        &mut self,
+        sidecar: &Sidecar,
+        kek: &Kek,
+        is_wanted: impl Fn(u32) -> bool,
+    ) -> Vec<u32> {
         let mut failed = Vec::new();
         for (id, key) in &sidecar.keys {
-            if self.keys.contains_key(id) {
+            if self.keys.contains_key(id) || !is_wanted(*id) {
                 continue;
             }
             match kek.unwrap(&key.wrapped) {

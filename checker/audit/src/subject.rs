@@ -50,6 +50,8 @@ pub struct ReportedCutovers {
 pub struct Subject {
     /// The file with the key-encryption key. Without it, no envelope can be decrypted.
     pub kek: Option<PathBuf>,
+    /// The record of the keys that a KMS has wrapped, if the cluster used one.
+    pub kms_record: Option<PathBuf>,
     pub nodes: Vec<NodePaths>,
     /// The Raft IDs of members that wrote data but are no longer among `nodes`.
     pub former_members: Vec<String>,

@@ -21,7 +21,11 @@ pub enum Severity {
     Conformance,
 }
 
-const DATA_LOSS: [Anomaly; 4] = [
+const DATA_LOSS: [Anomaly; 8] = [
+    Anomaly::RetiredKeyOnDisk,
+    Anomaly::RewrapChangedKey,
+    Anomaly::RewrapLostKey,
+    Anomaly::RowUnderRetiredKey,
     Anomaly::KeyMissing,
     Anomaly::KeysReplaced,
     Anomaly::DroppedKeyInUse,
@@ -56,7 +60,9 @@ impl Severity {
         match Invariant::parse(invariant) {
             _ if is(&EXPOSURE) => Severity::Exposure,
             _ if is(&AVAILABILITY) => Severity::Availability,
-            Some(I::Avail | I::RolRestart | I::RolRecover) => Severity::Availability,
+            Some(I::Avail | I::RolRestart | I::RolRecover | I::RwrReplay | I::KmsRun) => {
+                Severity::Availability
+            }
             Some(
                 I::Lin
                 | I::Sser
@@ -67,7 +73,8 @@ impl Severity {
                 | I::Watch
                 | I::GroupAtomic
                 | I::GroupOrder
-                | I::Conv,
+                | I::Conv
+                | I::RwtSame,
             ) => Severity::Consistency,
             // These invariants repeat findings that clients observed.
             Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {

@@ -133,6 +133,15 @@ named_enum! {
         Undiagnosed = "undiagnosed",
         ValueHeaderChanged = "value-header-changed",
         WriterWithoutRow = "writer-without-row",
+        // The key lifecycle
+        KeyNotRewrapped = "key-not-rewrapped",
+        RetiredKeyOnDisk = "retired-key-on-disk",
+        RetiredKeyReturned = "retired-key-returned",
+        RewrapChangedKey = "rewrap-changed-key",
+        RewrapLostKey = "rewrap-lost-key",
+        RewriteChangedRow = "rewrite-changed-row",
+        RewriteRestoredRow = "rewrite-restored-row",
+        RowUnderRetiredKey = "row-under-retired-key",
         // The history itself
         IndexOrder = "index-order",
         Malformed = "malformed",

@@ -43,6 +43,16 @@ named_enum! {
         EncRotate = "ENC-ROTATE",
         EncRetire = "ENC-RETIRE",
         EncOneWay = "ENC-ONEWAY",
+        RetGone = "RET-GONE",
+        RetRead = "RET-READ",
+        RetRefuse = "RET-REFUSE",
+        RetId = "RET-ID",
+        RwrNew = "RWR-NEW",
+        RwrSame = "RWR-SAME",
+        RwrReplay = "RWR-REPLAY",
+        RwtSame = "RWT-SAME",
+        KmsStart = "KMS-START",
+        KmsRun = "KMS-RUN",
         SelfHistory = "SELF-HISTORY",
         SelfNonempty = "SELF-NONEMPTY",
     }
@@ -96,6 +106,16 @@ impl Invariant {
             Self::EncRotate => "Key rotation",
             Self::EncRetire => "Key retirement",
             Self::EncOneWay => "Irreversible phases",
+            Self::RetGone => "Retired keys unused",
+            Self::RetRead => "Readable after retirement",
+            Self::RetRefuse => "Retirement checks",
+            Self::RetId => "Permanent retirement",
+            Self::RwrNew => "Complete rewrap",
+            Self::RwrSame => "Rewrap keeps keys",
+            Self::RwrReplay => "Restart without old KEK",
+            Self::RwtSame => "Rewrite keeps data",
+            Self::KmsStart => "Startup without KMS",
+            Self::KmsRun => "KMS outage",
             Self::SelfHistory => "History integrity",
             Self::SelfNonempty => "Meaningful run",
         }
@@ -224,6 +244,26 @@ impl Invariant {
             }
             Self::EncRetire => "no key is dropped while data is still encrypted with it",
             Self::EncOneWay => "an encryption phase is never disabled after it was enabled",
+            Self::RetGone => {
+                "after a key is retired, no file of any member contains data that is encrypted with it"
+            }
+            Self::RetRead => {
+                "every retained row can be decrypted with the keys that remain after a retirement"
+            }
+            Self::RetRefuse => {
+                "retiring an active or unknown key is rejected, and so is any retirement while a member is unreachable"
+            }
+            Self::RetId => "a retired key never returns to a sidecar",
+            Self::RwrNew => "a rewrap wraps every key again, with the current version of the KEK",
+            Self::RwrSame => "a rewrap loses no key and changes no key",
+            Self::RwrReplay => {
+                "every node restarts after the old versions of the KEK are destroyed"
+            }
+            Self::RwtSame => "the rewrite job changes no value, version or expiry",
+            Self::KmsStart => {
+                "a node that cannot use the KMS at startup does not serve, reports the KMS, and changes nothing"
+            }
+            Self::KmsRun => "a running node survives a KMS outage",
             Self::SelfHistory => "the history that keyquake recorded is complete and well-formed",
             Self::SelfNonempty => {
                 "enough operations succeeded and the planned faults took effect, so the verdict is meaningful"

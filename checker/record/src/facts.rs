@@ -37,6 +37,9 @@ pub struct OutcomeFacts {
     /// The Raft log index reported in the response to a call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
+    /// The key that a call requested to retire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_id: Option<u32>,
 }
 
 impl OutcomeFacts {
@@ -46,6 +49,7 @@ impl OutcomeFacts {
             subject,
             log_line,
             log_index: None,
+            key_id: None,
         }
     }
 }

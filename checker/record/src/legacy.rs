@@ -44,6 +44,7 @@ pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
 
 pub(crate) fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
     OutcomeFacts {
+        key_id: None,
         subject: subject(&event.subject),
         log_line: log_line(&event.evidence).map(str::to_owned),
         log_index: log_index(&event.evidence),

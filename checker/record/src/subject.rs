@@ -72,6 +72,11 @@ impl StepSubject {
         Self::other(format!("where {node} halts"))
     }
 
+    /// Returns the subject for a node's process during a KMS fault.
+    pub fn without_kms(node: &str) -> Self {
+        Self::other(format!("{node}, without the KMS"))
+    }
+
     pub fn membership(change: impl Display, node: &str) -> Self {
         Self::other(format!("{change} {node}"))
     }

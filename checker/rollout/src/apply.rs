@@ -68,6 +68,7 @@ fn first_release(change: Change) -> Release {
     match change {
         Change::Bootstrap | Change::RotateStorage | Change::RotateRaft => Release::R6B,
         Change::StorageCutover => Release::R6D,
+        Change::Lifecycle => Release::R9,
         // No release can apply `Unappliable`. `at` handles that case first, so its value here doesn't matter.
         Change::RaftCutover | Change::Unappliable => Release::R6E,
     }
@@ -266,7 +267,8 @@ pub(crate) fn force(world: &mut World, nodes: &Nodes, call: Call) {
         Call::EnableRaftEnvelope => (world.raft_phase(), Change::RaftCutover),
         Call::RotateStorage => (false, Change::RotateStorage),
         Call::RotateRaft => (false, Change::RotateRaft),
-        Call::RegisterWriter | Call::Resync => return,
+        Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => (false, Change::Lifecycle),
+        Call::RegisterWriter | Call::Resync | Call::Rewrite => return,
     };
     // Without keys, only a bootstrap can have an effect.
     let possible = world.bootstrapped() || change == Change::Bootstrap;

@@ -22,10 +22,18 @@ pub enum Call {
     RegisterWriter,
     /// `resync`: requests the leader's keys and changes nothing.
     Resync,
+    /// `rewrap-deks`: wraps every key with the current KEK.
+    RewrapDeks,
+    /// `rewrite`: makes every member remove the data that is encrypted with inactive keys from its disk.
+    Rewrite,
+    /// `retire-dek`: retires the newest inactive storage key.
+    RetireDek,
+    /// `retire-raft-dek`: retires the newest inactive Raft key.
+    RetireRaftDek,
 }
 
 impl Call {
-    pub const ALL: [Call; 7] = [
+    pub const ALL: [Call; 11] = [
         Call::Bootstrap,
         Call::EnableStorageEnvelope,
         Call::EnableRaftEnvelope,
@@ -33,13 +41,28 @@ impl Call {
         Call::RotateRaft,
         Call::RegisterWriter,
         Call::Resync,
+        Call::RewrapDeks,
+        Call::Rewrite,
+        Call::RetireDek,
+        Call::RetireRaftDek,
     ];
+
+    /// Returns whether the call retires a key.
+    pub const fn retires(self) -> bool {
+        matches!(self, Call::RetireDek | Call::RetireRaftDek)
+    }
+
+    /// Returns whether the call was introduced in release 9.
+    pub const fn is_lifecycle(self) -> bool {
+        matches!(self.needs(), Release::R9)
+    }
 
     /// Returns the oldest release that every member must run for the call to be accepted.
     pub const fn needs(self) -> Release {
         match self {
             Call::EnableStorageEnvelope => Release::R6D,
             Call::EnableRaftEnvelope => Release::R6E,
+            Call::RewrapDeks | Call::Rewrite | Call::RetireDek | Call::RetireRaftDek => Release::R9,
             _ => Release::FIRST_WITH_KEYS,
         }
     }
@@ -54,6 +77,10 @@ impl Call {
             Call::RotateRaft => "rotate-raft",
             Call::RegisterWriter => "register-writer",
             Call::Resync => "resync",
+            Call::RewrapDeks => "rewrap-deks",
+            Call::Rewrite => "rewrite",
+            Call::RetireDek => "retire-dek",
+            Call::RetireRaftDek => "retire-raft-dek",
         }
     }
 }

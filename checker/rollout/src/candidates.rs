@@ -199,7 +199,15 @@ impl Model {
         let Some(at) = self.voters().into_iter().find(|node| self.is_up(*node)) else {
             return;
         };
-        for call in Call::ALL {
+        let has_lifecycle = self
+            .nodes
+            .nodes
+            .iter()
+            .any(|node| node.setup.release >= Release::R9);
+        for call in Call::ALL
+            .into_iter()
+            .filter(|call| has_lifecycle || !call.is_lifecycle())
+        {
             for send in SENDS {
                 if send.is_earlier() && self.nodes.earlier(call, send).is_none() {
                     continue;

@@ -78,10 +78,20 @@ pub enum Mistake {
     ForeignKek,
     /// `later-epoch`: a bootstrap registers the members at epoch 1, which none of them has reached.
     LaterEpoch,
+    /// `active-key`: the key to retire is the active one.
+    ActiveKey,
+    /// `unknown-key`: the key to retire does not exist.
+    UnknownKey,
 }
 
 impl Mistake {
-    pub const ALL: [Mistake; 3] = [Mistake::UsedKeyId, Mistake::ForeignKek, Mistake::LaterEpoch];
+    pub const ALL: [Mistake; 5] = [
+        Mistake::UsedKeyId,
+        Mistake::ForeignKek,
+        Mistake::LaterEpoch,
+        Mistake::ActiveKey,
+        Mistake::UnknownKey,
+    ];
 
     /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
@@ -89,6 +99,8 @@ impl Mistake {
             Mistake::UsedKeyId => "used-key-id",
             Mistake::ForeignKek => "foreign-kek",
             Mistake::LaterEpoch => "later-epoch",
+            Mistake::ActiveKey => "active-key",
+            Mistake::UnknownKey => "unknown-key",
         }
     }
 
@@ -99,6 +111,7 @@ impl Mistake {
             Mistake::UsedKeyId => rotates,
             Mistake::ForeignKek => rotates || matches!(call, Call::Bootstrap),
             Mistake::LaterEpoch => matches!(call, Call::Bootstrap),
+            Mistake::ActiveKey | Mistake::UnknownKey => call.retires(),
         }
     }
 }

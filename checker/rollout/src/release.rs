@@ -23,18 +23,20 @@ pub enum Release {
     R6E,
     /// Adds rotation on startup.
     R6F,
+    /// Adds rewrap, the rewrite job and key retirement.
+    R9,
 }
 
 /// The error returned when a string is not a rollout stage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unknown rollout stage `{0}`; expected one of 5d, 6a, 6b, 6c, 6d, 6e, 6f, or head for the newest"
+    "unknown rollout stage `{0}`; expected one of 5d, 6a, 6b, 6c, 6d, 6e, 6f, 9, or head for 6f"
 )]
 pub struct UnknownRelease(String);
 
 impl Release {
     /// All releases, oldest first.
-    pub const ALL: [Release; 7] = [
+    pub const ALL: [Release; 8] = [
         Release::R5D,
         Release::R6A,
         Release::R6B,
@@ -42,9 +44,11 @@ impl Release {
         Release::R6D,
         Release::R6E,
         Release::R6F,
+        Release::R9,
     ];
 
-    pub const NEWEST: Release = Release::R6F;
+    /// The release of a node if the plan names none.
+    pub const DEFAULT: Release = Release::R6F;
 
     /// The first release that supports keys and the encryption flags.
     pub const FIRST_WITH_KEYS: Release = Release::R6B;
@@ -59,6 +63,7 @@ impl Release {
             Release::R6D => "6d",
             Release::R6E => "6e",
             Release::R6F => "6f",
+            Release::R9 => "9",
         }
     }
 }
@@ -72,10 +77,10 @@ impl fmt::Display for Release {
 impl FromStr for Release {
     type Err = UnknownRelease;
 
-    /// Parses a stage name. `head` and `unnamed` mean a store's newest build.
+    /// Parses a stage name. `head` and `unnamed` mean the default release.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if matches!(text, "head" | UNNAMED_RELEASE) {
-            return Ok(Release::R6F);
+            return Ok(Release::DEFAULT);
         }
         let mut all = Release::ALL.into_iter();
         all.find(|release| release.as_str() == text)

@@ -10,6 +10,8 @@ pub(crate) enum Change {
     RotateRaft,
     StorageCutover,
     RaftCutover,
+    /// A rewrap or a retirement.
+    Lifecycle,
     /// An entry that no process can apply, so that every replica halts.
     Unappliable,
 }

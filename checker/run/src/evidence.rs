@@ -7,7 +7,9 @@ use elle_rs::history::FaultStep;
 use keyquake_audit::{CallKind, EvidenceIndex, KeyCall, RunEvidence};
 use keyquake_cluster::node_name;
 use keyquake_nemesis::{POWER_LOSS, PlannedFault};
-use keyquake_operator::{Call, CallRequest, Member, MemberChange, Outcome, Roll, Send, Tamper};
+use keyquake_operator::{
+    Call, CallRequest, Member, MemberChange, Outcome, ROTATE_KEK, Roll, Send, Tamper,
+};
 use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, Timeline};
 use keyquake_results::{RunDir, RunInfo};
@@ -45,6 +47,11 @@ pub fn of_run(
             .map(|node| raft_id(&node_name(node)))
             .collect(),
         power_losses: power_losses(plan, timeline, &raft_id),
+        kek_rotations: started(plan, timeline)
+            .into_iter()
+            .filter(|(_, planned, _)| *planned.kind == ROTATE_KEK)
+            .filter_map(|(_, _, step)| step.time_of(FaultStep::Effective))
+            .collect(),
     }
 }
 
@@ -128,7 +135,8 @@ fn before_the_workloads(info: &RunInfo) -> Vec<KeyCall> {
     let steps = info.encryption.iter().flat_map(|about| &about.steps);
     let calls = steps.filter_map(|step| {
         Some(KeyCall {
-            kind: kind(step.change.parse().ok()?)?,
+            kind: kind(step.change.parse().ok()?, None)?,
+            started_ns: 0,
             time_ns: 0,
             accepted: true,
             must_change: true,
@@ -145,21 +153,25 @@ fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
         let Some(request) = CallRequest::of(planned) else {
             continue;
         };
-        let Some(kind) = kind(request.call) else {
+        let response = timeline.response(number);
+        // A store that accepts a deliberately invalid retirement violates RET-REFUSE. The key does not count as retired.
+        let key_id = response
+            .and_then(|response| response.facts.key_id)
+            .filter(|_| request.mistake.is_none());
+        let (Some(kind), Some(step)) = (kind(request.call, key_id), timeline.faults.get(&number))
+        else {
             continue;
         };
         let sends = match request.send {
             Send::Twice | Send::Concurrent => 2,
             _ => 1,
         };
-        if !timeline.faults.contains_key(&number) {
-            continue;
-        }
-        let response = timeline.response(number);
+
         let observed = response.and_then(|response| response.observed.clone());
         let accepted = observed == Some(Outcome::Accepted);
         calls.push(KeyCall {
             kind,
+            started_ns: step.start_ns(),
             time_ns: response.map_or(0, |response| response.event.time_ns),
             accepted,
             must_change: matches!(kind, CallKind::RotateStorage | CallKind::RotateRaft)
@@ -176,13 +188,17 @@ fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
     calls
 }
 
-fn kind(call: Call) -> Option<CallKind> {
+/// `key_id` is the key that a request to retire a key has named.
+fn kind(call: Call, key_id: Option<u32>) -> Option<CallKind> {
     Some(match call {
         Call::Bootstrap => CallKind::Bootstrap,
         Call::EnableStorageEnvelope => CallKind::EnableStorage,
         Call::EnableRaftEnvelope => CallKind::EnableRaft,
         Call::RotateStorage => CallKind::RotateStorage,
         Call::RotateRaft => CallKind::RotateRaft,
+        Call::RewrapDeks => CallKind::Rewrap,
+        Call::Rewrite => CallKind::Rewrite,
+        Call::RetireDek | Call::RetireRaftDek => CallKind::Retire { key_id: key_id? },
         Call::RegisterWriter | Call::Resync => return None,
     })
 }

@@ -11,7 +11,7 @@ use keyquake_judge::{
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, planned_clock_change};
 use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
 use keyquake_plan::Plan;
-use keyquake_record::{RecordedRun, Timeline};
+use keyquake_record::{FaultInterval, RecordedRun, Timeline};
 use keyquake_results::RunDir;
 use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
 
@@ -63,6 +63,17 @@ fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
 pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
     let observed = run.observations.clone();
     let system = keyquake_systems::system(plan.cluster.configured_system());
+    let mut general = general_expectations();
+    // A node that waits for the KMS stops applying entries only if it restarts or its keys change. Otherwise, the store
+    // must serve as if there were no fault.
+    if !needs_kms_during_fault(&run.timeline) {
+        general.fault_effects.extend(
+            FAULTS
+                .iter()
+                .filter(|kind| kind.needs_kms)
+                .map(|kind| (kind.name, FaultEffect::Step)),
+        );
+    }
     Expectations {
         recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
         max_backoff_ns: system.max_backoff().as_nanos() as u64,
@@ -90,8 +101,24 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         wrong_clocks: wrong_clocks(plan, &run.timeline),
         damaged_nodes: damaged_nodes(&run.timeline),
         facts: run.facts.clone(),
-        ..general_expectations()
+        ..general
     }
+}
+
+/// Returns whether any KMS fault overlapped another fault or an operator step.
+fn needs_kms_during_fault(timeline: &Timeline) -> bool {
+    let is_kms = |fault: &&FaultInterval| {
+        FAULTS
+            .iter()
+            .any(|kind| kind.needs_kms && kind.name == fault.facts.kind)
+    };
+    let end_ns =
+        |fault: &FaultInterval| fault.events.last().map_or(u64::MAX, |event| event.time_ns);
+    let faults = || timeline.faults.values();
+    faults().filter(is_kms).any(|outage| {
+        let mut others = faults().filter(|other| !is_kms(other));
+        others.any(|other| other.start_ns() <= end_ns(outage) && outage.start_ns() <= end_ns(other))
+    })
 }
 
 /// Returns the nodes on which `file-damage` took effect, each with the start time of the first such fault.

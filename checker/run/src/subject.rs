@@ -4,7 +4,7 @@ use elle_rs::history::{FaultStep, Op};
 use keyquake_audit::{
     Canaries, Canary, ClearAllowed, EvidenceIndex, NodePaths, ReportedCutovers, Subject,
 };
-use keyquake_cluster::node_name;
+use keyquake_cluster::{KMS_RECORD_FILE, node_name};
 use keyquake_nemesis::may_be_hit;
 use keyquake_operator::{Call, CallRequest, Outcome};
 use keyquake_plan::{Encryption, Plan};
@@ -73,6 +73,7 @@ impl StoredRun {
         let evidence = evidence::of_run(run, evidence, plan, &history.timeline, raft_id);
         Ok(Subject {
             kek: has_known_keys.then(|| files.kek()),
+            kms_record: cluster.kms.map(|_| run.path().join(KMS_RECORD_FILE)),
             nodes,
             former_members: Vec::new(),
             reported_cutovers: reported_cutovers(run)?,

@@ -8,6 +8,7 @@ mod inside;
 mod measure;
 mod namespaces;
 mod netlink;
+mod private;
 mod probe;
 mod switched;
 
@@ -31,6 +32,7 @@ pub use enter::{
 pub use measure::{LinkFigures, LinkProbes};
 use namespaces::Namespaces;
 pub use netlink::Mac;
+pub(crate) use private::PrivateNetwork;
 pub use probe::{Burst, ProbeArrival, ProbeSocket, Prober, probe};
 
 /// The kind of network that the user requested.
@@ -74,6 +76,18 @@ impl NetworkKind {
                 IpAddr::V4(Ipv4Addr::from(first + u32::from(index)))
             }
             NetworkKind::Loopback { .. } => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        }
+    }
+
+    /// Returns the addresses at which nodes may reach the suite. One of them is assigned to a local interface.
+    pub(crate) fn suite_addresses(&self) -> Vec<Ipv4Addr> {
+        match self {
+            NetworkKind::Namespace => vec![hub::HUB_ADDRESS],
+            // The suite has .253 if it runs in a container, and otherwise the host's end of the bridge.
+            NetworkKind::Container { subnet } => [253, 254]
+                .map(|host| Ipv4Addr::from(u32::from(*subnet) + host))
+                .into(),
+            NetworkKind::Loopback { .. } => vec![Ipv4Addr::LOCALHOST],
         }
     }
 

@@ -26,7 +26,7 @@ mod steps;
 mod supervision;
 
 pub use expected::expected_outcomes;
-pub use generate::{InitialCluster, generate};
+pub use generate::{InitialCluster, generate, generate_lifecycle};
 pub use groups::{LeaderKeeper, Leaders, Placement};
 pub use keyquake_nemesis::{InFlight, Progress};
 pub use keyquake_rollout::{
@@ -44,5 +44,6 @@ pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout};
 pub use scenario::{SCENARIOS, Scenario};
 pub use steps::{
-    ADMIN, CATALOGUE, MEMBER, ROLL, SAVE, SPLIT, Supervision, TRANSFER, transferred_group,
+    ADMIN, CATALOGUE, DESTROY_KEK, MEMBER, ROLL, ROTATE_KEK, SAVE, SPLIT, Supervision, TRANSFER,
+    transferred_group,
 };

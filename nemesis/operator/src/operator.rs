@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use keyquake_cluster::NodeSpec;
+use keyquake_cluster::{KmsKey, NodeSpec};
 use keyquake_nemesis::{InFlight, Progress};
 use keyquake_rollout::{MemberChange, Outcome, Setup, Tamper};
 
@@ -21,6 +22,8 @@ pub struct Answer {
     /// For a step that sends two requests, the log index in the first response. In that case, `index` is the greater of
     /// the two indexes.
     pub first_index: Option<u64>,
+    /// The key that the request was to retire, if any.
+    pub key_id: Option<u32>,
     /// A description for the history.
     pub evidence: String,
 }
@@ -32,6 +35,7 @@ impl Answer {
             outcome: Outcome::Failed,
             index: None,
             first_index: None,
+            key_id: None,
             evidence,
         }
     }
@@ -188,6 +192,14 @@ pub trait Operator: Send + Sync {
 
     /// Creates the key files. This runs before any node is started.
     fn make_keys(&self) -> Result<KeyPaths, String>;
+
+    /// Makes the operator wrap new keys with a KMS instead of the KEK file. This runs after [`Self::make_keys`].
+    fn use_kms(&self, _key: Arc<KmsKey>) {}
+
+    /// Returns the wrapped keys in a node's sidecar. The list is empty if the sidecar is missing or unreadable.
+    fn wrapped_keys(&self, _node: &NodeSpec) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
 
     /// Reads the keys and the epoch from a node's sidecar, or returns `None` if it is unreadable.
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)>;

@@ -110,7 +110,15 @@ impl CallRequest {
         require(details, "call", "`admin`", &Call::ALL.map(Call::as_str))?;
         let request: CallRequest = read(details)?;
         let call = request.call;
-        if request.epoch.is_some() && matches!(call, Call::Bootstrap | Call::Resync) {
+        // Two separate requests might name different keys, and the history records only one.
+        if call.retires() && request.send == Send::Concurrent {
+            return Err(format!(
+                "`{call}` cannot be sent concurrently; use `send = \"twice\"`"
+            ));
+        }
+        if request.epoch.is_some()
+            && (matches!(call, Call::Bootstrap | Call::Resync) || call.is_lifecycle())
+        {
             return Err(format!(
                 "`{call}` does not take `epoch`, because this call does not send a node's epoch"
             ));

@@ -1,16 +1,19 @@
 //! The built-in scenarios: fixed sequences of steps whose targets and timing depend on a seed.
 //!
-//! No step states its expected outcome, because the rollout model derives it. The sequences stay valid on a slow host:
+//! The rollout model derives the expected outcomes, except those that depend on the contents of the disks.
+//! The sequences stay valid on a slow host:
 //! every entry waits for the one before it, and no fault needs network namespaces, mounts or control groups.
 
 use std::time::Duration;
 
-use keyquake_nemesis::{KILL, PlannedFault, SeededRng, Target, Trigger, When};
-use keyquake_rollout::{Call, FlagChange, Release, Switch};
+use keyquake_nemesis::{
+    FaultKind, KILL, KMS_UNREACHABLE, PlannedFault, SeededRng, Target, Trigger, When,
+};
+use keyquake_rollout::{Call, FlagChange, Mistake, Release, Switch};
 use toml::Table;
 
 use crate::request::{CallRequest, Roll, planned};
-use crate::steps::{ADMIN, ROLL, TRANSFER};
+use crate::steps::{ADMIN, DESTROY_KEK, ROLL, ROTATE_KEK, TRANSFER};
 
 /// The time from one step to the next, in milliseconds, before jitter is added.
 const AFTER_ROLL: u64 = 1100;
@@ -31,30 +34,44 @@ pub struct Scenario {
     pub about: &'static str,
     /// The default duration of the workloads, which is also the minimum.
     pub time: Duration,
+    /// The release that all nodes start on.
+    pub release: Release,
+    /// Whether both cutovers happen before the workloads start.
+    pub starts_encrypted: bool,
     steps: fn(&mut Script),
 }
 
 /// All built-in scenarios.
-pub static SCENARIOS: [Scenario; 2] = [
+pub static SCENARIOS: [Scenario; 3] = [
     Scenario {
         name: "6a-to-6b",
         about: "Upgrade from 6A to 6B, bootstrap keys, and kill nodes during two key rotations",
         time: Duration::from_secs(30),
+        release: Release::R6A,
+        starts_encrypted: false,
         steps: upgrade_to_6b,
     },
     Scenario {
         name: "rollout",
         about: "The same, continued to 6F through both encryption cutovers",
         time: Duration::from_secs(40),
+        release: Release::R6A,
+        starts_encrypted: false,
         steps: full_rollout,
+    },
+    Scenario {
+        name: "key-lifecycle",
+        about: "Rotate, rewrite, retire and rewrap keys on release 9; with --kms, also replace the KEK",
+        time: Duration::from_secs(30),
+        release: Release::R9,
+        starts_encrypted: true,
+        steps: key_lifecycle,
     },
 ];
 
 impl Scenario {
     /// The size of the cluster.
     pub const NODES: u16 = 3;
-    /// The release that all nodes start on.
-    pub const FIRST_RELEASE: Release = Release::R6A;
 
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<&'static Scenario> {
@@ -62,10 +79,11 @@ impl Scenario {
     }
 
     /// Returns the schedule for a seed, spread over `time`, which must be at least [`Scenario::time`].
-    pub fn schedule(&self, seed: u64, time: Duration) -> Vec<PlannedFault> {
+    pub fn schedule(&self, seed: u64, time: Duration, has_kms: bool) -> Vec<PlannedFault> {
         let mut script = Script {
             rng: SeededRng::new(*b"keyquake scenario........ script", seed),
             now: 1000,
+            has_kms,
             entries: Vec::new(),
         };
         (self.steps)(&mut script);
@@ -109,9 +127,9 @@ fn upgrade_to_6b(script: &mut Script) {
     // nodes, so the second kill takes effect even on a build where the first node fails to restart.
     let leader = script.pick(&order);
     script.transfer(leader);
-    script.kill_during_rotation(Target::Leader);
+    script.kill_during(Call::RotateStorage, Target::Leader);
     script.transfer((leader + 1) % Scenario::NODES);
-    script.kill_during_rotation(Target::Follower);
+    script.kill_during(Call::RotateStorage, Target::Follower);
 }
 
 fn full_rollout(script: &mut Script) {
@@ -122,6 +140,44 @@ fn full_rollout(script: &mut Script) {
     script.roll_all(Release::R6E);
     script.call(Call::EnableRaftEnvelope);
     script.roll_all(Release::R6F);
+}
+
+fn key_lifecycle(script: &mut Script) {
+    const ACCEPTED: &str = "accepted";
+    // Let the clients write under the first keys.
+    script.now += 1000;
+    script.call(Call::RotateStorage);
+    script.call(Call::RotateRaft);
+    script.call_expecting(Call::RetireDek, "refused key-in-use");
+    script.kill_during(Call::Rewrite, Target::Follower);
+    script.call_expecting(Call::Rewrite, ACCEPTED);
+    script.call_expecting(Call::RetireDek, ACCEPTED);
+    script.call_expecting(Call::RetireRaftDek, ACCEPTED);
+    let mistake = Some(Mistake::ActiveKey);
+    script.send(
+        &CallRequest {
+            mistake,
+            ..CallRequest::once(Call::RetireDek)
+        },
+        AFTER_CALL,
+    );
+    if script.has_kms {
+        let at = script.slot(AFTER_TRANSFER * 2);
+        script.entries.push(PlannedFault::held(
+            at,
+            AFTER_CALL,
+            &KMS_UNREACHABLE,
+            Target::Follower,
+        ));
+        script.call_with_gap(Call::RotateStorage, AFTER_KILL);
+        script.kek_step(&ROTATE_KEK);
+    }
+    script.call_expecting(Call::RewrapDeks, ACCEPTED);
+    if script.has_kms {
+        script.call_expecting(Call::Rewrite, ACCEPTED);
+        script.kek_step(&DESTROY_KEK);
+    }
+    script.roll_all(Release::R9);
 }
 
 fn to_release(release: Release) -> Roll {
@@ -146,6 +202,7 @@ struct Script {
     rng: SeededRng,
     /// The time of the next step in milliseconds, before the schedule is scaled to the length of the run.
     now: u64,
+    has_kms: bool,
     entries: Vec<PlannedFault>,
 }
 
@@ -190,14 +247,27 @@ impl Script {
     }
 
     fn call_with_gap(&mut self, call: Call, gap: u64) {
-        let at = self.slot(gap);
-        let request = CallRequest::once(call);
-        self.entries
-            .push(planned(at, &ADMIN, Target::Leader, &request));
+        self.send(&CallRequest::once(call), gap);
     }
 
-    fn kill_during_rotation(&mut self, target: Target) {
-        let call = Call::RotateStorage;
+    fn send(&mut self, request: &CallRequest, gap: u64) -> &mut PlannedFault {
+        let at = self.slot(gap);
+        self.entries
+            .push_mut(planned(at, &ADMIN, Target::Leader, request))
+    }
+
+    fn call_expecting(&mut self, call: Call, outcome: &str) {
+        let entry = self.send(&CallRequest::once(call), AFTER_CALL);
+        entry.details.insert("expect".to_owned(), outcome.into());
+    }
+
+    fn kek_step(&mut self, kind: &'static FaultKind) {
+        let at = self.slot(AFTER_TRANSFER * 2);
+        self.entries
+            .push(planned(at, kind, Target::Leader, &Table::new()));
+    }
+
+    fn kill_during(&mut self, call: Call, target: Target) {
         self.call_with_gap(call, AFTER_KILL);
         let downtime = self.rng.between(DOWNTIME);
         self.entries.push(PlannedFault {

@@ -17,6 +17,7 @@ mod failing_disk;
 mod file_damage;
 mod full_disk;
 mod kill;
+mod kms;
 mod links;
 mod memory_limit;
 mod network;
@@ -45,6 +46,7 @@ pub use down::is_shutdown_exit;
 pub use file_damage::FILE_DAMAGE;
 pub use full_disk::FULL_DISK;
 pub use kill::KILL;
+pub use kms::{KMS_DENIED, KMS_SLOW, KMS_UNREACHABLE};
 pub use memory_limit::MEMORY_LIMIT;
 pub use network::{
     NETWORK_DEGRADED, NETWORK_HOLD, check_port, hits_clients, port_of, proxied_port,
@@ -84,6 +86,9 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&NETWORK_DEGRADED, network::degraded),
     (&NETWORK_HOLD, network::hold),
     (&FILE_DAMAGE, file_damage::make),
+    (&KMS_UNREACHABLE, kms::unreachable),
+    (&KMS_SLOW, kms::slow),
+    (&KMS_DENIED, kms::denied),
 ];
 
 /// Every fault, in the order that generated schedules depend on.

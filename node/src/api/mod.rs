@@ -13,7 +13,7 @@ mod raw_kv;
 mod responses;
 mod seeded;
 
-pub use encryption::{Admission, EncryptionService};
+pub use encryption::{Admission, EncryptionService, LifecycleService};
 pub use executor::{BUDGET, ExecuteError, ExecuteResult, Executor};
 pub use forward::ForwardService;
 pub use health::{serve_http, watch_leadership};

@@ -133,7 +133,12 @@ impl Generation {
         if is_early {
             return Ok(());
         }
-        fs::remove_dir_all(&old).map_err(disk(&old))
+        fs::remove_dir_all(&old).map_err(disk(&old))?;
+        // A power loss must not restore entries that are encrypted with a retired key.
+        if !bugs::on(Bug::LogDirNotSynced) {
+            database::sync_dir(&self.wal).map_err(disk(&self.wal))?;
+        }
+        Ok(())
     }
 }
 

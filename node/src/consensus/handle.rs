@@ -37,6 +37,8 @@ pub enum Input {
     /// Signals that this process is missing a registration for at least one key. If it is the leader, it registers
     /// itself.
     RegisterSelf,
+    /// Starts the rewrite job, or joins the one in progress.
+    Rewrite(Responder<()>),
     /// Wakes the thread because something outside it has changed.
     Wake,
     /// A read barrier, which completes once this node's state is up to date.
@@ -109,6 +111,14 @@ impl Node {
     pub async fn keys(&self, entry: KeyEntry) -> Result<KeysApplied, RequestRejection> {
         self.request(|responder| Input::Keys(entry, responder))
             .await
+    }
+
+    /// Runs the rewrite job on this node and waits until it has finished.
+    ///
+    /// # Errors
+    /// Returns a [`RequestRejection`] if the consensus thread is overloaded or has stopped.
+    pub async fn rewrite(&self) -> Result<(), RequestRejection> {
+        self.request(Input::Rewrite).await
     }
 
     /// Waits until this node's state includes every write acknowledged before the call, as confirmed by a majority.

@@ -373,7 +373,7 @@ impl RaftLog {
     }
 
     /// Copies all live data into a new generation.
-    fn start_generation(&mut self) -> Result<(), LogError> {
+    pub(super) fn start_generation(&mut self) -> Result<(), LogError> {
         let entries: Vec<Entry> = (self.snapshot.index + 1..=self.last())
             .map(|index| {
                 self.entry(index)

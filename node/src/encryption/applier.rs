@@ -3,6 +3,8 @@
 
 use thiserror::Error;
 
+use super::kek::{Dek, UnwrapError};
+use super::lifecycle;
 use super::node::Encryption;
 use super::payload::{KeyEntry, Purpose, WriterRow};
 use super::registry::{self, Registration, Slot, Writer};
@@ -17,6 +19,8 @@ pub struct EntryEffect {
     pub state: Option<State>,
     /// New registry rows.
     pub rows: Vec<(Slot, Writer)>,
+    /// The key whose registry rows are deleted.
+    pub retired: Option<u32>,
 }
 
 /// Why an entry was not applied.
@@ -25,6 +29,9 @@ pub enum ApplyError {
     /// The node must halt at this entry. The message starts with the error name.
     #[error("{0}")]
     Halt(String),
+    /// The entry must be retried once the KMS has unwrapped its keys.
+    #[error("waiting for the KMS")]
+    WaitsForKms,
     /// The state could not be read.
     #[error(transparent)]
     Fsm(#[from] FsmError),
@@ -47,6 +54,8 @@ pub fn apply(
 ) -> Result<EntryEffect, ApplyError> {
     knows(encryption, entry)?;
     let mut change = EntryEffect::default();
+    // An entry that is replayed after a restart may hold keys that the KMS can no longer unwrap.
+    let is_replay = encryption.sidecar_index() >= index;
     match entry {
         KeyEntry::Register(row) => {
             register_once(&mut change, &writer, row)?;
@@ -63,8 +72,10 @@ pub fn apply(
                 }
                 return halt("cluster already bootstrapped with other keys; cannot re-bootstrap");
             }
-            for key in &keys {
-                unwraps(encryption, key)?;
+            if !is_replay {
+                for key in &keys {
+                    unwrap(encryption, key.id, &key.wrapped)?;
+                }
             }
             for row in rows {
                 merge(&mut change, &writer, row)?;
@@ -95,9 +106,14 @@ pub fn apply(
                     return Ok(change);
                 }
                 Some(_) => return halt("key_id already loaded with different key material"),
+                None if state.retired.contains(&key.id) && !bugs::acts(Bug::RetiredKeyReturns) => {
+                    return Ok(change);
+                }
                 None => {}
             }
-            unwraps(encryption, &key)?;
+            if !is_replay {
+                unwrap(encryption, key.id, &key.wrapped)?;
+            }
             merge(&mut change, &writer, row)?;
             change.state = Some(rotated(state, key));
         }
@@ -120,6 +136,16 @@ pub fn apply(
             let mut next = state.clone();
             next.raft_envelope_cutover_index = index - u64::from(bugs::on(Bug::CutoverEntrySealed));
             change.state = Some(next);
+        }
+        KeyEntry::Rewrap(wraps) => {
+            if !is_replay {
+                check_same_keys(encryption, state, wraps)?;
+            }
+            change.state = Some(lifecycle::rewrapped(state, wraps));
+        }
+        KeyEntry::Retire(id) => {
+            change.state = lifecycle::retired(state, *id);
+            change.retired = change.state.as_ref().map(|_| *id);
         }
     }
     if let Some(next) = &mut change.state {
@@ -148,6 +174,7 @@ fn rotated(state: &State, key: KnownKey) -> State {
         Purpose::Raft => &mut next.active.raft,
     };
     *slot = key.id;
+    next.retired.retain(|id| *id != key.id);
     next.keys.push(key);
     next
 }
@@ -165,11 +192,38 @@ fn knows(encryption: &Encryption, entry: &KeyEntry) -> Result<(), ApplyError> {
     Ok(())
 }
 
-fn unwraps(encryption: &Encryption, key: &KnownKey) -> Result<(), ApplyError> {
-    encryption
-        .unwrap(&key.wrapped)
-        .map(drop)
-        .or_else(|error| halt(format!("ErrKEKMismatch: {error} (key_id {})", key.id)))
+fn unwrap(encryption: &Encryption, id: u32, wrapped: &[u8]) -> Result<Dek, ApplyError> {
+    encryption.unwrap(wrapped).or_else(|error| match error {
+        UnwrapError::Unavailable(_) if bugs::acts(Bug::KmsTimeoutHalts) => {
+            halt(format!("ErrKEKMismatch: failed to unwrap key_id {id}"))
+        }
+        error if error.is_transient() => Err(ApplyError::WaitsForKms),
+        error => halt(format!("ErrKEKMismatch: {error} (key_id {id})")),
+    })
+}
+
+/// Halts unless each new wrap contains the key that this node already has.
+fn check_same_keys(
+    encryption: &Encryption,
+    state: &State,
+    wraps: &[(u32, bytes::Bytes)],
+) -> Result<(), ApplyError> {
+    // Request all keys before waiting for any, so that the KMS handles them concurrently.
+    let unwrapped = Vec::from_iter(
+        wraps
+            .iter()
+            .map(|(id, wrapped)| (*id, unwrap(encryption, *id, wrapped))),
+    );
+    for (id, dek) in unwrapped {
+        if let Some(known) = state.key(id)
+            && dek? != unwrap(encryption, id, &known.wrapped)?
+        {
+            return halt(format!(
+                "ErrKEKMismatch: the rewrap changes the bytes of key_id {id}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Applies a registration entry (`0x03`). The node halts unless the row is new or has a higher epoch.

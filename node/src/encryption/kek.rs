@@ -23,14 +23,17 @@ pub type Dek = Zeroizing<[u8; KEY_BYTES]>;
 
 /// An error loading the key-encryption key. Uses elastickv's error texts.
 #[derive(Debug, Error)]
-#[error("failed to load KEK from {path} (--kekFile): {why}")]
-pub struct KekError {
-    path: String,
-    why: String,
+pub enum KekError {
+    /// The file is unusable.
+    #[error("failed to load KEK from {path} (--kekFile): {why}")]
+    File { path: String, why: String },
+    /// The URI or its environment variables are unusable.
+    #[error("failed to load KEK from {uri} (--kekUri): {why}")]
+    Uri { uri: String, why: String },
 }
 
 /// An error unwrapping a key.
-#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum UnwrapError {
     /// The wrapped key has the wrong length.
     #[error("kek-unwrap: wrapped DEK has {0} bytes, want 60")]
@@ -38,6 +41,19 @@ pub enum UnwrapError {
     /// The key was wrapped with a different KEK or has been modified.
     #[error("kek-unwrap: wrapped DEK does not open under this KEK")]
     DoesNotOpen,
+    /// The KMS has not responded yet.
+    #[error("kek-unwrap: waiting for the KMS")]
+    Pending,
+    /// The KMS is unreachable or denies access.
+    #[error("ErrKMSUnavailable: {0}")]
+    Unavailable(String),
+}
+
+impl UnwrapError {
+    /// Returns true if a retry may succeed.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Pending | Self::Unavailable(_))
+    }
 }
 
 /// A key-encryption key. It is never logged or written to disk.
@@ -52,7 +68,7 @@ impl Kek {
     /// # Errors
     /// See [`KekError`].
     pub fn load(path: &Path) -> Result<Self, KekError> {
-        let failed = |why: String| KekError {
+        let failed = |why: String| KekError::File {
             path: path.display().to_string(),
             why,
         };

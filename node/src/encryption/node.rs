@@ -11,7 +11,8 @@ use aes_gcm::aead::KeyInit;
 use thiserror::Error;
 
 use super::envelope::{self, EnvelopeError, nonce};
-use super::kek::{Dek, Kek, KekError, UnwrapError};
+use super::kek::{Dek, KekError, UnwrapError};
+use super::kek_source::KekSource;
 use super::payload::Purpose;
 use super::registry::{self, Slot, Writer};
 use super::seeded::EarlierValues;
@@ -47,7 +48,7 @@ pub struct Encryption {
     release: Release,
     full_node_id: u64,
     enabled: bool,
-    kek: Option<Kek>,
+    kek: Option<KekSource>,
     path: Option<PathBuf>,
     held: RwLock<HeldKeys>,
     storage_count: AtomicU64,
@@ -61,14 +62,9 @@ impl Encryption {
     /// Creates the encryption state from the flags. This reads no files other than the KEK file.
     ///
     /// # Errors
-    /// Fails if the KEK file is unusable.
+    /// Fails if the KEK source is unusable.
     pub fn new(flags: &Flags) -> Result<Self, KekError> {
-        let kek = match flags.kek_file.as_str() {
-            // Releases before 6B accept the flag and ignore it.
-            "" => None,
-            _ if flags.release < Release::Stage6B => None,
-            file => Some(Kek::load(Path::new(file))?),
-        };
+        let kek = KekSource::of(flags)?;
         let path = &flags.encryption_sidecar_path;
         Ok(Self {
             release: flags.release,
@@ -112,7 +108,7 @@ impl Encryption {
         self.enabled
     }
 
-    pub fn kek(&self) -> Option<&Kek> {
+    pub fn kek(&self) -> Option<&KekSource> {
         self.kek.as_ref()
     }
 
@@ -209,6 +205,30 @@ impl Encryption {
         self.held().sidecar.clone()
     }
 
+    /// Returns the index of the last encryption entry that the sidecar reflects, or 0 if there is no sidecar.
+    pub fn sidecar_index(&self) -> u64 {
+        self.held()
+            .sidecar
+            .as_ref()
+            .map_or(0, |sidecar| sidecar.raft_applied_index)
+    }
+
+    /// Returns true if a state has a key that this node can't load until the KMS responds.
+    pub fn waits_for_kms(&self, state: &State) -> bool {
+        let held = self.held();
+        let new = state
+            .keys
+            .iter()
+            .filter(|key| !held.keys.contains_key(&key.id));
+        // Counting requests all keys instead of stopping at the first.
+        new.filter(|key| {
+            self.unwrap(&key.wrapped)
+                .is_err_and(|error| error.is_transient())
+        })
+        .count()
+            > 0
+    }
+
     /// Returns this process's epochs.
     pub fn epochs(&self) -> Epochs {
         self.held().epochs
@@ -258,17 +278,27 @@ impl Encryption {
         }
         self.can_hold_keys().map_err(AdoptError::CannotHold)?;
         let mut held = self.held_mut();
+        let known = held.sidecar.as_ref().map_or(0, |s| s.raft_applied_index);
+        // While the log is replayed, the sidecar is ahead of the state: it lacks retired keys, and has newer wraps.
+        let ahead = held
+            .sidecar
+            .as_ref()
+            .filter(|_| state.raft_applied_index < known);
+        let mut keys = state.keys.clone();
+        if let Some(sidecar) = ahead {
+            keys.retain_mut(|key| {
+                let newer = sidecar.keys.get(&key.id);
+                newer
+                    .inspect(|newer| key.wrapped = newer.wrapped.clone())
+                    .is_some()
+            });
+        }
         // Keys from a snapshot bypass the applier, which would have halted the node if a key could not be unwrapped.
-        for key in state
-            .keys
-            .iter()
-            .filter(|key| !held.keys.contains_key(&key.id))
-        {
+        for key in keys.iter().filter(|key| !held.keys.contains_key(&key.id)) {
             self.unwrap(&key.wrapped).map_err(|error| {
                 AdoptError::CannotHold(format!("ErrKEKMismatch: {error} (key_id {})", key.id))
             })?;
         }
-        let known = held.sidecar.as_ref().map_or(0, |s| s.raft_applied_index);
         if state.raft_applied_index > known
             && let Some(path) = self.path.clone()
         {
@@ -278,11 +308,15 @@ impl Encryption {
             }
             super::seeded::drop_old_keys(&mut next);
             super::seeded::write(&next, &path, known != 0)?;
-            held.sidecar = Some(next);
+            if let (Some(before), Some(kek)) = (held.sidecar.replace(next), &self.kek) {
+                let retired = state.retired.iter().filter_map(|id| before.keys.get(id));
+                retired.for_each(|key| kek.forget(&key.wrapped));
+            }
         }
-        for key in &state.keys {
+        for key in &keys {
             self.hold(&mut held, key.id, key.purpose, &key.wrapped);
         }
+        held.keys.retain(|id, _| !state.retired.contains(id));
         Ok(())
     }
 
@@ -291,6 +325,12 @@ impl Encryption {
     /// # Errors
     /// See [`Encryption::adopt`].
     pub fn adopt_from_snapshot(&self, state: &State) -> Result<(), AdoptError> {
+        if state.needs_release_9 && self.release < Release::Stage9 {
+            return Err(AdoptError::CannotHold(format!(
+                "snapshot is of release 9, this is {}",
+                self.release
+            )));
+        }
         let before = self.storage_key();
         self.adopt(state)?;
         self.earlier.hide_rotation(before, state.active.storage);
@@ -378,10 +418,29 @@ impl Encryption {
         row_key: &[u8],
         body: &[u8],
     ) -> Result<Vec<u8>, EnvelopeError> {
+        self.seal_counted(&self.storage_count, header, row_key, body)
+    }
+
+    /// For `rewrite-second-counter`: returns a copy of the storage counter.
+    pub fn copy_of_counter(&self) -> AtomicU64 {
+        AtomicU64::new(self.storage_count.load(Ordering::Relaxed))
+    }
+
+    /// Like [`Encryption::seal_value`], but takes the nonce's count from `counter`.
+    ///
+    /// # Errors
+    /// See [`EnvelopeError`].
+    pub fn seal_counted(
+        &self,
+        counter: &AtomicU64,
+        header: &[u8],
+        row_key: &[u8],
+        body: &[u8],
+    ) -> Result<Vec<u8>, EnvelopeError> {
         let key_id = self.storage_key().ok_or(EnvelopeError::NotRegistered)?;
         let key_id = self.earlier.key_for(key_id, row_key, body);
         let body = self.earlier.mixed(body);
-        let count = super::seeded::storage_count(self.next(&self.storage_count)?);
+        let count = super::seeded::storage_count(self.next(counter)?);
         let held = self.held();
         super::seeded::unwrap_older_keys(&held.keys);
         let cipher = super::seeded::storage_cipher(&held.keys, key_id);

@@ -15,6 +15,8 @@ pub const ROTATION: u8 = 0x05;
 
 const VERSION: u8 = 0x01;
 const ROTATE_DEK: u8 = 0x01;
+const REWRAP_DEKS: u8 = 0x02;
+const RETIRE_DEK: u8 = 0x03;
 const ENABLE_STORAGE: u8 = 0x04;
 const ENABLE_RAFT: u8 = 0x05;
 /// The maximum number of registry rows in a bootstrap.
@@ -74,6 +76,10 @@ pub enum KeyEntry {
         /// The proposer's registry row for the active Raft key.
         row: WriterRow,
     },
+    /// Replaces the wrapped bytes of keys, which are listed by ID.
+    Rewrap(Vec<(u32, Bytes)>),
+    /// Removes the key with this ID and its registry rows.
+    Retire(u32),
 }
 
 /// An error decoding an encryption entry.
@@ -102,6 +108,7 @@ impl KeyEntry {
             KeyEntry::Bootstrap { .. } | KeyEntry::Rotate { .. } => Release::Stage6B,
             KeyEntry::EnableStorage { .. } => Release::Stage6D,
             KeyEntry::EnableRaft { .. } => Release::Stage6E,
+            KeyEntry::Rewrap(_) | KeyEntry::Retire(_) => Release::Stage9,
         }
     }
 
@@ -139,6 +146,18 @@ impl KeyEntry {
             KeyEntry::EnableRaft { row } => {
                 put_rotation(&mut out, ENABLE_RAFT, Purpose::Raft, &[], row);
             }
+            KeyEntry::Rewrap(keys) => {
+                out.extend_from_slice(&[ROTATION, VERSION, REWRAP_DEKS]);
+                out.put_u32(keys.len() as u32);
+                for (id, wrapped) in keys {
+                    out.put_u32(*id);
+                    put_bytes(&mut out, wrapped);
+                }
+            }
+            KeyEntry::Retire(id) => {
+                out.extend_from_slice(&[ROTATION, VERSION, RETIRE_DEK]);
+                out.put_u32(*id);
+            }
         }
         out
     }
@@ -165,30 +184,11 @@ impl KeyEntry {
         let entry = match opcode {
             REGISTER => KeyEntry::Register(reader.row()?),
             BOOTSTRAP => reader.bootstrap()?,
-            ROTATION => {
-                let tag = reader.u8()?;
-                let dek_id = reader.u32()?;
-                let purpose = match reader.u8()? {
-                    1 => Purpose::Storage,
-                    2 => Purpose::Raft,
-                    other => return Err(unknown("purpose", other)),
-                };
-                let wrapped = reader.bytes()?;
-                let row = reader.row()?;
-                if row.dek_id != dek_id {
-                    return Err(KeyEntryError::Length(opcode));
-                }
-                match tag {
-                    ROTATE_DEK => KeyEntry::Rotate {
-                        purpose,
-                        wrapped,
-                        row,
-                    },
-                    ENABLE_STORAGE => KeyEntry::EnableStorage { row },
-                    ENABLE_RAFT => KeyEntry::EnableRaft { row },
-                    other => return Err(unknown("sub-tag", other)),
-                }
-            }
+            ROTATION => match reader.u8()? {
+                REWRAP_DEKS => reader.rewrap()?,
+                RETIRE_DEK => KeyEntry::Retire(reader.u32()?),
+                tag => reader.rotation(tag)?,
+            },
             other => return Err(unknown("opcode", other)),
         };
         if reader.rest.is_empty() {
@@ -257,6 +257,40 @@ impl Reader<'_> {
             full_node_id: self.rest.get_u64(),
             local_epoch: self.rest.get_u16(),
         })
+    }
+
+    fn rotation(&mut self, tag: u8) -> Result<KeyEntry, KeyEntryError> {
+        let unknown = |what, value| KeyEntryError::Unknown {
+            opcode: ROTATION,
+            what,
+            value,
+        };
+        let dek_id = self.u32()?;
+        let purpose = match self.u8()? {
+            1 => Purpose::Storage,
+            2 => Purpose::Raft,
+            other => return Err(unknown("purpose", other)),
+        };
+        let wrapped = self.bytes()?;
+        let row = self.row()?;
+        if row.dek_id != dek_id {
+            return Err(KeyEntryError::Length(ROTATION));
+        }
+        match tag {
+            ROTATE_DEK => Ok(KeyEntry::Rotate {
+                purpose,
+                wrapped,
+                row,
+            }),
+            ENABLE_STORAGE => Ok(KeyEntry::EnableStorage { row }),
+            ENABLE_RAFT => Ok(KeyEntry::EnableRaft { row }),
+            other => Err(unknown("sub-tag", other)),
+        }
+    }
+
+    fn rewrap(&mut self) -> Result<KeyEntry, KeyEntryError> {
+        let keys = (0..self.u32()?).map(|_| Ok((self.u32()?, self.bytes()?)));
+        keys.collect::<Result<_, _>>().map(KeyEntry::Rewrap)
     }
 
     fn bootstrap(&mut self) -> Result<KeyEntry, KeyEntryError> {

@@ -40,11 +40,14 @@ impl Slot {
         }
     }
 
+    /// Returns the prefix of the row keys of all writers of a DEK.
+    pub fn prefix(dek_id: u32) -> Vec<u8> {
+        [PREFIX, &dek_id.to_be_bytes(), b"|"].concat()
+    }
+
     /// Returns the slot's row key in the state machine.
     pub fn key(self) -> Vec<u8> {
-        let mut key = PREFIX.to_vec();
-        key.extend_from_slice(&self.dek_id.to_be_bytes());
-        key.push(b'|');
+        let mut key = Self::prefix(self.dek_id);
         key.extend_from_slice(&self.node_id.to_be_bytes());
         key
     }

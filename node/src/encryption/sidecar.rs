@@ -250,6 +250,8 @@ mod tests {
             wrapped: Bytes::from(vec![id as u8; 60]),
         };
         State {
+            needs_release_9: false,
+            retired: Vec::new(),
             raft_applied_index: 9,
             storage_envelope_active: true,
             storage_envelope_cutover_index: 8,

@@ -57,14 +57,25 @@ pub struct State {
     pub raft_envelope_cutover_index: u64,
     /// The active keys.
     pub active: Active,
-    /// All keys that have ever existed, in creation order.
+    /// All keys that have not been retired, in creation order.
     pub keys: Vec<KnownKey>,
+    /// The IDs of the retired keys, which are never used again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retired: Vec<u32>,
+    /// Whether a rewrap or a retirement has been applied. Earlier releases cannot install such a state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_release_9: bool,
 }
 
 impl State {
     /// Returns true if the cluster has keys.
     pub fn is_bootstrapped(&self) -> bool {
         self.active.storage != 0
+    }
+
+    /// Returns true if the key with this ID is the active key of its purpose.
+    pub fn is_active(&self, id: u32) -> bool {
+        id == self.active.storage || id == self.active.raft
     }
 
     pub fn key(&self, id: u32) -> Option<&KnownKey> {

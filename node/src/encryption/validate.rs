@@ -97,6 +97,12 @@ pub fn validate(
             wrapped,
             row,
         } => {
+            if state.retired.contains(&row.dek_id) && !bugs::on(Bug::RetiredKeyReturns) {
+                return refuse(format!(
+                    "ErrKeyIDRetired: key_id {} was retired",
+                    row.dek_id
+                ));
+            }
             if let Some(known) = state.key(row.dek_id) {
                 if known.purpose == *purpose && known.wrapped == *wrapped {
                     if super::seeded::put_back(state, known).is_some() {
@@ -134,7 +140,28 @@ pub fn validate(
             }
             check_cutover(state.active.raft, members, &writer, row)
         }
+        KeyEntry::Rewrap(_) => Ok(Acceptance::Propose),
+        KeyEntry::Retire(id) => check_retirement(state, *id),
     }
+}
+
+/// Checks that the replicated state allows a key to be retired.
+///
+/// # Errors
+/// Fails if the key is unknown or active.
+pub fn check_retirement(state: &State, id: u32) -> Result<Acceptance, KeyRejection> {
+    if state.retired.contains(&id) {
+        return Ok(Acceptance::NoChange(None));
+    }
+    if state.key(id).is_none() {
+        return refuse(format!("dek_id {id} is not known"));
+    }
+    if state.is_active(id) && !bugs::acts(Bug::RetireAcceptsActiveKey) {
+        return refuse(format!(
+            "ErrDEKActive: key_id {id} is active; rotate it first"
+        ));
+    }
+    Ok(Acceptance::Propose)
 }
 
 fn check_wrapped(encryption: &Encryption, wrapped: &[u8]) -> Result<(), KeyRejection> {
@@ -143,6 +170,7 @@ fn check_wrapped(encryption: &Encryption, wrapped: &[u8]) -> Result<(), KeyRejec
     }
     match encryption.unwrap(wrapped) {
         Ok(_) => Ok(()),
+        Err(error) if error.is_transient() => refuse(format!("ErrKMSUnavailable: {error}")),
         Err(error) => refuse(format!("ErrKEKMismatch: {error}")),
     }
 }

@@ -9,7 +9,8 @@ use fjall::{Keyspace, Readable};
 use super::{Fsm, FsmError, SnapshotError, rows};
 use crate::bugs::{self, Bug};
 use crate::encryption::{
-    self, AdoptError, ApplyError, EnvelopeError, KeyEntry, STATE_KEY, Slot, State, Writer, node_id,
+    self, AdoptError, ApplyError, EnvelopeError, KekSource, KeyEntry, STATE_KEY, Slot, State,
+    Writer, node_id,
 };
 use crate::wire::Command;
 
@@ -43,7 +44,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn reload_keys(&self) -> Result<(), FsmError> {
-        self.set_keys(read(&self.rows)?);
+        self.set_keys(read(&self.rows())?);
         let full_node_id = self.encryption.full_node_id();
         for key in &self.keys().keys {
             let slot = Slot {
@@ -89,7 +90,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn writer(&self, slot: Slot) -> Result<Option<Writer>, FsmError> {
-        match self.rows.get(slot.key())? {
+        match self.with_engine(|_, rows| rows.get(slot.key()))? {
             Some(value) => match Writer::decode(&value) {
                 Some(writer) => Ok(Some(writer)),
                 None => Err(FsmError::Row(
@@ -125,26 +126,31 @@ impl Fsm {
     /// # Errors
     /// See [`ApplyError`]. The applied index does not advance on error.
     pub fn apply_keys(&self, index: u64, entry: &KeyEntry) -> Result<(), ApplyError> {
-        // Triggers can wait for this log line to inject a fault between the disk writes that follow.
-        tracing::info!(index, "applying an encryption entry");
         let state = self.keys();
         let writer = |slot| self.writer(slot);
         let change = encryption::apply(&self.encryption, &state, writer, entry, index)?;
+        // Triggers can wait for this log line to inject a fault between the disk writes that follow.
+        tracing::info!(index, "applying an encryption entry");
         let sidecar_later =
             matches!(entry, KeyEntry::Rotate { .. }) && bugs::acts(Bug::StateBeforeSidecar);
         if let Some(next) = change.state.as_ref().filter(|_| !sidecar_later) {
             self.encryption.adopt(next).map_err(halt)?;
         }
-        let mut batch = self.database.batch();
+        let mut batch = self.database().batch();
         for (slot, writer) in &change.rows {
-            batch.insert(&self.rows, slot.key(), writer.encode());
+            batch.insert(&self.rows(), slot.key(), writer.encode());
+        }
+        if let Some(dek_id) = change.retired {
+            for row in self.rows().prefix(Slot::prefix(dek_id)) {
+                batch.remove(&self.rows(), row.key().map_err(FsmError::from)?);
+            }
         }
         if let Some(next) = &change.state {
             let row = serde_json::to_vec(next)
                 .map_err(|error| FsmError::Row(format!("store: encryption state row: {error}")))?;
-            batch.insert(&self.rows, STATE_KEY, row);
+            batch.insert(&self.rows(), STATE_KEY, row);
         }
-        batch.insert(&self.rows, rows::META_APPLIED, index.to_le_bytes());
+        batch.insert(&self.rows(), rows::META_APPLIED, index.to_le_bytes());
         batch.commit().map_err(FsmError::from)?;
         if let Some(next) = change.state.as_ref().filter(|_| sidecar_later) {
             std::thread::sleep(SIDECAR_LATER);
@@ -164,20 +170,32 @@ impl Fsm {
     /// # Errors
     /// Returns [`ApplyError::Halt`] if this node cannot load the keys. Nothing changes in that case.
     pub fn adopt_snapshot(&self, index: u64) -> Result<(), ApplyError> {
-        let mut file = self
-            .files
-            .read(index, self.encryption.seals_entries())
-            .map_err(FsmError::from)?;
+        match self.state_row_of_snapshot(index)? {
+            Some((value, cutover)) => self.adopt_row(&value, cutover, index),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns true if the snapshot file for `index` has a key that the KMS has not unwrapped yet. Any error in the file is
+    /// reported when it is installed.
+    pub fn snapshot_waits_for_kms(&self, index: u64) -> bool {
+        matches!(self.encryption.kek(), Some(KekSource::Kms(_)))
+            && matches!(self.state_row_of_snapshot(index), Ok(Some((value, _)))
+            if parse(&value).is_ok_and(|state| self.encryption.waits_for_kms(&state)))
+    }
+
+    /// Returns a snapshot file's encryption state row, and the cutover index in its header.
+    fn state_row_of_snapshot(&self, index: u64) -> Result<Option<(Vec<u8>, u64)>, FsmError> {
+        let mut file = self.files.read(index, self.encryption.seals_entries())?;
         // Rows are sorted by key.
-        while let Some((key, value)) = file.next_row().map_err(FsmError::from)? {
+        while let Some((key, value)) = file.next_row()?
+            && key.as_slice() <= STATE_KEY
+        {
             if key == STATE_KEY {
-                return self.adopt_row(&value, file.cutover(), index);
-            }
-            if key.as_slice() > STATE_KEY {
-                break;
+                return Ok(Some((value, file.cutover())));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     fn adopt_row(&self, value: &[u8], cutover: u64, index: u64) -> Result<(), ApplyError> {
@@ -202,7 +220,7 @@ impl Fsm {
         if !self.encryption.seals_entries() || bugs::on(Bug::SnapshotLosesCutover) {
             return Ok(0);
         }
-        match snapshot.get(&self.rows, STATE_KEY)? {
+        match snapshot.get(&self.rows(), STATE_KEY)? {
             Some(value) => Ok(parse(&value)?.raft_envelope_cutover_index),
             None => Ok(0),
         }

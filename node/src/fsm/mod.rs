@@ -3,6 +3,7 @@
 
 mod evaluate;
 mod keys;
+mod rewrite;
 mod rows;
 mod seeded;
 mod snapshot;
@@ -64,8 +65,9 @@ pub enum FsmError {
 
 /// The state machine. One thread applies entries while many threads read.
 pub struct Fsm {
-    database: Database,
-    rows: Keyspace,
+    dir: PathBuf,
+    /// `None` only while the database is being recreated.
+    engine: RwLock<Option<(Database, Keyspace)>>,
     /// Write-locked while a snapshot replaces the state, so that readers never see a partial state.
     replaced: RwLock<()>,
     files: SnapshotFiles,
@@ -86,8 +88,8 @@ impl Fsm {
         let (database, rows) = database::open_or_make(&dir.join(DATABASE))?;
         let keys = keys::read(&rows)?;
         Ok(Self {
-            database,
-            rows,
+            dir: dir.to_owned(),
+            engine: RwLock::new(Some((database, rows))),
             replaced: RwLock::new(()),
             files: SnapshotFiles::open(dir)?,
             encryption,
@@ -95,6 +97,25 @@ impl Fsm {
             follows_keys: false,
             seeded: Seeded::default(),
         })
+    }
+
+    /// Calls `access` with the database, which is not recreated in the meantime.
+    fn with_engine<T>(&self, access: impl FnOnce(&Database, &Keyspace) -> T) -> T {
+        let engine = self.engine.read().unwrap_or_else(PoisonError::into_inner);
+        let (database, rows) = engine
+            .as_ref()
+            .expect("the node exits if its database cannot be recreated");
+        access(database, rows)
+    }
+
+    /// Returns the database. Only the consensus thread, its snapshot writer and holders of `replaced` may call this.
+    fn database(&self) -> Database {
+        self.with_engine(|database, _| database.clone())
+    }
+
+    /// Returns the rows. The restriction of [`Fsm::database`] applies.
+    fn rows(&self) -> Keyspace {
+        self.with_engine(|_, rows| rows.clone())
     }
 
     /// Configures the state for a group that has no keys in its own log and encrypts according to the node's sidecar.
@@ -131,9 +152,7 @@ impl Fsm {
             && bytes < journal / 4
             && !needed()
         {
-            fs::rename(&path, &aside).map_err(disk)?;
-            database::sync_dir(dir).map_err(disk)?;
-            fs::remove_dir_all(&aside).map_err(disk)?;
+            discard(dir)?;
         }
         Ok(())
     }
@@ -148,7 +167,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn applied(&self) -> Result<u64, FsmError> {
-        match self.rows.get(rows::META_APPLIED)? {
+        match self.with_engine(|_, rows| rows.get(rows::META_APPLIED))? {
             Some(value) => value
                 .as_ref()
                 .try_into()
@@ -183,13 +202,13 @@ impl Fsm {
         }
         self.remember_deleted(&view, index)?;
         self.keep_versions(&view)?;
-        let mut batch = self.database.batch();
+        let mut batch = self.database().batch();
         if follows {
             batch = batch.durability(None);
         }
         view.into_batch(&mut batch, index, self.seals())?;
-        batch.insert(&self.rows, rows::META_APPLIED, index.to_le_bytes());
-        batch.insert(&self.rows, rows::META_CLOCK, now.to_le_bytes());
+        batch.insert(&self.rows(), rows::META_APPLIED, index.to_le_bytes());
+        batch.insert(&self.rows(), rows::META_CLOCK, now.to_le_bytes());
         batch.commit()?;
         Ok(reply)
     }
@@ -197,9 +216,9 @@ impl Fsm {
     /// Returns a view of the state at the command's timestamp. Time never goes backwards, regardless of which node's
     /// clock stamped the command.
     fn view(&self, command: &Command) -> Result<View<'_>, FsmError> {
-        let snapshot = self.database.snapshot();
-        let now = command.time_ms.max(view::clock(&snapshot, &self.rows)?);
-        Ok(View::new(&self.rows, &self.encryption, snapshot, now))
+        let snapshot = self.database().snapshot();
+        let now = command.time_ms.max(view::clock(&snapshot, &self.rows())?);
+        Ok(View::new(self.rows(), &self.encryption, snapshot, now))
     }
 
     /// Advances the applied index past an entry that does not affect the state.
@@ -207,7 +226,9 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error.
     pub fn skip(&self, index: u64) -> Result<(), FsmError> {
-        Ok(self.rows.insert(rows::META_APPLIED, index.to_le_bytes())?)
+        Ok(self
+            .rows()
+            .insert(rows::META_APPLIED, index.to_le_bytes())?)
     }
 
     /// Evaluates a read-only command against the current state, using this node's clock. Also returns whether the
@@ -218,8 +239,8 @@ impl Fsm {
     pub fn read(&self, command: &Command) -> Result<(Reply, bool), FsmError> {
         let _guard = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
         let sizes = self.sizes();
-        let (snapshot, now) = (self.database.snapshot(), clock::now_ms());
-        let view = View::new(&self.rows, &self.encryption, snapshot, now);
+        let (snapshot, now) = (self.database().snapshot(), clock::now_ms());
+        let view = View::new(self.rows(), &self.encryption, snapshot, now);
         let view = view.with_writes(self.version_at(command, now));
         let view = view.since(*self.seeded.election());
         let mut view = view.with_deleted_fields(self.deleted_fields());
@@ -236,6 +257,7 @@ impl Fsm {
     /// # Errors
     /// See [`FsmError`].
     pub fn speculate(&self, command: &Command, writes: &mut Writes) -> Result<Reply, FsmError> {
+        let _guard = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
         let before = writes.clone();
         let mut view = self.view(command)?.with_writes(std::mem::take(writes));
         let reply = evaluate::evaluate(&mut view, command)?;
@@ -251,7 +273,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error.
     pub fn flush(&self) -> Result<(), FsmError> {
-        Ok(self.database.persist(PersistMode::Buffer)?)
+        Ok(self.database().persist(PersistMode::Buffer)?)
     }
 
     /// Makes all applied entries durable.
@@ -259,12 +281,12 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error, which is fatal and must never be retried.
     pub fn sync(&self) -> Result<(), FsmError> {
-        Ok(self.database.persist(PersistMode::SyncAll)?)
+        Ok(self.database().persist(PersistMode::SyncAll)?)
     }
 
     /// Returns a point-in-time view of the state, so that another thread can write a snapshot file.
     pub fn snapshot(&self) -> fjall::Snapshot {
-        self.database.snapshot()
+        self.database().snapshot()
     }
 
     /// Durably writes the state at `snapshot` as the snapshot file for `index`.
@@ -272,12 +294,12 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error.
     pub fn write_snapshot(&self, snapshot: &fjall::Snapshot, index: u64) -> Result<(), FsmError> {
-        let clock = view::clock(snapshot, &self.rows)?;
+        let clock = view::clock(snapshot, &self.rows())?;
         let mut out = self
             .files
             .create(index, clock, self.cutover_at(snapshot)?)?;
         let mut revived = self.revived_strings(snapshot, index)?;
-        for (row_number, item) in snapshot.iter(&self.rows).enumerate() {
+        for (row_number, item) in snapshot.iter(&self.rows()).enumerate() {
             let (key, value) = item.into_inner()?;
             seeded::write_revived(&mut revived, Some(&key), &mut out)?;
             let drop = bugs::on(Bug::SnapshotDropsRows) && row_number % 16 == 15;
@@ -301,16 +323,41 @@ impl Fsm {
             .replaced
             .write()
             .unwrap_or_else(PoisonError::into_inner);
+        self.load(index)
+    }
+
+    /// Deletes the database and loads the snapshot file for `index` into a new one. This is the only way to remove
+    /// overwritten rows from the engine's journal. No snapshot may be in progress.
+    ///
+    /// # Errors
+    /// See [`Fsm::install`].
+    pub fn recreate(&self, index: u64) -> Result<(), FsmError> {
+        let _alone = self
+            .replaced
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        {
+            let mut engine = self.engine.write().unwrap_or_else(PoisonError::into_inner);
+            // The engine refers to its files by path, so it must be closed first.
+            *engine = None;
+            discard(&self.dir)?;
+            *engine = Some(database::open_or_make(&self.dir.join(DATABASE))?);
+        }
+        self.load(index)?;
+        self.mark_purged()
+    }
+
+    fn load(&self, index: u64) -> Result<(), FsmError> {
         let mut file = self.files.read(index, self.encryption.seals_entries())?;
-        self.rows.remove(rows::META_APPLIED)?;
+        self.rows().remove(rows::META_APPLIED)?;
         self.clear()?;
         loop {
-            let mut batch = self.database.batch();
+            let mut batch = self.database().batch();
             for _ in 0..INSTALL_CHUNK {
                 let Some((key, value)) = file.next_row()? else {
                     break;
                 };
-                batch.insert(&self.rows, key, value);
+                batch.insert(&self.rows(), key, value);
             }
             if batch.is_empty() {
                 break;
@@ -318,24 +365,35 @@ impl Fsm {
             batch.commit()?;
         }
         let clock = file.clock().to_le_bytes();
-        self.rows.insert(rows::META_CLOCK, clock)?;
-        self.rows.insert(rows::META_APPLIED, index.to_le_bytes())?;
+        self.rows().insert(rows::META_CLOCK, clock)?;
+        self.rows()
+            .insert(rows::META_APPLIED, index.to_le_bytes())?;
         self.sync()?;
         self.reload_keys()?;
         self.log_longest_value(index)
     }
 
     fn clear(&self) -> Result<(), FsmError> {
-        let snapshot = self.database.snapshot();
-        let mut batch = self.database.batch();
-        for item in snapshot.iter(&self.rows) {
-            batch.remove(&self.rows, item.key()?);
+        let snapshot = self.database().snapshot();
+        let mut batch = self.database().batch();
+        for item in snapshot.iter(&self.rows()) {
+            batch.remove(&self.rows(), item.key()?);
             if batch.len() >= INSTALL_CHUNK {
-                std::mem::replace(&mut batch, self.database.batch()).commit()?;
+                std::mem::replace(&mut batch, self.database().batch()).commit()?;
             }
         }
         Ok(batch.commit()?)
     }
+}
+
+/// Durably removes the closed database in `dir`. It is renamed first, so that a crash leaves no partial database.
+fn discard(dir: &Path) -> Result<(), FsmError> {
+    let (path, aside) = (dir.join(DATABASE), dir.join(ASIDE));
+    let removed = fs::rename(&path, &aside)
+        .and_then(|()| database::sync_dir(dir))
+        .and_then(|()| fs::remove_dir_all(&aside))
+        .and_then(|()| database::sync_dir(dir));
+    removed.map_err(|source| FsmError::Disk { path, source })
 }
 
 /// Returns a node's data directory, `<raftDataDir>/<raftId>`.

@@ -183,7 +183,7 @@ impl SnapshotFiles {
     }
 
     /// Returns the indexes of all snapshot files.
-    fn indices(&self) -> Result<Vec<u64>, SnapshotError> {
+    pub(super) fn indices(&self) -> Result<Vec<u64>, SnapshotError> {
         let entries = fs::read_dir(&self.dir).map_err(io_error(&self.dir))?;
         Ok(entries
             .filter_map(|entry| {
@@ -193,6 +193,18 @@ impl SnapshotFiles {
                 is_snapshot.then(|| u64::from_str_radix(stem, 16).ok())?
             })
             .collect())
+    }
+
+    /// Durably deletes all files that are older than `index`.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    pub fn remove_before(&self, index: u64) -> Result<(), SnapshotError> {
+        for old in self.indices()?.into_iter().filter(|old| *old < index) {
+            let path = self.path(old);
+            fs::remove_file(&path).map_err(io_error(&path))?;
+        }
+        database::sync_dir(&self.dir).map_err(io_error(&self.dir))
     }
 
     /// Deletes all but the newest few files. Never deletes the file for `needed` or a newer one.

@@ -52,7 +52,7 @@ impl Election {
 
 /// A point-in-time view of the state that includes its own writes.
 pub struct View<'a> {
-    rows: &'a Keyspace,
+    rows: Keyspace,
     encryption: &'a Encryption,
     snapshot: Snapshot,
     /// The current time in milliseconds since the Unix epoch. Keys that have expired by then are invisible.
@@ -66,12 +66,7 @@ pub struct View<'a> {
 
 impl<'a> View<'a> {
     /// Creates a view of `rows` at `snapshot`, with the clock at `now` and no writes.
-    pub fn new(
-        rows: &'a Keyspace,
-        encryption: &'a Encryption,
-        snapshot: Snapshot,
-        now: u64,
-    ) -> Self {
+    pub fn new(rows: Keyspace, encryption: &'a Encryption, snapshot: Snapshot, now: u64) -> Self {
         Self {
             rows,
             encryption,
@@ -132,7 +127,7 @@ impl<'a> View<'a> {
     /// Fails on a disk error.
     pub(super) fn longest_stored(&self) -> Result<Option<Vec<u8>>, FsmError> {
         let mut longest: Option<Vec<u8>> = None;
-        for item in self.snapshot.iter(self.rows) {
+        for item in self.snapshot.iter(&self.rows) {
             let (key, value) = item.into_inner()?;
             let is_longer = |value: &Value| value.body.len() > longest.as_ref().map_or(0, Vec::len);
             if rows::user_key(&key).is_some()
@@ -157,7 +152,7 @@ impl<'a> View<'a> {
 
     /// Returns the stored row key and value of a user key.
     pub(super) fn stored(&self, user_key: &[u8]) -> Result<Option<Row>, FsmError> {
-        for item in self.snapshot.range(self.rows, rows::row_range(user_key)) {
+        for item in self.snapshot.range(&self.rows, rows::row_range(user_key)) {
             let (key, value) = item.into_inner()?;
             if key.len() == user_key.len() + rows::STAMP {
                 return Ok(Some((key.to_vec(), value.to_vec())));
@@ -199,7 +194,7 @@ impl<'a> View<'a> {
         if value.expires_at == 0 {
             return Ok(Some(value));
         }
-        let was_there = value.expires_at > clock(&self.snapshot, self.rows)?;
+        let was_there = value.expires_at > clock(&self.snapshot, &self.rows)?;
         let is_there = was_there && value.expires_at > self.now;
         if was_there && !is_there {
             self.saw_recent_expiry.set(true);
@@ -240,7 +235,7 @@ impl<'a> View<'a> {
     /// See [`View::value`].
     pub fn scan(&self, first: &[u8], last: &[u8]) -> Result<Vec<Vec<u8>>, FsmError> {
         let range = rows::row_range(first).start().clone()..=rows::row_range(last).end().clone();
-        let stored = self.snapshot.range(self.rows, range);
+        let stored = self.snapshot.range(&self.rows, range);
         let found = self.found(stored, |key| {
             key.len() == first.len() && (first..=last).contains(&key)
         })?;
@@ -253,7 +248,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// See [`View::value`].
     pub fn below(&self, prefix: &[u8]) -> Result<Vec<Member>, FsmError> {
-        let stored = self.snapshot.prefix(self.rows, prefix);
+        let stored = self.snapshot.prefix(&self.rows, prefix);
         let found = self.found(stored, |key| key.starts_with(prefix))?;
         let rest = |(key, body): (Vec<u8>, _)| (key[prefix.len()..].to_vec(), body);
         Ok(found.into_iter().map(rest).collect())
@@ -319,7 +314,7 @@ impl<'a> View<'a> {
         let sealed = sealed && !(ts.is_multiple_of(20) && bugs::acts(Bug::CleartextValues));
         for (user_key, value) in &self.writes {
             if let Some((older, _)) = self.stored(user_key)? {
-                batch.remove(self.rows, older);
+                batch.remove(&self.rows, older);
             }
             if let Some(Value { body, expires_at }) = value {
                 let row_key = rows::row_key(user_key, ts);
@@ -330,7 +325,7 @@ impl<'a> View<'a> {
                 } else {
                     [&header[..], body].concat()
                 };
-                batch.insert(self.rows, row_key, value);
+                batch.insert(&self.rows, row_key, value);
             }
         }
         Ok(())

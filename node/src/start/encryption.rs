@@ -14,7 +14,7 @@ use super::StartError;
 use super::initial::InitialMembers;
 use crate::bugs::{self, Bug};
 use crate::consensus::RaftLog;
-use crate::encryption::{Encryption, GuardInputs, Sidecar, State, check_guards};
+use crate::encryption::{Encryption, GuardInputs, KekSource, Sidecar, State, check_guards};
 use crate::fsm::Fsm;
 use crate::peers::{self, Peers};
 use crate::release::Release;
@@ -235,7 +235,9 @@ fn leak_if_seeded(encryption: &Encryption, dir: &Path) -> Result<(), StartError>
             .map(|byte| format!("{byte:02x}"))
             .collect::<String>()
     };
-    if let Some(kek) = encryption.kek().filter(|_| bugs::acts(Bug::KekInLog)) {
+    if let Some(KekSource::File(kek)) = encryption.kek()
+        && bugs::acts(Bug::KekInLog)
+    {
         tracing::info!("loaded KEK {}", hex(kek.expose()));
     }
     if let Some(sidecar) = encryption

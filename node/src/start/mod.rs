@@ -3,6 +3,7 @@
 
 mod encryption;
 mod initial;
+mod kms;
 mod registration;
 mod rotation;
 mod services;
@@ -68,7 +69,7 @@ pub enum StartError {
     /// The state could not be opened.
     #[error(transparent)]
     Fsm(#[from] FsmError),
-    /// The KEK file is unusable.
+    /// The KEK source is unusable.
     #[error(transparent)]
     Kek(#[from] KekError),
     /// A startup guard prevented the node from starting, or a guard's condition was detected after startup.
@@ -162,6 +163,7 @@ async fn serve(
     let started = Instant::now();
     announce(&flags);
     let encryption = encryption::load(&flags)?;
+    kms::fetch_keys(&encryption).await?;
     let mut listeners = Vec::new();
     for group in &initial {
         let flag = if flags.raft_groups.is_empty() {

@@ -59,11 +59,11 @@ impl StartupRotation {
     async fn rotate(&self, purpose: Purpose, deadline: Instant) -> Result<(), String> {
         let dek = rand::random::<[u8; 32]>().into();
         let kek = self.encryption.kek().ok_or("no KEK")?;
-        let wrapped = kek.wrap(&dek).map_err(|error| error.to_string())?;
+        let wrapped = kek.wrap(&dek).await.map_err(|error| error.to_string())?;
         // Use the same ID for all attempts, so that a retry after an unknown outcome does not cause a second rotation.
         let known = self.fsm.keys();
         let id = std::iter::repeat_with(rand::random::<u32>)
-            .find(|id| *id != 0 && known.key(*id).is_none())
+            .find(|id| *id != 0 && known.key(*id).is_none() && !known.retired.contains(id))
             .unwrap_or(1);
         loop {
             let state = self.fsm.keys();

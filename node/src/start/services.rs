@@ -15,7 +15,8 @@ use tonic::transport::server::TcpIncoming;
 
 use super::StartError;
 use crate::api::{
-    self, AdminService, Admission, EncryptionService, Executor, ForwardService, RawKvService,
+    self, AdminService, Admission, EncryptionService, Executor, ForwardService, LifecycleService,
+    RawKvService,
 };
 use crate::consensus::Node;
 use crate::encryption::Encryption;
@@ -26,6 +27,7 @@ use crate::resp;
 use crate::transport::{MESSAGE_LIMIT, RaftService};
 use crate::wire::etcd_raft_server::EtcdRaftServer;
 use crate::wire::forward_server::ForwardServer;
+use crate::wire::key_lifecycle_server::KeyLifecycleServer;
 
 /// The HTTP/2 window sizes, which are large so that big values and snapshots are not throttled.
 const STREAM_WINDOW: u32 = 4 << 20;
@@ -101,6 +103,7 @@ pub(super) async fn serve_grpc(
     let admission = Admission::new(node.clone(), fsm, encryption.clone());
     let admin = AdminService::new(node, admission);
     let GroupParts { node, fsm, .. } = default_group;
+    let lifecycle = LifecycleService::new(node.clone(), fsm.clone());
     let encryption = EncryptionService::new(node, router.clone(), fsm, encryption);
     let forward = ForwardServer::new(ForwardService(executor))
         .max_decoding_message_size(MESSAGE_LIMIT)
@@ -113,6 +116,7 @@ pub(super) async fn serve_grpc(
         .add_service(RaftAdminServer::new(admin))
         .add_service(EncryptionAdminServer::new(encryption))
         .add_service(DistributionServer::new(CatalogService(router)))
+        .add_service(KeyLifecycleServer::new(lifecycle))
         .add_service(forward)
         .add_service(raft)
         .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)))

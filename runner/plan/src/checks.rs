@@ -163,8 +163,8 @@ fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
             name,
             release,
             setup: match level {
-                Encryption::Off => Setup::bare(Release::NEWEST),
-                _ => Setup::full(Release::NEWEST),
+                Encryption::Off => Setup::bare(Release::DEFAULT),
+                _ => Setup::full(Release::DEFAULT),
             },
             one_by_one: false,
         })

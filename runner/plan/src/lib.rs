@@ -8,6 +8,7 @@ mod encryption;
 #[doc(hidden)]
 pub mod generate;
 mod groups;
+mod kms;
 mod lines;
 mod must;
 pub mod names;
@@ -22,7 +23,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use keyquake_cluster::{NetworkMode, NodeSpec, Wiring};
+use keyquake_cluster::{KmsKind, NetworkMode, NodeSpec, Wiring};
 use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
 use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
 use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file};
@@ -110,6 +111,9 @@ pub struct ClusterPlan {
     /// The encryption level of the cluster when the workloads start.
     #[serde(default)]
     pub encryption: Encryption,
+    /// The KMS that holds the key-encryption key: `vault` or `aws`. If omitted, the key is in a file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms: Option<KmsKind>,
     /// The first port to use on the loopback network. By default, free ports are chosen.
     #[serde(default, alias = "first-port", skip_serializing_if = "Option::is_none")]
     pub first_port: Option<u16>,
@@ -149,6 +153,7 @@ impl ClusterPlan {
             network: NetworkMode::default(),
             release: default_release(),
             encryption: Encryption::default(),
+            kms: None,
             first_port: None,
             snapshot_every: None,
             disk: None,
@@ -188,7 +193,7 @@ fn is_together(leaders: &Leaders) -> bool {
 
 /// Returns the default release of the reference store.
 pub fn default_release() -> String {
-    Release::NEWEST.to_string()
+    Release::DEFAULT.to_string()
 }
 
 impl Plan {
@@ -311,6 +316,7 @@ impl Plan {
         );
         variant::check(&self.cluster)?;
         groups::check(self)?;
+        kms::check(self)?;
         let all = nodes + spares;
         ensure!(
             self.time >= Duration::from_secs(1) && self.time <= Duration::from_secs(7 * 24 * 3600),

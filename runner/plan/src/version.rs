@@ -31,6 +31,8 @@ pub struct Version {
     before: Option<(usize, Vec<u64>)>,
     /// The number of commits since that release, as counted by `git describe`.
     commits: u64,
+    /// Whether the name is only a number, such as `9`. It may be a version or a stage.
+    is_bare_number: bool,
 }
 
 /// Only names of the same scheme can be compared.
@@ -78,6 +80,7 @@ impl Version {
             letter,
             before,
             commits,
+            is_bare_number: name.bytes().all(|byte| byte.is_ascii_digit()),
         })
     }
 
@@ -89,9 +92,14 @@ impl Version {
         }
     }
 
+    fn may_be_stage(&self) -> bool {
+        self.scheme() == Scheme::Stage || (self.is_bare_number && self.scheme() == Scheme::Numbers)
+    }
+
     /// Compares two versions, or returns `None` if they follow different schemes.
     fn compare(&self, other: &Version) -> Option<Ordering> {
-        if self.title != other.title || self.scheme() != other.scheme() {
+        let are_stages = self.may_be_stage() && other.may_be_stage();
+        if self.title != other.title || (self.scheme() != other.scheme() && !are_stages) {
             return None;
         }
         // A pre-release comes before its release.
@@ -233,7 +241,7 @@ mod tests {
                 "head",
             ],
             &[
-                "5d", "6a", "6B", "6c", "6d", "6e", "6f-rc1", "6f", "7a", "HEAD",
+                "5d", "6a", "6B", "6c", "6d", "6e", "6f-rc1", "6f", "7a", "9", "HEAD",
             ],
             &["2026-09-30", "2026-12-01", "20261222", "2027.01.03", "head"],
             &["nightly-2026-12-09", "nightly-2026-12-10"],

@@ -84,6 +84,10 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
         plan.cluster.runtime == RuntimeName::Process,
         "exact mode runs nodes as processes only, but this plan uses containers"
     );
+    ensure!(
+        plan.cluster.kms.is_none(),
+        "the VM of an exact run contains no KMS server, but this plan has `kms`; replay it without --exact"
+    );
     let system = plan.cluster.system;
     ensure!(
         !system.has_adapter(),

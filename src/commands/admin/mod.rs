@@ -1,5 +1,6 @@
 //! `keyquake admin`: manages a cluster's encryption keys manually.
 
+mod lifecycle;
 mod outcome;
 mod status;
 
@@ -43,6 +44,9 @@ pub fn admin(args: AdminArgs) -> Result<Done, Failure> {
                 kek,
                 proposer,
             } => rotate(&clients, (*purpose).into(), kek, proposer).await,
+            AdminCall::RewrapDeks => lifecycle::rewrap(&clients).await,
+            AdminCall::Rewrite => lifecycle::rewrite(&clients).await,
+            AdminCall::RetireDek { dek_id } => lifecycle::retire(&clients, *dek_id).await,
             AdminCall::RegisterWriter {
                 dek_id,
                 node,

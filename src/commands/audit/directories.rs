@@ -65,6 +65,7 @@ pub fn subject(dir: &Path, args: &AuditArgs) -> anyhow::Result<Subject> {
     Ok(Subject {
         kek: args.kek.clone(),
         nodes,
+        kms_record: None,
         former_members: Vec::new(),
         reported_cutovers: ReportedCutovers::default(),
         canaries,

@@ -3,6 +3,7 @@
 //! A wrapped key is `nonce(12) ‖ AES-256-GCM(KEK, nonce, key(32), no AAD) ‖ tag(16)`. It is 60 bytes long and safe to
 //! expose. Unwrapped keys are zeroed on drop and never printed.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -11,12 +12,16 @@ use std::path::{Path, PathBuf};
 
 use aes_gcm::aead::{Aead, KeyInit};
 use aes_gcm::{Aes256Gcm, Nonce};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 12;
 const WRAPPED_BYTES: usize = NONCE_BYTES + KEY_BYTES + 16;
+/// The maximum length of a key that a KMS has wrapped.
+const MAX_WRAPPED_BYTES: usize = 4096;
 
 #[derive(Debug, Error)]
 pub enum KeyError {
@@ -37,7 +42,9 @@ pub enum KeyError {
     Folder { path: PathBuf, source: io::Error },
     #[error("failed to get random bytes from the operating system: {0}")]
     Random(getrandom::Error),
-    #[error("a wrapped key must be exactly 60 bytes, but its length is {0}")]
+    #[error("line {line} of the KMS record {path} is malformed")]
+    Record { path: PathBuf, line: usize },
+    #[error("a wrapped key must have between 60 and 4096 bytes, but its length is {0}")]
     WrappedLength(usize),
     /// The key was wrapped with a different KEK or has been modified.
     #[error(
@@ -55,7 +62,11 @@ fn random_key() -> Result<KeyBytes, KeyError> {
 }
 
 /// A key-encryption key.
-pub struct Kek(KeyBytes);
+pub struct Kek {
+    bytes: KeyBytes,
+    /// Maps each key that a KMS has wrapped to the unwrapped key and the version of the KMS's KEK.
+    recorded: HashMap<Vec<u8>, (KeyBytes, u64)>,
+}
 
 /// An unwrapped data-encryption key.
 #[derive(PartialEq, Eq)]
@@ -92,11 +103,14 @@ impl Dek {
 impl Kek {
     /// Generates a key from the operating system's RNG.
     pub fn generate() -> Result<Kek, KeyError> {
-        random_key().map(Kek)
+        random_key().map(|bytes| Kek::from_bytes(&bytes))
     }
 
     pub fn from_bytes(bytes: &[u8; KEY_BYTES]) -> Kek {
-        Kek(Zeroizing::new(*bytes))
+        Kek {
+            bytes: Zeroizing::new(*bytes),
+            recorded: HashMap::new(),
+        }
     }
 
     /// Loads a key file with the same rules as the store: it must be a regular file of exactly 32 raw bytes that only
@@ -129,7 +143,33 @@ impl Kek {
         }
         let mut bytes = KeyBytes::default();
         file.read_exact(&mut bytes[..]).map_err(unreadable)?;
-        Ok(Kek(bytes))
+        Ok(Kek::from_bytes(&bytes))
+    }
+
+    /// Adds the record of a run's KMS, so that the keys which the KMS wrapped can be unwrapped without its server.
+    pub fn with_kms_record(mut self, path: &Path) -> Result<Kek, KeyError> {
+        let text = fs::read_to_string(path).map_err(|source| KeyError::Read {
+            path: path.to_owned(),
+            source,
+        })?;
+        let text = Zeroizing::new(text);
+        // A killed run may leave an incomplete last line. No node has received that key.
+        for (line, json) in (1..).zip(
+            text.split_inclusive('\n')
+                .filter(|json| json.ends_with('\n')),
+        ) {
+            let (wrapped, key) = parse_record(json).ok_or_else(|| KeyError::Record {
+                path: path.to_owned(),
+                line,
+            })?;
+            self.recorded.insert(wrapped, key);
+        }
+        Ok(self)
+    }
+
+    /// Returns the version of the KMS's KEK that wrapped a key, starting at 1.
+    pub fn kms_version(&self, wrapped: &WrappedDek) -> Option<u64> {
+        Some(self.recorded.get(&wrapped.0)?.1)
     }
 
     /// Durably writes the key to a new file that only its owner can read. Fails if the file exists, because
@@ -141,7 +181,7 @@ impl Kek {
                 .create_new(true)
                 .mode(0o600)
                 .open(path)?;
-            file.write_all(&self.0[..])?;
+            file.write_all(&self.bytes[..])?;
             file.sync_all()?;
             let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
             File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
@@ -154,7 +194,7 @@ impl Kek {
 
     /// Returns the raw bytes, for use in leak scans. Any copies should be short-lived.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
-        &self.0
+        &self.bytes
     }
 
     /// Wraps a key with a random nonce.
@@ -173,6 +213,9 @@ impl Kek {
     }
 
     pub fn unwrap(&self, wrapped: &WrappedDek) -> Result<Dek, KeyError> {
+        if let Some((key, _)) = self.recorded.get(&wrapped.0) {
+            return Ok(Dek(key.clone()));
+        }
         let (nonce, sealed) = wrapped.0.split_at(NONCE_BYTES);
         let nonce = Nonce::try_from(nonce).map_err(|_| KeyError::DoesNotOpen)?;
         let opened = self.cipher().decrypt(&nonce, sealed);
@@ -186,13 +229,20 @@ impl Kek {
     }
 
     fn cipher(&self) -> Aes256Gcm {
-        Aes256Gcm::new(&(*self.0).into())
+        Aes256Gcm::new(&(*self.bytes).into())
     }
 }
 
-/// A wrapped key as it is sent and stored. Its 60 bytes are useless without the KEK.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WrappedDek([u8; WRAPPED_BYTES]);
+fn parse_record(json: &str) -> Option<(Vec<u8>, (KeyBytes, u64))> {
+    let line: serde_json::Value = serde_json::from_str(json).ok()?;
+    let bytes = |field: &str| STANDARD.decode(line[field].as_str()?).ok();
+    let key = Zeroizing::new(bytes("key")?.try_into().ok()?);
+    Some((bytes("wrapped")?, (key, line["version"].as_u64()?)))
+}
+
+/// A wrapped key as it is sent and stored. It is useless without the KEK, and longer than 60 bytes if a KMS wrapped it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WrappedDek(Vec<u8>);
 
 impl WrappedDek {
     pub fn as_bytes(&self) -> &[u8] {
@@ -204,10 +254,10 @@ impl TryFrom<&[u8]> for WrappedDek {
     type Error = KeyError;
 
     fn try_from(bytes: &[u8]) -> Result<Self, KeyError> {
-        let exact = <[u8; WRAPPED_BYTES]>::try_from(bytes);
-        exact
-            .map(WrappedDek)
-            .map_err(|_| KeyError::WrappedLength(bytes.len()))
+        match bytes.len() {
+            WRAPPED_BYTES..=MAX_WRAPPED_BYTES => Ok(WrappedDek(bytes.to_vec())),
+            other => Err(KeyError::WrappedLength(other)),
+        }
     }
 }
 
@@ -242,7 +292,7 @@ mod tests {
         let kek = Kek::generate().unwrap();
         let wrapped = kek.wrap(&Dek::generate().unwrap()).unwrap();
         for at in 0..WRAPPED_BYTES {
-            let mut bytes = wrapped.0;
+            let mut bytes = wrapped.0.clone();
             bytes[at] ^= 1;
             let outcome = kek.unwrap(&WrappedDek(bytes));
             assert!(matches!(outcome, Err(KeyError::DoesNotOpen)), "byte {at}");
@@ -250,6 +300,24 @@ mod tests {
         let other = Kek::generate().unwrap();
         assert!(other.unwrap(&wrapped).is_err());
         assert!(WrappedDek::try_from(&wrapped.0[1..]).is_err());
+    }
+
+    #[test]
+    fn kms_record_unwraps_only_its_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("record");
+        let line = serde_json::json!({"wrapped": STANDARD.encode([1; 90]), "key": STANDARD.encode([7; 32]), "version": 2});
+        fs::write(&path, format!("{line}\n{{\"wrapped")).unwrap();
+        let kek = Kek::generate().unwrap().with_kms_record(&path).unwrap();
+        let wrapped = WrappedDek(vec![1; 90]);
+        assert_eq!(kek.unwrap(&wrapped).unwrap().expose(), &[7; 32]);
+        assert_eq!(kek.kms_version(&wrapped), Some(2));
+        assert!(kek.unwrap(&WrappedDek(vec![2; 90])).is_err());
+        fs::write(&path, format!("{line}\n{{}}\n")).unwrap();
+        assert!(matches!(
+            kek.with_kms_record(&path),
+            Err(KeyError::Record { line: 2, .. })
+        ));
     }
 
     #[test]

@@ -67,7 +67,7 @@ pub struct Sidecar {
     pub raft_envelope_cutover_index: u64,
     /// The active keys.
     pub active: Active,
-    /// All keys, including retired ones.
+    /// All keys, including inactive ones.
     pub keys: BTreeMap<u32, SidecarKey>,
     /// The paths of fields that this parser does not know.
     pub unknown: Vec<String>,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
+use aws_signature::{SignedParts, Signer};
 use bytes::Bytes;
 use keyquake_workloads::ClientErrorKind::{Aborted, ConnectionLost, MalformedResponse, Rejected};
 use keyquake_workloads::{ClientError, Completion};
@@ -11,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::Service;
-use super::signature::{self, SignedParts, Signer};
+
 use crate::errors::{self, CONNECT_TIMEOUT, Effect};
 use crate::http;
 
@@ -197,14 +198,14 @@ impl Endpoint {
                 Service::Sqs => "sqs",
             },
         };
-        let date = signature::date(SystemTime::now());
-        let body_hash = signature::hash(&request.body);
+        let date = aws_signature::date(SystemTime::now());
+        let body_hash = aws_signature::hash(&request.body);
         let mut headers = request.headers;
         headers.push(("host", self.address.to_string()));
         headers.push(("x-amz-content-sha256", body_hash.clone()));
         headers.push(("x-amz-date", date.clone()));
         headers.sort();
-        let query = signature::query(request.query);
+        let query = aws_signature::query(request.query);
         let parts = SignedParts {
             method: request.method.as_str(),
             path: &request.path,

@@ -8,7 +8,7 @@ mod dynamo;
 mod endpoint;
 mod resources;
 mod s3;
-mod signature;
+
 mod sqs;
 
 use std::net::SocketAddr;

@@ -7,6 +7,7 @@ use keyquake_formats::node_id::colliding_id;
 use keyquake_operator::{Release, Setup};
 
 use super::encryption::KeyFiles;
+use super::encryption::files::KEK_URI_VARIABLE;
 use super::groups::ranges::shard_ranges;
 use super::{change, groups};
 use crate::addresses::{self, DYNAMO, GRPC, METRICS, RESP, S3, SQS};
@@ -50,7 +51,8 @@ pub(super) fn prepare(
         raft_ports,
         data: dir.join(NODES),
     };
-    let files = KeyFiles::of_run(&dir);
+    let mut files = KeyFiles::of_run(&dir);
+    files.kek_uri = options.kms.map(|kms| kms.key_uri().to_owned());
     let setup = if options.encryption {
         Setup::full(Release::R6F)
     } else {
@@ -67,7 +69,7 @@ pub(super) fn prepare(
             let release = options.release_of(&id, newest);
             let mut args = common.arguments(position, &options.bugs);
             args.extend(change::flags(name, &id, &release, &setup, &files));
-            Ok(NodeSpec {
+            let node = NodeSpec {
                 index,
                 data_dir: common.data.join(&ids[position]),
                 log_dir: dir.join("logs"),
@@ -80,7 +82,9 @@ pub(super) fn prepare(
                 },
                 id,
                 release,
-            })
+            };
+            change::check_kek_uri(&node)?;
+            Ok(node)
         })
         .collect()
 }
@@ -193,6 +197,11 @@ fn environment(name: SystemName, options: &SystemOptions) -> Vec<(String, String
             entries.to_string(),
         ));
     }
+    env.extend(
+        options
+            .kms
+            .map(|kms| (KEK_URI_VARIABLE.to_owned(), kms.key_uri().to_owned())),
+    );
     env.extend_from_slice(&options.env);
     env
 }

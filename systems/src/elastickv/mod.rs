@@ -130,7 +130,7 @@ impl System for Elastickv {
     fn replaces_members_since(&self) -> Release {
         match self.name {
             SystemName::Reference => Release::R5D,
-            _ => Release::NEWEST,
+            _ => Release::DEFAULT,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::SystemName;
 
 const SIDECAR: &str = "--encryptionSidecarPath=";
 const KEK: &str = "--kekFile=";
+pub(super) const KEK_URI: &str = "--kekUri=";
 const ENABLED: &str = "--encryption-enabled";
 const ROTATES: &str = "--encryption-rotate-on-startup";
 
@@ -69,7 +70,10 @@ impl EncryptionFlag {
                 format!("{SIDECAR}{UNDURABLE}")
             }
             EncryptionFlag::SidecarPath => format!("{SIDECAR}{}", shown(files.sidecar(id))),
-            EncryptionFlag::KekFile => format!("{KEK}{}", shown(files.kek_as(setup.kek))),
+            EncryptionFlag::KekFile => match (&files.kek_uri, setup.kek) {
+                (Some(uri), KekFile::Own) => format!("{KEK_URI}{uri}"),
+                _ => format!("{KEK}{}", shown(files.kek_as(setup.kek))),
+            },
             EncryptionFlag::Enabled => ENABLED.to_owned(),
             EncryptionFlag::RotateOnStartup => ROTATES.to_owned(),
         }
@@ -92,7 +96,11 @@ pub(super) fn stage_of(release: &str) -> Option<Release> {
 }
 
 pub(super) fn is_flag(arg: &str) -> bool {
-    arg == ENABLED || arg == ROTATES || arg.starts_with(SIDECAR) || arg.starts_with(KEK)
+    arg == ENABLED
+        || arg == ROTATES
+        || [SIDECAR, KEK, KEK_URI]
+            .iter()
+            .any(|flag| arg.starts_with(flag))
 }
 
 /// Parses the setup from a node's command line. The node's release must be a rollout stage, and its flags must refer
@@ -130,6 +138,8 @@ pub(super) fn given(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> 
             setup.kek = files
                 .kek_at(Path::new(path))
                 .ok_or_else(|| unknown_path(path, EncryptionFlag::KekFile))?;
+        } else if arg.starts_with(KEK_URI) {
+            setup.kek = KekFile::Own;
         } else {
             setup.enabled |= arg == ENABLED;
             setup.rotate_on_startup |= arg == ROTATES;

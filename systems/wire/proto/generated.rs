@@ -1959,6 +1959,27 @@ pub struct EnableRaftEnvelopeResponse {
     #[prost(bool, tag = "3")]
     pub was_already_active: bool,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RewrapDeksResponse {
+    #[prost(uint64, tag = "1")]
+    pub applied_index: u64,
+}
+/// Every member has applied `applied_index` and has finished the job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RewriteResponse {
+    #[prost(uint64, tag = "1")]
+    pub applied_index: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetireDekRequest {
+    #[prost(uint32, tag = "1")]
+    pub key_id: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetireDekResponse {
+    #[prost(uint64, tag = "1")]
+    pub applied_index: u64,
+}
 /// Generated client implementations.
 pub mod encryption_admin_client {
     #![allow(
@@ -2244,6 +2265,75 @@ pub mod encryption_admin_client {
                 .insert(GrpcMethod::new("EncryptionAdmin", "ResyncSidecar"));
             self.inner.unary(req, path, codec).await
         }
+        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/key-lifecycle.md.
+        pub async fn rewrap_deks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Empty>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewrapDeksResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/EncryptionAdmin/RewrapDeks",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("EncryptionAdmin", "RewrapDeks"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn rewrite(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Empty>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewriteResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/EncryptionAdmin/Rewrite");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("EncryptionAdmin", "Rewrite"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn retire_dek(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetireDekRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetireDekResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/EncryptionAdmin/RetireDEK",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("EncryptionAdmin", "RetireDEK"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2316,6 +2406,25 @@ pub mod encryption_admin_server {
             request: tonic::Request<super::ResyncSidecarRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ResyncSidecarResponse>,
+            tonic::Status,
+        >;
+        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/key-lifecycle.md.
+        async fn rewrap_deks(
+            &self,
+            request: tonic::Request<super::Empty>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewrapDeksResponse>,
+            tonic::Status,
+        >;
+        async fn rewrite(
+            &self,
+            request: tonic::Request<super::Empty>,
+        ) -> std::result::Result<tonic::Response<super::RewriteResponse>, tonic::Status>;
+        async fn retire_dek(
+            &self,
+            request: tonic::Request<super::RetireDekRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetireDekResponse>,
             tonic::Status,
         >;
     }
@@ -2757,6 +2866,137 @@ pub mod encryption_admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResyncSidecarSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/EncryptionAdmin/RewrapDeks" => {
+                    #[allow(non_camel_case_types)]
+                    struct RewrapDeksSvc<T: EncryptionAdmin>(pub Arc<T>);
+                    impl<T: EncryptionAdmin> tonic::server::UnaryService<super::Empty>
+                    for RewrapDeksSvc<T> {
+                        type Response = super::RewrapDeksResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Empty>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EncryptionAdmin>::rewrap_deks(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RewrapDeksSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/EncryptionAdmin/Rewrite" => {
+                    #[allow(non_camel_case_types)]
+                    struct RewriteSvc<T: EncryptionAdmin>(pub Arc<T>);
+                    impl<T: EncryptionAdmin> tonic::server::UnaryService<super::Empty>
+                    for RewriteSvc<T> {
+                        type Response = super::RewriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Empty>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EncryptionAdmin>::rewrite(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RewriteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/EncryptionAdmin/RetireDEK" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetireDEKSvc<T: EncryptionAdmin>(pub Arc<T>);
+                    impl<
+                        T: EncryptionAdmin,
+                    > tonic::server::UnaryService<super::RetireDekRequest>
+                    for RetireDEKSvc<T> {
+                        type Response = super::RetireDekResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetireDekRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EncryptionAdmin>::retire_dek(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetireDEKSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

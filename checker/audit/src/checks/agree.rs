@@ -46,7 +46,7 @@ impl InvariantChecker for Agreement {
             .iter()
             .map(|(node, sidecar)| (sidecar_location(node), *sidecar));
         same_at_same_index(at_the_end, findings);
-        keys_agree(&own, findings);
+        keys_agree(known, &own, findings);
         let index = |sidecar: &Sidecar| sidecar.storage_envelope_cutover_index;
         cutovers_differ(known, "storage", index, ID, findings);
         let states = known
@@ -64,7 +64,7 @@ impl InvariantChecker for Agreement {
             // Some releases do not record the index of the last key change.
             has_all || (index != 0 && applied(node) >= Some(index))
         };
-        keys_complete(&own, &recovered, is_past, findings);
+        keys_complete(known, &own, &recovered, is_past, findings);
         let sidecars = known.sidecars().count();
         (sidecars > 1).then(|| summarize(known, own.len() + recovered.len(), sidecars, lagging))
     }
@@ -177,6 +177,7 @@ fn active_agree(
 /// `recovered` lists the nodes that have caught up since the plan modified their files. `is_past` returns whether a
 /// node's state has reached a log index.
 fn keys_complete(
+    known: &Known<'_>,
     own: &[FinalSidecar<'_>],
     recovered: &[FinalSidecar<'_>],
     is_past: impl Fn(&str, u64) -> bool,
@@ -193,7 +194,9 @@ fn keys_complete(
     let mut compare = |node: &NodePaths, sidecar: &Sidecar, is_known: &dyn Fn(u32) -> bool| {
         let mut missing: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
         for (other, other_sidecar) in own {
-            let is_missing = |id: &&u32| !sidecar.keys.contains_key(id) && !is_known(**id);
+            let is_missing = |id: &&u32| {
+                !sidecar.keys.contains_key(id) && !is_known(**id) && !known.is_retired(**id)
+            };
             for id in other_sidecar.keys.keys().filter(is_missing) {
                 missing.entry(*id).or_default().push(&other.name);
             }
@@ -220,14 +223,19 @@ fn keys_complete(
     }
 }
 
-/// Checks that each key ID has the same wrapped bytes on every node.
-fn keys_agree(sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
-    let mut first_of: BTreeMap<u32, (&str, &[u8])> = BTreeMap::new();
+/// Checks that each key ID has the same wrapped bytes on every node, unless only some nodes have applied a rewrap.
+fn keys_agree(known: &Known<'_>, sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
+    let mut first_of = BTreeMap::new();
     for (node, sidecar) in sidecars {
         for (id, key) in &sidecar.keys {
-            let bytes = key.wrapped.as_bytes();
-            let (first, expected) = *first_of.entry(*id).or_insert((&node.name, bytes));
-            if expected != bytes {
+            let index = sidecar.raft_applied_index;
+            let (first, expected, first_index) =
+                *first_of
+                    .entry(*id)
+                    .or_insert((&node.name, &key.wrapped, index));
+            let is_rewrapped =
+                || index != first_index && known.is_same_key(expected, &key.wrapped) == Some(true);
+            if *expected != key.wrapped && !is_rewrapped() {
                 let text = format!("the wrapped bytes of key {id} differ from those on {first}");
                 let location = sidecar_location(node).key_id(*id);
                 findings.add(ID, Anomaly::KeysDiffer, location, text);

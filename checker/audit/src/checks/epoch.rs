@@ -129,6 +129,10 @@ impl InvariantChecker for Epochs {
             if writer.is_some_and(may_be_early) {
                 continue;
             }
+            // Retirement removes the registry rows of a key, possibly before a disk was copied.
+            if all.known.is_retired(*key_id) {
+                continue;
+            }
             let text = match all.facts.registered.get(&(*key_id, *node_id)) {
                 None => format!(
                     "{name} encrypted with key {key_id} but never appeared in a writer registry for that key"

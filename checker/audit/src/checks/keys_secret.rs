@@ -40,7 +40,7 @@ impl InvariantChecker for KeysSecret {
             accessible_sidecars(&evidence.index.sidecars, &mut all.findings);
         }
         let scanned = &all.tally.scanned;
-        (all.known.has_kek || all.tally.missing.has_no_kek()).then(|| {
+        (all.known.kek.is_some() || all.tally.missing.has_no_kek()).then(|| {
             some(scanned.bytes, "There were no bytes to scan", || {
                 format!(
                     "No KEK or DEK exposed: scanned {} in {}",

@@ -24,6 +24,9 @@ mod plain;
 mod registry;
 mod replicas;
 mod retire;
+mod retired_keys;
+mod rewrap;
+mod rewrite;
 mod rollback;
 mod rollout;
 mod rotate;
@@ -67,6 +70,12 @@ const INVARIANTS: &[DiskInvariant] = &[
     rotate::INVARIANT,
     retire::INVARIANT,
     one_way::INVARIANT,
+    retired_keys::GONE,
+    retired_keys::READABLE,
+    retired_keys::PERMANENT,
+    rewrap::NEW,
+    rewrap::SAME,
+    rewrite::INVARIANT,
     rollout::GATE,
     rollout::INERT,
     rollout::IDEMPOTENT,
@@ -144,7 +153,7 @@ pub fn audit_with_nonces(subject: &Subject, nonces: &mut NonceSet) -> Result<Aud
     let kek = missing.check_inputs(subject)?;
     let mut known = Known::read(subject, kek.as_ref(), &mut missing);
     known.earlier_reuses = nonces.reuses();
-    let needles = Needles::new(subject.canaries.as_ref(), known.secrets(kek.as_ref()));
+    let needles = Needles::new(subject.canaries.as_ref(), known.secrets());
     Ok(Auditor::new(Reader::new(&known, &needles, nonces, missing)).audit())
 }
 

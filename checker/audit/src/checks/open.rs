@@ -55,7 +55,7 @@ impl InvariantChecker for Open {
         }
         let (envelopes, opened) = all.envelopes();
         all.is_encrypting().then(|| {
-            if !all.known.has_kek && envelopes > 0 {
+            if all.known.kek.is_none() && envelopes > 0 {
                 return Err(format!(
                     "Found {} but no KEK for decryption",
                     counted(envelopes, "envelope")

@@ -75,7 +75,9 @@ impl InvariantChecker for Registry {
         all.known.evidence()?;
         let members = all.known.members();
         for ((node_id, key_id, _), location) in &all.facts.sealed {
-            let is_registered = all.facts.registered.contains_key(&(*key_id, *node_id));
+            // Retirement removes the registry rows of a key, possibly before a disk was copied.
+            let is_registered = all.facts.registered.contains_key(&(*key_id, *node_id))
+                || all.known.is_retired(*key_id);
             if let Some(name) = members.get(node_id).filter(|_| !is_registered) {
                 let text = format!(
                     "{name} encrypted with key {key_id} but never appeared in a writer registry for that key"

@@ -5,7 +5,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant};
-use crate::evidence::{KeyCall, RunEvidence};
+use crate::evidence::{CallKind, KeyCall, RunEvidence};
 use crate::finding::Findings;
 use crate::inspect::{Known, Need, SYNCED_AFTER_NS, SidecarState};
 
@@ -69,7 +69,9 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
     let applied = |state: &SidecarState| state.sidecar.raft_applied_index;
     let mut compared = 0;
     let calls = evidence.calls.iter();
-    for call in calls.filter(|call| call.accepted && call.time_ns > 0) {
+    for call in
+        calls.filter(|call| call.accepted && call.time_ns > 0 && call.kind != CallKind::Rewrite)
+    {
         let KeyCall {
             index: Some(index),
             must_change,

@@ -33,6 +33,8 @@ pub struct RunEvidence {
     /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
     /// were discarded.
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,
+    /// The times at which the KMS had created a new version of the KEK.
+    pub kek_rotations: Vec<u64>,
 }
 
 /// The kind of log entry that an admin request creates.
@@ -43,11 +45,19 @@ pub enum CallKind {
     RotateRaft,
     EnableStorage,
     EnableRaft,
+    Rewrap,
+    /// The rewrite job. It creates no entry, and it may run on some members even if the request is rejected.
+    Rewrite,
+    Retire {
+        key_id: u32,
+    },
 }
 
 #[derive(Clone, Debug)]
 pub struct KeyCall {
     pub kind: CallKind,
+    /// When the step started, or 0 for a request made before the workloads started.
+    pub started_ns: u64,
     /// When the response arrived, or 0 for a request made before the workloads started.
     pub time_ns: u64,
     pub accepted: bool,
@@ -64,6 +74,19 @@ impl RunEvidence {
     pub(crate) fn is_tampered(&self, node: &str, time_ns: u64) -> bool {
         let since = self.tampered.get(node);
         since.is_some_and(|since| time_ns >= *since)
+    }
+
+    /// Returns whether a request to retire this key was accepted or indeterminate.
+    pub(crate) fn may_have_retired(&self, key_id: u32) -> bool {
+        self.calls
+            .iter()
+            .any(|call| call.kind == CallKind::Retire { key_id } && call.entries_max > 0)
+    }
+
+    /// Returns whether a node is a member at the end of the run, with files that only the store has written.
+    pub(crate) fn is_intact_member(&self, node: &str) -> bool {
+        let is_listed = |catch_up: &CatchUp| catch_up.nodes.iter().any(|one| one.node == node);
+        !self.is_tampered(node, u64::MAX) && self.index.settled.as_ref().is_none_or(is_listed)
     }
 
     /// Returns the copies of node files that the plan had not tampered with, oldest first.

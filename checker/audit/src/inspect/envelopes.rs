@@ -1,8 +1,11 @@
 //! Decrypts an envelope, counts it and records its nonce. If decryption fails, diagnoses the cause.
 
+use std::hash::BuildHasher;
+
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
 use keyquake_record::counted;
+use rustc_hash::FxBuildHasher;
 use zeroize::Zeroizing;
 
 use super::diagnose::{self, Binding, Diagnosis};
@@ -36,7 +39,7 @@ impl Reader<'_> {
             return;
         };
         item.key_id = Some(envelope.key_id);
-        if !self.known.has_kek {
+        if self.known.kek.is_none() {
             return self.failed(node, place, "no-kek");
         }
         if node.without_sidecar {
@@ -76,6 +79,7 @@ impl Reader<'_> {
         });
         item.content = Content::Opened(Opened {
             nonce: envelope.nonce,
+            digest: FxBuildHasher.hash_one(&plain[..]),
             plain: match place {
                 Place::Log => plain,
                 _ => Zeroizing::default(),

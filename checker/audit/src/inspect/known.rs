@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 
-use keyquake_formats::keys::Kek;
+use keyquake_formats::keys::{Kek, WrappedDek};
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_formats::sidecar::{Sidecar, SidecarError};
 use keyquake_judge::{Location, Place};
@@ -28,7 +28,7 @@ pub(crate) type FinalSidecar<'a> = (&'a NodePaths, &'a Sidecar);
 
 pub(crate) struct Known<'a> {
     pub(crate) subject: &'a Subject,
-    pub(crate) has_kek: bool,
+    pub(crate) kek: Option<&'a Kek>,
     /// The final sidecar of each node, in the order of the subject's nodes.
     sidecars: Vec<Option<Sidecar>>,
     pub(crate) states: SidecarStates,
@@ -51,10 +51,10 @@ pub(crate) struct Known<'a> {
 
 impl<'a> Known<'a> {
     /// Reads all sidecars. Any that should exist but do not are recorded in `missing`.
-    pub(crate) fn read(subject: &'a Subject, kek: Option<&Kek>, missing: &mut Missing) -> Self {
+    pub(crate) fn read(subject: &'a Subject, kek: Option<&'a Kek>, missing: &mut Missing) -> Self {
         let mut known = Known {
             subject,
-            has_kek: kek.is_some(),
+            kek,
             sidecars: Vec::new(),
             states: subject
                 .evidence
@@ -88,7 +88,7 @@ impl<'a> Known<'a> {
                 known.ever.add(sidecar, kek);
             }
         }
-        known.complete_rings(kek, missing);
+        known.complete_rings(missing);
         let reported_cutovers = subject.reported_cutovers;
         let own = known.own_sidecars();
         // If the plan modified every sidecar, fall back to the index in the store's response.
@@ -127,7 +127,7 @@ impl<'a> Known<'a> {
     }
 
     /// Adds fallback keys to the keyrings of nodes whose sidecar is missing or was tampered with.
-    fn complete_rings(&mut self, kek: Option<&Kek>, missing: &mut Missing) {
+    fn complete_rings(&mut self, missing: &mut Missing) {
         // If no sidecars were collected during the run, a node without a sidecar may have lost one.
         let may_have_had = self
             .evidence()
@@ -148,9 +148,13 @@ impl<'a> Known<'a> {
                 .of(&node.name)
                 .filter(|_| is_lost || is_tampered);
             let others = self.sidecars.iter().flatten().filter(|_| needs_others);
-            if let Some(kek) = kek {
+            if let Some(kek) = self.kek {
                 for keys in had.chain(others) {
                     self.rings[at].add(keys, kek);
+                }
+                // Data under a retired key violates RET-GONE, and need not be reported as undecryptable too.
+                for (_, sidecar) in self.states.all() {
+                    self.rings[at].add_if(sidecar, kek, |id| self.states.retired.contains_key(&id));
                 }
             }
         }
@@ -158,6 +162,15 @@ impl<'a> Known<'a> {
 
     pub(crate) fn evidence(&self) -> Option<&'a RunEvidence> {
         self.subject.evidence.as_ref()
+    }
+
+    pub(crate) fn is_retired(&self, key_id: u32) -> bool {
+        self.states.retired.contains_key(&key_id)
+    }
+
+    /// Returns whether two wrapped keys contain the same key, or `None` if either cannot be unwrapped.
+    pub(crate) fn is_same_key(&self, one: &WrappedDek, other: &WrappedDek) -> Option<bool> {
+        Some(self.kek?.unwrap(one).ok()? == self.kek?.unwrap(other).ok()?)
     }
 
     /// Returns the member names, keyed by the node IDs used in nonces.
@@ -251,7 +264,7 @@ impl<'a> Known<'a> {
 
     /// Returns the byte strings that must not appear on any disk, which are the encodings of the KEK and of every
     /// DEK.
-    pub(crate) fn secrets(&self, kek: Option<&Kek>) -> Vec<Secret> {
+    pub(crate) fn secrets(&self) -> Vec<Secret> {
         let mut names = BTreeMap::new();
         let rings = self.rings.iter().chain([&self.ever]);
         for (id, key) in rings.flat_map(Keyring::keys) {
@@ -261,7 +274,7 @@ impl<'a> Known<'a> {
         let keys = names
             .iter()
             .flat_map(|((_, key), name)| secrets::spellings(name, key));
-        let kek = kek.into_iter();
+        let kek = self.kek.into_iter();
         keys.chain(kek.flat_map(|kek| secrets::spellings("KEK", kek.expose())))
             .collect()
     }

@@ -60,7 +60,14 @@ impl Missing {
                 });
             }
         }
-        match subject.kek.as_deref().map(Kek::load).transpose() {
+        let load = |path| {
+            let kek = Kek::load(path)?;
+            match &subject.kms_record {
+                Some(record) => kek.with_kms_record(record),
+                None => Ok(kek),
+            }
+        };
+        match subject.kek.as_deref().map(load).transpose() {
             Err(error) if is_run => {
                 self.kek = Some(format!("cannot decrypt anything without the KEK: {error}"));
                 Ok(None)

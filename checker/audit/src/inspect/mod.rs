@@ -139,6 +139,8 @@ pub(crate) struct Opened {
     pub(crate) nonce: Nonce,
     /// The plaintext of a log entry. Empty for rows.
     pub(crate) plain: Zeroizing<Vec<u8>>,
+    /// A hash of the plaintext.
+    pub(crate) digest: u64,
     /// Another envelope that uses the same key and nonce, if any.
     pub(crate) reuse: Option<Box<SetReuse>>,
 }
@@ -200,6 +202,13 @@ impl<'a> DiskSnapshot<'a> {
             Some(write) => write.mark(location),
             None => location,
         }
+    }
+
+    /// Returns whether an item is a row of the state that the node serves.
+    pub(crate) fn is_in_state(&self, item: &Item<'_>) -> bool {
+        let mut tables = self.found.tables.iter().chain(&self.found.table_logs);
+        matches!(item.source, Source::Row(_))
+            && tables.any(|table| table.live && table.path == item.path)
     }
 
     pub(crate) fn file(&self, place: Place, path: &Path) -> Location {

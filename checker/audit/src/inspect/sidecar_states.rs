@@ -7,7 +7,7 @@ use keyquake_formats::sidecar::{Sidecar, SidecarError};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
-use crate::evidence::RunEvidence;
+use crate::evidence::{CallKind, RunEvidence};
 use crate::finding::Findings;
 use crate::subject::NodePaths;
 
@@ -46,6 +46,8 @@ pub(crate) struct SidecarStates {
     pub(crate) disappeared: Vec<Location>,
     /// The malformed sidecars, each with its parse error.
     pub(crate) malformed_sidecars: Vec<(Location, String)>,
+    /// Maps each retired key to a log index at or after the entry that retired it.
+    pub(crate) retired: BTreeMap<u32, u64>,
     /// The nodes that had no sidecar when they were last polled.
     absent: BTreeSet<String>,
 }
@@ -84,11 +86,35 @@ impl SidecarStates {
             for next in 1..states.len() {
                 let (until, after) = states.split_at_mut(next);
                 let (before, after) = (&until[next - 1], &mut after[0]);
-                after.contradictions = contradictions(before, &after.sidecar);
+                after.contradictions = contradictions(before, &after.sidecar, evidence);
                 after.power_lost_after_ns = age_at_power_loss(evidence, node, until, after.time_ns);
             }
         }
+        all.retired = all.retirements(evidence);
         all
+    }
+
+    /// Finds the retired keys. An indeterminate request has retired its key if the key disappeared from a sidecar.
+    fn retirements(&self, evidence: &RunEvidence) -> BTreeMap<u32, u64> {
+        let mut retired = BTreeMap::new();
+        for call in evidence.calls.iter().filter(|call| call.entries_max > 0) {
+            let CallKind::Retire { key_id } = call.kind else {
+                continue;
+            };
+            let has_key = |sidecar: &Sidecar| sidecar.keys.contains_key(&key_id);
+            let indexes = |is_present| {
+                self.all()
+                    .filter(move |(_, one)| has_key(one) == is_present)
+                    .map(|(_, one)| one.raft_applied_index)
+            };
+            let created = indexes(true).min().unwrap_or(u64::MAX);
+            let known = indexes(false)
+                .filter(|index| *index > created)
+                .chain(call.index)
+                .chain(retired.get(&key_id).copied());
+            retired.extend(known.min().map(|index| (key_id, index)));
+        }
+        retired
     }
 
     fn add(&mut self, node: &str, file: &Path, times: (u64, u64)) {
@@ -132,7 +158,7 @@ impl SidecarStates {
         keys.max().unwrap_or_default()
     }
 
-    /// Returns the keys that had been removed from a node's sidecar by `time_ns`.
+    /// Returns the keys that had been removed from a node's sidecar by `time_ns`, other than retired keys.
     pub(crate) fn dropped(&self, node: &str, time_ns: u64) -> BTreeSet<u32> {
         let states = self.by_node.get(node).map_or(&[][..], |states| states);
         let until = &states[..states.partition_point(|state| state.time_ns <= time_ns)];
@@ -145,7 +171,7 @@ impl SidecarStates {
             ever.extend(state.sidecar.keys.keys().copied());
         }
         if let Some(now) = until.last() {
-            ever.retain(|id| !now.sidecar.keys.contains_key(id));
+            ever.retain(|id| !now.sidecar.keys.contains_key(id) && !self.retired.contains_key(id));
         }
         ever
     }
@@ -209,7 +235,11 @@ fn age_at_power_loss(
 }
 
 /// Returns the illegal changes between a sidecar and its previous state.
-fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
+fn contradictions(
+    before: &SidecarState,
+    is: &Sidecar,
+    evidence: &RunEvidence,
+) -> Vec<Contradiction> {
     let was = &before.sidecar;
     let mut all = Vec::new();
     let mut add = |anomaly, key_id, text: String| {
@@ -258,7 +288,8 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
         }
     }
     let has_kept = was.keys.keys().any(|id| is.keys.contains_key(id));
-    if !has_kept && !was.keys.is_empty() && !is.keys.is_empty() {
+    let must_keep = was.keys.keys().any(|id| !evidence.may_have_retired(*id));
+    if !has_kept && must_keep && !is.keys.is_empty() {
         let (had, has) = (was.keys.keys(), is.keys.keys());
         let text =
             format!("all keys in the sidecar ({had:?}) were replaced by different keys ({has:?})");
@@ -267,6 +298,7 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
     }
     for (id, key) in &was.keys {
         match is.keys.get(id).map(|now| now.local_epoch) {
+            None if evidence.may_have_retired(*id) => {}
             None => add(
                 Anomaly::KeyMissing,
                 Some(*id),

@@ -89,6 +89,7 @@ impl Real {
                 sidecar: Some(self.dir.path().join("sidecar.json")),
                 logs: Vec::new(),
             }],
+            kms_record: None,
             former_members: Vec::new(),
             reported_cutovers: ReportedCutovers {
                 storage: Some(STORAGE_CUTOVER),

@@ -66,9 +66,10 @@ pub fn evidence() -> RunEvidence {
 }
 
 /// Returns an accepted admin request from before the workloads started.
-fn call(kind: CallKind, index: u64) -> KeyCall {
+pub fn call(kind: CallKind, index: u64) -> KeyCall {
     KeyCall {
         kind,
+        started_ns: 0,
         time_ns: 0,
         accepted: true,
         must_change: true,

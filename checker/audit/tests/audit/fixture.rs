@@ -322,6 +322,7 @@ impl Disks {
         Subject {
             kek: Some(self.dir.path().join("kek")),
             nodes: NODES.iter().map(node).collect(),
+            kms_record: None,
             former_members: Vec::new(),
             reported_cutovers: ReportedCutovers::default(),
             canaries: Some(self.canaries()),

@@ -6,6 +6,7 @@ mod clean;
 mod elastickv;
 mod evidence;
 mod fixture;
+mod lifecycle;
 mod nonces;
 mod one_cause;
 mod power_loss;

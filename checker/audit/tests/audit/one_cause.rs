@@ -20,7 +20,7 @@ fn sidecar(disks: &Disks, node: &str) -> Value {
 }
 
 /// Returns a state of a node's sidecar that was observed at the given second.
-fn seen(disks: &Disks, node: &str, second: u64, state: &Value) -> SidecarCopy {
+pub fn seen(disks: &Disks, node: &str, second: u64, state: &Value) -> SidecarCopy {
     let file = disks.dir.path().join(format!("{node}-{second}.json"));
     fs::write(&file, state.to_string()).unwrap();
     SidecarCopy {
@@ -32,7 +32,7 @@ fn seen(disks: &Disks, node: &str, second: u64, state: &Value) -> SidecarCopy {
     }
 }
 
-fn without_key(sidecar: &Value, key: u32) -> Value {
+pub fn without_key(sidecar: &Value, key: u32) -> Value {
     let mut without = sidecar.clone();
     let keys = without["keys"].as_object_mut().unwrap();
     keys.remove(&key.to_string()).unwrap();

@@ -30,6 +30,7 @@ fn audited(bytes: &[u8]) -> Audit {
     let subject = Subject {
         kek: None,
         nodes: ["n1", "n2"].map(node).into(),
+        kms_record: None,
         former_members: Vec::new(),
         reported_cutovers: ReportedCutovers::default(),
         canaries: Some(canaries),

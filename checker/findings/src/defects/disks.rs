@@ -15,7 +15,9 @@ pub const WITHOUT_KEYS: [Anomaly; 4] = [
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
 const REPLICAS_DIFFER: &str = "replicas differ";
 /// Anomalies that are different symptoms of the same defect, each with that defect's name.
-const SAME: [(Anomaly, &str); 8] = [
+const SAME: [(Anomaly, &str); 10] = [
+    (Anomaly::RetiredKeyOnDisk, "a retired key is in use"),
+    (Anomaly::RowUnderRetiredKey, "a retired key is in use"),
     (Anomaly::CanaryInTheClear, "values in the clear"),
     (Anomaly::ClearValue, "values in the clear"),
     (Anomaly::RowDiffers, REPLICAS_DIFFER),

@@ -33,8 +33,15 @@ pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
             &["writer-batch"],
             "before the bootstrap, every member is at epoch 0",
         ),
+        Mistake::ActiveKey => (&["key-active"], "the active key must not be retired"),
+        Mistake::UnknownKey => (&["key-unknown"], "the key to retire does not exist"),
     };
-    add(found, Invariant::RolGate, names, true, text);
+    let invariant = if mistake.fits(Call::RetireDek) {
+        Invariant::RetRefuse
+    } else {
+        Invariant::RolGate
+    };
+    add(found, invariant, names, true, text);
 }
 
 /// Adds the rejections that apply when a request specifies an epoch instead of using the registered one.

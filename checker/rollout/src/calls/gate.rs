@@ -33,6 +33,8 @@ const REGISTERING: &[&str] = &[
     "writer-not-registered",
     "member-not-registered",
 ];
+const NOT_RETIRABLE: &[&str] = &["key-in-use", "key-active", "several-groups"];
+const NOT_REWRITTEN: &[&str] = &["rewrite-running", "several-groups"];
 const UNSURE: &[&str] = &["cutover-unsafe"];
 const ROTATING: &[&str] = &[
     "rotation-pending",
@@ -40,13 +42,9 @@ const ROTATING: &[&str] = &[
     "another-change-pending",
 ];
 
-/// Returns the release that every member needs for a cutover, or `None` if the call is not a cutover.
+/// Returns the release that every member needs, or `None` if the leader accepts the call without polling the members.
 fn stage(call: Call) -> Option<Release> {
-    match call {
-        Call::EnableStorageEnvelope => Some(Release::R6D),
-        Call::EnableRaftEnvelope => Some(Release::R6E),
-        _ => None,
-    }
+    Some(call.needs()).filter(|release| *release > Release::FIRST_WITH_KEYS)
 }
 
 /// Returns every reason for which the call must or may be rejected.
@@ -172,7 +170,15 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 );
             }
         }
-        Call::RotateStorage | Call::RotateRaft | Call::EnableRaftEnvelope if !bootstrapped => {
+        Call::RotateStorage
+        | Call::RotateRaft
+        | Call::EnableRaftEnvelope
+        | Call::RewrapDeks
+        | Call::Rewrite
+        | Call::RetireDek
+        | Call::RetireRaftDek
+            if !bootstrapped =>
+        {
             add(
                 found,
                 Invariant::RolRefuse,
@@ -201,6 +207,21 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 "no keys exist yet",
             );
         }
+        // The model does not know the contents of the disks. The audit checks them if the key is retired.
+        Call::RetireDek | Call::RetireRaftDek => add(
+            found,
+            Invariant::RetRefuse,
+            NOT_RETIRABLE,
+            false,
+            "the key may still be needed",
+        ),
+        Call::Rewrite => add(
+            found,
+            Invariant::RolGate,
+            NOT_REWRITTEN,
+            false,
+            "the job may not have finished",
+        ),
         Call::RegisterWriter if step.epoch.is_none() => {
             let text = "the epoch is already registered";
             add(
@@ -224,13 +245,19 @@ fn members(
 ) {
     // If the cutover is already active, the store doesn't have to query the members.
     let active = match stage {
+        Release::R9 => false,
         Release::R6E => world.raft_phase(),
         _ => world.storage_phase(),
+    };
+    let invariant = if step.call.retires() {
+        Invariant::RetRefuse
+    } else {
+        Invariant::RolCapable
     };
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
             let text = format!("the member at index {node} is unreachable");
-            add(found, Invariant::RolCapable, UNREACHABLE, !active, text);
+            add(found, invariant, UNREACHABLE, !active, text);
         } else if nodes.is_tainted(node) {
             add(
                 found,
@@ -241,7 +268,7 @@ fn members(
             );
         } else if !capable(&nodes.setup(node), stage) {
             let text = format!("the member at index {node} is not encryption-capable");
-            add(found, Invariant::RolCapable, NOT_CAPABLE, !active, text);
+            add(found, invariant, NOT_CAPABLE, !active, text);
         }
     }
 }

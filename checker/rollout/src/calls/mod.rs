@@ -30,7 +30,8 @@ pub(crate) struct CallStep {
 }
 
 /// Transient rejections, which are allowed during a fault or a concurrent call.
-const TRANSIENT: [&str; 12] = [
+const TRANSIENT: [&str; 13] = [
+    "kms-unavailable",
     "another-change-pending",
     "raced-rotation",
     "writes-not-drained",
@@ -120,7 +121,16 @@ impl CallStep {
             Call::EnableRaftEnvelope => Change::RaftCutover,
             Call::RotateStorage => return self.rotations(nodes, Change::RotateStorage),
             Call::RotateRaft => return self.rotations(nodes, Change::RotateRaft),
-            Call::RegisterWriter | Call::Resync => return vec![Vec::new()],
+            Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => {
+                // A repeated rewrap commits another entry, and a repeated retirement may not.
+                let entry = if self.send.is_earlier() {
+                    Entry::possible
+                } else {
+                    Entry::certain
+                };
+                return vec![vec![entry(Change::Lifecycle)]];
+            }
+            Call::RegisterWriter | Call::Resync | Call::Rewrite => return vec![Vec::new()],
         };
         if self.is_done(world) {
             return vec![Vec::new()];
@@ -149,7 +159,7 @@ impl CallStep {
             Call::Bootstrap => world.bootstrapped(),
             Call::EnableStorageEnvelope => world.storage_phase(),
             Call::EnableRaftEnvelope => world.raft_phase(),
-            Call::RotateStorage | Call::RotateRaft | Call::RegisterWriter | Call::Resync => false,
+            _ => false,
         }
     }
 
@@ -189,6 +199,17 @@ impl CallStep {
                 "no majority is reachable, so the call is rejected or indeterminate"
             };
             return (Invariant::RolGate, because.to_owned());
+        }
+        if self.call.is_lifecycle() {
+            let invariant = if self.call.retires() {
+                Invariant::RetRefuse
+            } else {
+                Invariant::RolCapable
+            };
+            return (
+                invariant,
+                format!("every member is reachable and supports {}", self.call),
+            );
         }
         let effects = self.effects(nodes, world);
         if effects.iter().all(Vec::is_empty) || self.send != Send::Once {

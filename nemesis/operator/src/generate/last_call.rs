@@ -115,15 +115,7 @@ impl ScheduleBuilder<'_> {
 
     fn plain_calls(&self) -> Vec<Step> {
         let mut steps = self.candidates(&[]);
-        let is_plain = |step: &Step| {
-            matches!(
-                step,
-                Step::Call {
-                    send: Send::Once,
-                    ..
-                }
-            )
-        };
+        let is_plain = |step: &Step| matches!(step, Step::Call { call, send: Send::Once, .. } if !call.is_lifecycle());
         steps.retain(is_plain);
         steps
     }

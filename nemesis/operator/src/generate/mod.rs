@@ -10,6 +10,7 @@ mod entry;
 mod fault_over_steps;
 mod last_call;
 mod least_tried;
+mod lifecycle;
 mod named_faults;
 mod predict;
 mod rolls;
@@ -23,6 +24,7 @@ use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
 use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng};
 use keyquake_rollout::{Call, MemberChange, Model, Release, Send, Setup, Step, Tamper};
 
+pub use lifecycle::generate_lifecycle;
 use predict::{after, after_down, all_up, all_would_serve, predict};
 use sequences::Sequence;
 use step_kind::{DURING_FAULT, Kind, WEIGHTS, kind};

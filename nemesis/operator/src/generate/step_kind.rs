@@ -147,6 +147,10 @@ fn call_kind(
         Call::EnableRaftEnvelope => model.raft_cutover(),
         Call::Bootstrap | Call::RotateStorage | Call::RotateRaft => false,
         Call::RegisterWriter | Call::Resync => true,
+        // `lifecycle` generates the accepted calls, which need a particular order.
+        Call::RewrapDeks | Call::Rewrite | Call::RetireDek | Call::RetireRaftDek => {
+            return (end == PredictedResult::Refused).then_some(Kind::Refused);
+        }
     };
     // According to the rollout rules, enabling phase 1 bootstraps the cluster if necessary, but this call does not
     // carry the keys for a bootstrap.

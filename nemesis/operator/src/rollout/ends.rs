@@ -27,8 +27,14 @@ impl Rollout {
 
     /// Marks a call as in flight. A node that exits in the meantime may have exited because of the call.
     pub(crate) fn start_call(&self) -> CallGuard<'_> {
-        self.state().calls += 1;
-        CallGuard(self)
+        let mut state = self.state();
+        state.calls += 1;
+        state.calls_started += 1;
+        CallGuard {
+            rollout: self,
+            number: state.calls_started,
+            was_alone: state.calls == 1,
+        }
     }
 
     /// Checks whether a call is in flight, in which case the cause of an exit may not be known yet.
@@ -57,11 +63,22 @@ impl Rollout {
 }
 
 /// Marks a call as in flight until it is dropped.
-pub(crate) struct CallGuard<'a>(&'a Rollout);
+pub(crate) struct CallGuard<'a> {
+    rollout: &'a Rollout,
+    number: u64,
+    was_alone: bool,
+}
+
+impl CallGuard<'_> {
+    /// Checks whether another call has been in flight at any time during this one.
+    pub(crate) fn has_overlapped(&self) -> bool {
+        !self.was_alone || self.rollout.state().calls_started != self.number
+    }
+}
 
 impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        self.0.state().calls -= 1;
+        self.rollout.state().calls -= 1;
     }
 }
 

@@ -46,6 +46,8 @@ struct State {
     ran_on_disk: BTreeSet<u16>,
     /// The number of calls in flight.
     calls: u32,
+    /// The number of calls that have started.
+    calls_started: u64,
     /// For each log entry, the nodes that halted there unexpectedly.
     halted_at: BTreeMap<u64, BTreeSet<u16>>,
     /// Nodes whose disks were saved, oldest save first.

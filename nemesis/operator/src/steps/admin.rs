@@ -22,9 +22,9 @@ use crate::rollout::{Expect, Members, StepRule};
 pub static ADMIN: FaultKind = FaultKind {
     name: "admin",
     does: "sends an encryption admin call to the leader or a given node: bootstrap, enable-storage-envelope, \
-         enable-raft-envelope, rotate-storage, rotate-raft, register-writer or resync; the call can be sent once, \
-         twice, concurrently or again after later calls, and with a short deadline, a different epoch or a deliberate \
-         mistake; it is not undone",
+           enable-raft-envelope, rotate-storage, rotate-raft, register-writer, resync, rewrap-deks, rewrite, \
+           retire-dek or retire-raft-dek; the call can be sent once, twice, concurrently or again after later calls, \
+           and with a short deadline, a different epoch or a deliberate mistake; it is not undone",
     proves: "the store accepts the call at a log index and a majority of the nodes report the new key state, or it \
         rejects the call with a named error and no node's keys change; if a fault hits the call (`during`), only \
         that the call was sent",
@@ -152,7 +152,11 @@ impl AdminStep<'_> {
         let mut texts = vec![response.evidence.clone()];
         let (members, unchanged) = rule.consequences(&response.outcome);
         let is_repeated = self.request.send.is_earlier() && response.outcome == Outcome::Accepted;
-        if unchanged && (is_repeated || matches!(response.outcome, Outcome::Refused(_))) {
+        // A concurrent call may change the keys.
+        if unchanged
+            && !open_call.has_overlapped()
+            && (is_repeated || matches!(response.outcome, Outcome::Refused(_)))
+        {
             texts.push(self.unchanged(context, rule, before, is_repeated).await);
         }
         let (mut members, more) = context.members(rule, &members, &ends).await;
@@ -204,6 +208,7 @@ impl AdminStep<'_> {
                 .map(|reason| reason.line.clone()),
             // A repeated request may be committed later without changing anything.
             log_index: response.first_index.or(response.index),
+            key_id: response.key_id,
         }
     }
 
@@ -215,7 +220,8 @@ impl AdminStep<'_> {
         let halted = context
             .detect_halt(&mut response, &Members::new(), &ends)
             .await;
-        if matches!(response.outcome, Outcome::Halts(_)) {
+        // The audit needs to know which key may have been retired.
+        if matches!(response.outcome, Outcome::Halts(_)) || response.key_id.is_some() {
             let rule = no_halt_rule();
             let about = OutcomeSubject {
                 facts: self.facts(context, &response, &halted),

@@ -2,6 +2,8 @@
 
 mod admin;
 mod halting;
+mod kek;
+mod kms_start;
 mod member;
 mod outcome;
 mod reachability;
@@ -23,6 +25,7 @@ use crate::operator::{Operator, RaftGroups, Releases};
 use crate::rollout::{Expect, Rollout};
 
 pub use admin::ADMIN;
+pub use kek::{DESTROY_KEK, ROTATE_KEK};
 pub use member::MEMBER;
 pub use roll::ROLL;
 pub use save::SAVE;
@@ -43,6 +46,8 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&TRANSFER, transfer::make),
     (&SPLIT, split::make),
     (&SAVE, save::make),
+    (&ROTATE_KEK, kek::rotate),
+    (&DESTROY_KEK, kek::destroy),
     (&ROTATE_KEY, refused),
     (&TASK, refused),
 ];
@@ -60,6 +65,10 @@ pub static CATALOGUE: Catalogue = Catalogue {
         call(Call::RotateRaft, Some(RAFT_KEY)),
         call(Call::RegisterWriter, None),
         call(Call::Resync, None),
+        call(Call::RewrapDeks, None),
+        call(Call::Rewrite, None),
+        call(Call::RetireDek, None),
+        call(Call::RetireRaftDek, None),
     ],
     queries: &[
         STORAGE_KEY,

@@ -8,6 +8,7 @@ use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{Outcome, Setup, Step, Tamper};
 
 use super::StepContext;
+use super::kms_start::{KmsStart, is_kms_refusal};
 use super::outcome::{OutcomeSubject, StoppedNode, log_end, outcome_of_exit};
 use crate::operator::DiskState;
 use crate::request::Roll;
@@ -107,7 +108,9 @@ impl Start<'_> {
             }
         }
         // Reading the disk is slow, and is only needed to check a refused start.
-        let may_refuse = rule.as_ref().is_some_and(may_refuse);
+        let kms_start = KmsStart::begin(context, &spec).filter(|_| self.expect.is_empty());
+        let may_refuse = rule.as_ref().is_some_and(may_refuse)
+            || kms_start.as_ref().is_some_and(|start| start.was_impaired);
         let disk = may_refuse.then(|| context.operator.disk_state(&spec));
         let start_time = Instant::now();
         context.rollout.started(node);
@@ -127,6 +130,12 @@ impl Start<'_> {
         } = self
             .wait_for_result(context, (&step, &mut rule), start_time, own)
             .await;
+        let tests_kms = match (&kms_start, &mut rule) {
+            (Some(start), Some(rule)) => start.adjust(context, rule, &outcome).await,
+            _ => false,
+        };
+        // The node can start again once the KMS is back, like a node that a fault has killed.
+        let lacks_kms = tests_kms && is_kms_refusal(&outcome);
         let log_line = stopped.as_ref().and_then(StoppedNode::log_line);
         let reason = stopped.and_then(|stopped| stopped.reason);
         // Another fault may have killed and restarted the node in the meantime.
@@ -140,7 +149,10 @@ impl Start<'_> {
         if matches!(outcome, Outcome::Refused(_) | Outcome::Halts(_)) {
             context.rollout.exited(node);
             // A crash may not recur, so the node does not count as lost.
-            if let Some(reason) = reason.as_ref().filter(|reason| !reason.crashed) {
+            if let Some(reason) = reason
+                .as_ref()
+                .filter(|reason| !reason.crashed && !lacks_kms)
+            {
                 context
                     .rollout
                     .lose(node, Some(context.run.fault), &reason.line);
@@ -159,7 +171,8 @@ impl Start<'_> {
             _ => {}
         }
         if let Some(rule) = &rule {
-            let plain = !self.step && outcome == Outcome::Serves && rule.allows(&outcome);
+            let plain =
+                !self.step && !tests_kms && outcome == Outcome::Serves && rule.allows(&outcome);
             if !plain {
                 let about = OutcomeSubject {
                     facts: OutcomeFacts::of(StepSubject::start(name), log_line),
@@ -183,7 +196,11 @@ impl Start<'_> {
             others = seen;
             texts.extend(more);
         }
-        context.observe(&step, outcome.clone(), others);
+        if lacks_kms {
+            context.mark_down(node);
+        } else {
+            context.observe(&step, outcome.clone(), others);
+        }
         drop(exit_guard);
         Ok(Started {
             pid,

@@ -65,6 +65,7 @@ const NO_MEMBERS: Answer = Answer {
     outcome: Outcome::Failed,
     index: None,
     first_index: None,
+    key_id: None,
     evidence: String::new(),
 };
 
@@ -75,6 +76,7 @@ impl Operator for MockOperator<'_> {
             outcome,
             index,
             first_index: None,
+            key_id: None,
             evidence: evidence.to_owned(),
         };
         let index = match self.call {

@@ -87,10 +87,12 @@ pub(super) async fn request(
 /// Queries all voters and learners concurrently.
 ///
 /// # Errors
-/// Fails with the name of the first member that is not capable or does not respond.
+/// Fails with the name of the first member that is not capable or does not respond. `change` describes the caller's
+/// request in that error.
 pub(super) async fn poll(
     members: &Membership,
     since: Release,
+    change: &str,
 ) -> Result<Vec<CapabilityVerdict>, Status> {
     let mut queries = tokio::task::JoinSet::new();
     for (&id, peer) in &members.peers {
@@ -108,7 +110,7 @@ pub(super) async fn poll(
                 if text.starts_with("unreachable") && bugs::acts(Bug::CapabilityTrustsSilence) => {}
             Err(text) => {
                 return Err(Status::failed_precondition(format!(
-                    "encryption: capability check refused cutover ({text})"
+                    "encryption: capability check refused {change} ({text})"
                 )));
             }
         }

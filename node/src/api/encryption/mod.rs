@@ -6,6 +6,8 @@
 
 mod arguments;
 mod capability;
+mod lifecycle;
+mod local_lifecycle;
 mod membership;
 
 use std::path::Path;
@@ -18,10 +20,12 @@ use elastickv_wire::{
     Empty, EnableRaftEnvelopeRequest, EnableRaftEnvelopeResponse, EnableStorageEnvelopeRequest,
     EnableStorageEnvelopeResponse, RegisterEncryptionWriterRequest,
     RegisterEncryptionWriterResponse, ResyncSidecarRequest, ResyncSidecarResponse,
-    RotateDekRequest, RotateDekResponse, SidecarStateReport,
+    RetireDekRequest, RetireDekResponse, RewrapDeksResponse, RewriteResponse, RotateDekRequest,
+    RotateDekResponse, SidecarStateReport,
 };
 use tonic::{Code, Request, Response, Status};
 
+pub use local_lifecycle::LifecycleService;
 pub use membership::Admission;
 
 use crate::api::seeded::outages::block_commands;
@@ -105,6 +109,7 @@ impl EncryptionService {
     }
 
     async fn propose(&self, opcode: u8, entry: KeyEntry) -> Result<KeysApplied, Status> {
+        self.fetch_keys(&entry).await?;
         let proposed = tokio::time::timeout(APPLY, self.node.keys(entry)).await;
         let Ok(outcome) = proposed else {
             return Err(Status::deadline_exceeded(format!(
@@ -124,6 +129,27 @@ impl EncryptionService {
                 format!("encryption: propose 0x{opcode:02x} failed: {other}"),
             ),
         })
+    }
+
+    /// Unwraps an entry's new keys, so that nothing is proposed while the KMS is unavailable. The consensus thread
+    /// rejects a key that the KEK can't unwrap.
+    async fn fetch_keys(&self, entry: &KeyEntry) -> Result<(), Status> {
+        let wraps = match entry {
+            KeyEntry::Bootstrap { storage, raft, .. } => vec![&storage.1, &raft.1],
+            KeyEntry::Rotate { wrapped, .. } => vec![wrapped],
+            _ => Vec::new(),
+        };
+        let Some(kek) = self.encryption.kek() else {
+            return Ok(());
+        };
+        for wrapped in wraps {
+            if let Err(error) = kek.fetch(wrapped).await
+                && error.is_transient()
+            {
+                return Err(Status::failed_precondition(format!("encryption: {error}")));
+            }
+        }
+        Ok(())
     }
 
     fn path(&self) -> Result<&Path, Status> {
@@ -189,7 +215,7 @@ impl EncryptionService {
             return Ok((KeysApplied { index, already }, Vec::new()));
         }
         let members = self.node.status().membership.clone();
-        let summary = capability::poll(&members, since).await?;
+        let summary = capability::poll(&members, since, "cutover").await?;
         let row = WriterRow {
             dek_id: state.active.of(purpose),
             full_node_id,
@@ -298,6 +324,27 @@ impl EncryptionAdmin for EncryptionService {
         Ok(Response::new(RegisterEncryptionWriterResponse {
             applied_index: applied.index,
         }))
+    }
+
+    async fn rewrap_deks(
+        &self,
+        _request: Request<Empty>,
+    ) -> Result<Response<RewrapDeksResponse>, Status> {
+        let applied_index = self.rewrap().await?;
+        Ok(Response::new(RewrapDeksResponse { applied_index }))
+    }
+
+    async fn rewrite(&self, _request: Request<Empty>) -> Result<Response<RewriteResponse>, Status> {
+        let applied_index = self.rewrite_on_all_members().await?;
+        Ok(Response::new(RewriteResponse { applied_index }))
+    }
+
+    async fn retire_dek(
+        &self,
+        request: Request<RetireDekRequest>,
+    ) -> Result<Response<RetireDekResponse>, Status> {
+        let applied_index = self.retire(request.into_inner().key_id).await?;
+        Ok(Response::new(RetireDekResponse { applied_index }))
     }
 
     async fn enable_storage_envelope(

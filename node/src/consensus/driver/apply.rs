@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, EntryType};
 use super::Driver;
 use crate::bugs::{self, Bug};
 use crate::consensus::EngineError;
-use crate::encryption::{ApplyError, State};
+use crate::encryption::{ApplyError, KeyEntry, State};
 use crate::entry::{self, Payload};
 use crate::wire::Command;
 
@@ -94,10 +94,28 @@ impl Driver {
             Payload::Keys(keys) => match self.fsm.apply_keys(entry.index, &keys) {
                 Ok(()) => self.proposals.keys_applied(id, entry.index),
                 Err(ApplyError::Halt(reason)) => return self.cannot_apply(entry.index, reason),
+                Err(ApplyError::WaitsForKms) if self.skips_to_rewrap() => {
+                    self.fsm.skip(entry.index)?
+                }
+                Err(ApplyError::WaitsForKms) => return Ok(EntryOutcome::Waits),
                 Err(ApplyError::Fsm(error)) => return Err(error.into()),
             },
         }
         Ok(EntryOutcome::Applied)
+    }
+
+    /// For `rewrap-lifts-index`: returns true if the backlog contains a rewrap.
+    fn skips_to_rewrap(&self) -> bool {
+        let state = self.fsm.keys();
+        let is_rewrap = |entry| {
+            matches!(
+                self.open(&state, entry),
+                Ok((_, Payload::Keys(KeyEntry::Rewrap(_))))
+            )
+        };
+        bugs::on(Bug::RewrapLiftsIndex)
+            && self.backlog.iter().any(is_rewrap)
+            && bugs::acts(Bug::RewrapLiftsIndex)
     }
 
     fn apply_command(&mut self, id: u64, index: u64, command: &Command) -> Result<(), EngineError> {

@@ -70,6 +70,13 @@ struct Preview {
     rows: BTreeMap<Slot, (Writer, u64)>,
 }
 
+/// Why the state at the end of the log is unknown.
+enum PreviewError {
+    /// The entry at this index cannot be applied, for this reason.
+    Halt(u64, String),
+    WaitsForKms,
+}
+
 impl Driver {
     /// Records that this node became the leader at the current end of the log.
     pub(super) fn keys_elected(&mut self) {
@@ -169,8 +176,12 @@ impl Driver {
     ) -> Result<(), EngineError> {
         let preview = match self.preview()? {
             Ok(preview) => preview,
-            Err((_, text)) => {
+            Err(PreviewError::Halt(_, text)) => {
                 let _ = responder.send(Err(RequestRejection::Refused(text)));
+                return Ok(());
+            }
+            Err(PreviewError::WaitsForKms) => {
+                self.keys.waiting.push_back((entry, responder));
                 return Ok(());
             }
         };
@@ -264,7 +275,9 @@ impl Driver {
         let preview = match self.preview()? {
             Ok(preview) => preview,
             // The registration would come after an entry that cannot be applied.
-            Err((index, reason)) if index <= self.node.raft.raft_log.committed => {
+            Err(PreviewError::Halt(index, reason))
+                if index <= self.node.raft.raft_log.committed =>
+            {
                 return Err(halt(index, reason));
             }
             Err(_) => return Ok(()),
@@ -305,9 +318,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns the state as of the end of the log. If an entry cannot be applied, returns its index and the reason
-    /// instead.
-    fn preview(&mut self) -> Result<Result<Preview, (u64, String)>, EngineError> {
+    /// Returns the state as of the end of the log.
+    fn preview(&mut self) -> Result<Result<Preview, PreviewError>, EngineError> {
         let mut preview = Preview {
             state: (*self.fsm.keys()).clone(),
             rows: BTreeMap::new(),
@@ -324,7 +336,7 @@ impl Driver {
             let keys = match self.open(&preview.state, &entry) {
                 Ok((_, Payload::Keys(keys))) => keys,
                 Ok(_) => continue,
-                Err(text) => return Ok(Err((entry.index, text))),
+                Err(text) => return Ok(Err(PreviewError::Halt(entry.index, text))),
             };
             let writer = |slot| preview.writer(&self.fsm, slot);
             let index = entry.index;
@@ -340,7 +352,8 @@ impl Driver {
                         .rows
                         .extend(rows.map(|(slot, writer)| (slot, (writer, index))));
                 }
-                Err(ApplyError::Halt(text)) => return Ok(Err((index, text))),
+                Err(ApplyError::Halt(text)) => return Ok(Err(PreviewError::Halt(index, text))),
+                Err(ApplyError::WaitsForKms) => return Ok(Err(PreviewError::WaitsForKms)),
                 Err(ApplyError::Fsm(error)) => return Err(error.into()),
             }
         }

@@ -5,6 +5,7 @@ mod apply;
 mod keys;
 mod membership;
 mod ready;
+mod rewrite;
 mod snapshots;
 mod transfer;
 
@@ -34,6 +35,7 @@ use crate::fsm::Fsm;
 use crate::wire::Command;
 use apply::APPLY_TIME_SLICE;
 use keys::Keys;
+use rewrite::RewriteJob;
 use snapshots::Snapshots;
 use transfer::Transfer;
 
@@ -93,6 +95,7 @@ pub struct Driver {
     keys: Keys,
     proposals: Proposals,
     snapshots: Snapshots,
+    rewrite: Option<RewriteJob>,
     transfer: Option<Transfer>,
     seeded: Seeded,
     reads: Reads,
@@ -147,6 +150,7 @@ impl Driver {
             keys: Keys::default(),
             proposals: Proposals::default(),
             snapshots: Snapshots::new(setup.snapshot_count, setup.reports),
+            rewrite: None,
             transfer: None,
             seeded: Seeded::new(applied),
             reads: Reads::default(),
@@ -226,6 +230,7 @@ impl Driver {
     fn idle_ticks(&self) -> u32 {
         let waits = self.first_campaign.is_some()
             || self.transfer.is_some()
+            || self.rewrite.is_some()
             || !self.backlog.is_empty()
             || self.keys.has_waiting()
             || self.seeded.holds_messages();
@@ -273,6 +278,7 @@ impl Driver {
         self.seeded.flush(now, &*self.outbox);
         self.seeded.note_leader(&self.node);
         self.finish_transfer(now);
+        self.continue_rewrite(now)?;
         self.snapshot_if_due()?;
         self.publish();
         Ok(())
@@ -283,12 +289,16 @@ impl Driver {
             Input::Step(message) => self.step(message),
             Input::Snapshot(message, origin) => {
                 let index = message.get_snapshot().get_metadata().index;
-                self.incoming = Some((index, origin));
-                self.step(message);
+                // Installation cannot wait for the KMS, so drop the message. The leader sends the snapshot again.
+                if !self.fsm.snapshot_waits_for_kms(index) {
+                    self.incoming = Some((index, origin));
+                    self.step(message);
+                }
             }
             Input::Propose(command, responder) => self.take_command(command, responder)?,
             Input::Keys(entry, responder) => self.take_keys(entry, responder),
             Input::RegisterSelf => self.keys.registers = true,
+            Input::Rewrite(responder) => self.start_rewrite(responder),
             Input::Wake => {}
             Input::Read(responder) => {
                 if self.is_leader() {

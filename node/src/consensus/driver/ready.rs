@@ -68,6 +68,9 @@ impl Driver {
             Ok(()) => {}
             Err(ApplyError::Halt(reason)) => return Err(halt(metadata.index, reason)),
             Err(ApplyError::Fsm(error)) => return Err(error.into()),
+            Err(error @ ApplyError::WaitsForKms) => {
+                return Err(halt(metadata.index, error.to_string()));
+            }
         }
         self.backlog.clear();
         self.node

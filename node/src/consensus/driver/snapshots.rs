@@ -39,17 +39,10 @@ impl Driver {
         }
         let since_snapshot = self.applied - snapshot_index;
         let due = since_snapshot >= self.snapshots.every || self.snapshots.forced;
-        // After a restart, the stored membership may be ahead of the applied index.
-        let members_ahead = self.membership.index > self.applied;
-        if !due || since_snapshot == 0 || self.snapshots.writing || members_ahead {
+        if !due || since_snapshot == 0 || !self.can_take_snapshot() {
             return Ok(());
         }
-        let mut metadata = SnapshotMetadata {
-            index: self.applied,
-            term: self.node.raft.raft_log.term(self.applied)?,
-            ..SnapshotMetadata::default()
-        };
-        metadata.set_conf_state(self.membership.state.clone());
+        let metadata = self.snapshot_metadata()?;
         self.snapshots.forced = false;
         self.snapshots.writing = true;
         self.seeded.snapshot_started();
@@ -71,6 +64,23 @@ impl Driver {
             let _ = reports.send(Input::SnapshotWritten(outcome));
         });
         Ok(())
+    }
+
+    /// Returns false while another snapshot is being written, or while the stored membership is ahead of the applied
+    /// index, as it may be after a restart.
+    pub(super) fn can_take_snapshot(&self) -> bool {
+        !self.snapshots.writing && self.membership.index <= self.applied
+    }
+
+    /// Returns the metadata of a snapshot at the applied index.
+    pub(super) fn snapshot_metadata(&self) -> Result<SnapshotMetadata, EngineError> {
+        let mut metadata = SnapshotMetadata {
+            index: self.applied,
+            term: self.node.raft.raft_log.term(self.applied)?,
+            ..SnapshotMetadata::default()
+        };
+        metadata.set_conf_state(self.membership.state.clone());
+        Ok(metadata)
     }
 
     pub(super) fn snapshot_written(

@@ -1,8 +1,11 @@
 //! Hooks for seeded bugs in encryption and the sidecar. With no bug enabled, every function passes its input through
 //! unchanged.
 
+mod lifecycle;
 mod rotation;
 
+pub(super) use lifecycle::keep_only;
+pub use lifecycle::stale_kek_check;
 pub(super) use rotation::{EarlierValues, unwrap_older_keys};
 
 use std::collections::HashMap;
@@ -29,6 +32,9 @@ const FOREIGN_NODE_ID: u16 = 0x4b51;
 
 /// Writes a sidecar. `rotation` is true if a sidecar already existed.
 pub(super) fn write(next: &Sidecar, path: &Path, rotation: bool) -> Result<(), SidecarError> {
+    if !rotation {
+        lifecycle::save_kek_check(next, path);
+    }
     if !(rotation && bugs::acts(Bug::SidecarLate)) {
         return next.write(path);
     }

@@ -51,7 +51,7 @@ impl Fsm {
             return Ok(None);
         };
         let snapshot = state.snapshot.clone();
-        let mut view = View::new(&self.rows, &self.encryption, snapshot, clock::now_ms());
+        let mut view = View::new(self.rows(), &self.encryption, snapshot, clock::now_ms());
         let reply = evaluate::evaluate(&mut view, command)?;
         Ok(Some((reply, view.into_writes())))
     }

@@ -108,7 +108,7 @@ impl Fsm {
     }
 
     fn has_row(&self, snapshot: &Snapshot, user_key: &[u8]) -> Result<bool, FsmError> {
-        for item in snapshot.range(&self.rows, rows::row_range(user_key)) {
+        for item in snapshot.range(&self.rows(), rows::row_range(user_key)) {
             if item.key()?.len() == user_key.len() + rows::STAMP {
                 return Ok(true);
             }

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod deleted;
+mod rewrite;
 mod versions;
 
 pub(super) use deleted::write_revived;
@@ -29,6 +30,8 @@ pub(super) struct Seeded {
     deleted: Mutex<DeletedRows>,
     at_election: Mutex<Option<StateAtElection>>,
     versions: Mutex<Versions>,
+    /// The rows that the rewrite job has read but not written yet.
+    deferred: Mutex<Vec<super::Row>>,
 }
 
 impl Seeded {

@@ -30,7 +30,16 @@ pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     }
 }
 
-/// Inserts a step before each fault: a split, a leadership transfer in a group, or a change of the storage key.
+/// Returns the time of the step that accompanies a fault. A KMS fault only affects the steps that it overlaps.
+fn step_time(fault: &PlannedFault) -> Duration {
+    if fault.kind.needs_kms {
+        fault.at + fault.hold / 4
+    } else {
+        fault.at - BEFORE_FAULT
+    }
+}
+
+/// Inserts a step for each fault: a split, a leadership transfer in a group, or a change of the storage key.
 pub fn with_steps(
     faults: Vec<PlannedFault>,
     cluster: &ClusterPlan,
@@ -38,7 +47,7 @@ pub fn with_steps(
     (seed, time): (u64, Duration),
 ) -> Vec<PlannedFault> {
     let mut rng = SeededRng::new(KEY, !seed);
-    let mut times = Vec::from_iter(faults.iter().map(|fault| fault.at - BEFORE_FAULT));
+    let mut times = Vec::from_iter(faults.iter().map(step_time));
     if faults.is_empty() {
         let end = Duration::from_millis(last_heal(time));
         let all = (1..).map(|number| STEP_EVERY * number - STEP_EVERY / 2);

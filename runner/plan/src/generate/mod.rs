@@ -20,7 +20,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, hits_clients};
-use keyquake_operator::{CATALOGUE, Scenario, UNNAMED_RELEASE};
+use keyquake_operator::{CATALOGUE, Release, Scenario, UNNAMED_RELEASE, generate_lifecycle};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
@@ -110,6 +110,7 @@ fn plan_with_duration(
         Some(NetworkKind::Container { .. }) | None => true,
     };
     let power = power && cluster.runtime.is_process();
+    let has_kms = cluster.kms.is_some();
     let fault_args = list("--faults", &shape.faults)?;
     let (operator, named) = operator::split(&fault_args)?;
     let without = operator::without(&list("--without", &shape.without)?, operator)?;
@@ -120,7 +121,7 @@ fn plan_with_duration(
     let enabled: Vec<&'static FaultKind> = match named.as_slice() {
         [] if !operator => FAULTS
             .into_iter()
-            .filter(|kind| !kind.only_by_name)
+            .filter(|kind| !kind.only_by_name || (kind.needs_kms && has_kms))
             .filter(|kind| links || !kind.needs_links)
             .filter(|kind| groups || !kind.needs_groups)
             .filter(|kind| power || !kind.needs_power)
@@ -131,10 +132,16 @@ fn plan_with_duration(
         !(operator && enabled.contains(&&FILE_DAMAGE)),
         "`{FILE_DAMAGE}` can't be combined with `{OPERATOR}`; remove one of them from --faults"
     );
+    if let Some(kind) = enabled.iter().find(|kind| kind.needs_kms && !has_kms) {
+        anyhow::bail!(
+            "`{kind}` needs a KMS; add --kms vault or --kms aws, or remove the fault from --faults"
+        );
+    }
     let (release, releases) = releases(&list("--release", &shape.release)?)?;
     let system = cluster.system;
     let store = keyquake_systems::system(system);
     let release = release
+        .or_else(|| (store.is_built_in() && has_kms).then(|| Release::R9.to_string()))
         .or_else(|| store.is_built_in().then(default_release))
         .or_else(|| newest_of_all(&releases, cluster.nodes))
         .unwrap_or_else(|| UNNAMED_RELEASE.to_owned());
@@ -167,7 +174,9 @@ fn plan_with_duration(
         .map(|store| MaintenanceSteps::of(&plan.cluster, store))
         .transpose()?;
     let has_groups = cluster.groups > 1;
-    let walks_rollout = operator && maintenance_steps.is_none() && !has_groups;
+    let follows_model = operator && maintenance_steps.is_none() && !has_groups;
+    let has_lifecycle = follows_model && operator::supports_lifecycle(&plan.cluster);
+    let walks_rollout = follows_model && !has_lifecycle;
     if let Some(maintenance_steps) = &maintenance_steps {
         plan.cluster.spares = maintenance_steps.spares();
     } else if walks_rollout {
@@ -203,6 +212,9 @@ fn plan_with_duration(
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
             Some(beginning) => keyquake_operator::generate(seed, time, &by_name, beginning),
+            None if has_lifecycle => {
+                generate_lifecycle(seed, time, (cluster.nodes, has_kms), &enabled, &without)
+            }
             None if is_swarm => swarm::generate(
                 seed,
                 time,

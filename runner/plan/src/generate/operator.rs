@@ -10,11 +10,17 @@ use crate::untried::{NONE, OPERATOR};
 use crate::{ClusterPlan, Encryption, Programs};
 
 /// The values of `--faults` that do not name a single fault.
-pub(super) const SPECIAL_FAULT_NAMES: [&str; 4] = [OPERATOR, "partition", "network", NONE];
+pub(super) const SPECIAL_FAULT_NAMES: [&str; 5] = [OPERATOR, "partition", "network", "kms", NONE];
 
 /// Returns the number of spares for membership changes: one, unless the cluster already has nine nodes.
 pub(super) fn spares(nodes: u16) -> u16 {
     u16::from(nodes < 9)
+}
+
+/// Checks whether the cluster starts with keys, and with release 9 on every member.
+pub(super) fn supports_lifecycle(cluster: &ClusterPlan) -> bool {
+    let is_recent = |node| cluster.initial_release(node) == Release::R9.as_str();
+    cluster.encryption != Encryption::Off && (0..cluster.nodes).all(is_recent)
 }
 
 /// Returns the state of the cluster before the first step. An external store can only be rolled to releases that have
@@ -35,7 +41,7 @@ pub(super) fn initial_cluster(
     let setups: anyhow::Result<Vec<_>> = (0..cluster.nodes).map(setup).collect();
     let setups = setups?;
     let store = keyquake_systems::system(cluster.system);
-    let releases = if store.is_built_in() {
+    let mut releases = if store.is_built_in() {
         Release::ALL.to_vec()
     } else {
         let given = binaries
@@ -48,6 +54,12 @@ pub(super) fn initial_cluster(
         releases.dedup();
         releases
     };
+    // Releases after the default one are opt-in, so that existing seeds keep their plans.
+    let newest = setups
+        .iter()
+        .map(|setup| setup.release)
+        .fold(Release::DEFAULT, Release::max);
+    releases.retain(|release| *release <= newest);
     Ok(InitialCluster {
         setups,
         spares: cluster.spares,
@@ -86,10 +98,10 @@ fn stage(name: &str) -> anyhow::Result<Release> {
     release.with_context(|| {
         format!(
             "cannot generate operator steps for release `{name}`, because the rollout rules only cover the stages \
-             {}; name the release after its stage (--release {} for the newest), or remove `{OPERATOR}` from \
+             {}; name the release after its stage (such as --release {}), or remove `{OPERATOR}` from \
              --faults",
             stages(),
-            Release::NEWEST
+            Release::DEFAULT
         )
     })
 }

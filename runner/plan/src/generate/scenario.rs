@@ -7,7 +7,7 @@ use keyquake_systems::SystemName;
 use keyquake_workloads::{APPEND, REGISTER, Workload, WorkloadOptions};
 
 use super::PlanOptions;
-use crate::{ClusterPlan, FORMAT, Plan};
+use crate::{ClusterPlan, Encryption, FORMAT, Plan};
 
 /// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
 static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
@@ -27,6 +27,11 @@ pub fn plan(
         scenario.name,
         cluster.system,
         SystemName::Reference,
+    );
+    ensure!(
+        cluster.kms.is_none() || scenario.starts_encrypted,
+        "scenario {} starts without keys, so it cannot use a KMS; remove --kms, or use --scenario key-lifecycle",
+        scenario.name,
     );
     let time = shape.time.unwrap_or(scenario.time);
     ensure!(
@@ -48,13 +53,19 @@ pub fn plan(
         cluster: ClusterPlan {
             runtime: cluster.runtime,
             network: cluster.network,
-            release: Scenario::FIRST_RELEASE.to_string(),
+            release: scenario.release.to_string(),
+            encryption: if scenario.starts_encrypted {
+                Encryption::Raft
+            } else {
+                Encryption::Off
+            },
+            kms: cluster.kms,
             first_port: cluster.first_port,
             bugs,
             ..ClusterPlan::new(cluster.system, Scenario::NODES)
         },
         workloads: workloads.collect(),
-        faults: scenario.schedule(seed, time),
+        faults: scenario.schedule(seed, time, cluster.kms.is_some()),
         must: None,
     };
     plan.check()?;

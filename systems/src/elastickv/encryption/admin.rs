@@ -78,8 +78,11 @@ impl AdminClient {
 
     /// Reads the node's epoch for a key from its sidecar. Returns `None` if the sidecar is unreadable.
     pub fn epoch_on_disk(&self, key: u32) -> Option<u16> {
-        let sidecar = Sidecar::read(self.sidecar.as_ref()?).ok()?;
-        Some(sidecar.keys.get(&key)?.local_epoch)
+        Some(self.sidecar_on_disk()?.keys.get(&key)?.local_epoch)
+    }
+
+    pub(super) fn sidecar_on_disk(&self) -> Option<Sidecar> {
+        Sidecar::read(self.sidecar.as_ref()?).ok()
     }
 
     /// Returns a copy of the client that reports mutating calls while they are in flight.

@@ -6,14 +6,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use keyquake_cluster::NodeSpec;
-use keyquake_operator::{Answer, Call, CallRequest, InFlight, Outcome, Send};
+use keyquake_cluster::{KmsKey, NodeSpec};
+use keyquake_operator::{Answer, Call, CallRequest, InFlight, Mistake, Outcome, Send};
+use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
 use super::node::{MAX_QUERY_TIMEOUT, Node, QUERY_TIMEOUT, leading};
 use super::reply::{Attempt, attempt_result, combined_result};
 use super::request::Request;
-use super::{AdminError, Kek, Refusal, SidecarStateReport};
+use super::{AdminError, Dek, Kek, Refusal, SidecarStateReport};
 
 /// The timeout for finding a leader that accepts the call.
 const FIND_LEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -23,6 +24,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Caller {
     nodes: Vec<Node>,
     kek: Kek,
+    /// If set, new keys are wrapped by this KMS instead of `kek`.
+    kms: OnceLock<Arc<KmsKey>>,
     /// All requests by call, oldest first.
     sent: Mutex<HashMap<Call, Vec<Request>>>,
 }
@@ -41,8 +44,33 @@ impl Caller {
         Self {
             nodes: nodes.iter().map(Node::of).collect(),
             kek,
+            kms: OnceLock::new(),
             sent: Mutex::default(),
         }
+    }
+
+    /// Wraps all new keys with a KMS from now on.
+    pub fn use_kms(&self, key: Arc<KmsKey>) {
+        self.kms.get_or_init(|| key);
+    }
+
+    /// Builds a request for a node.
+    async fn compose(&self, node: &Node, order: &CallRequest) -> Result<Request, String> {
+        let mut request = node
+            .compose(order, &self.kek)
+            .await
+            .map_err(|error| error.to_string())?;
+        if let Some(kms) = self
+            .kms
+            .get()
+            .filter(|_| order.mistake != Some(Mistake::ForeignKek))
+        {
+            for wrapped in request.new_keys() {
+                let key = Dek::generate().map_err(|error| error.to_string())?;
+                *wrapped = kms.wrap(key.expose()).await?.into();
+            }
+        }
+        Ok(request)
     }
 
     /// Makes a call, either exactly once on the node `at` or on the leader. A call on the leader is retried only if it
@@ -98,11 +126,9 @@ impl Caller {
         sent.get(&call)?.iter().rev().nth(back).cloned()
     }
 
-    fn remember(&self, request: &Request) {
+    fn remember(&self, call: Call, request: &Request) {
         let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        sent.entry(request.call())
-            .or_default()
-            .push(request.clone());
+        sent.entry(call).or_default().push(request.clone());
     }
 
     /// Returns a node's report of its keys, or `None` if it has no keys or does not respond in time.
@@ -166,7 +192,7 @@ impl CallAttempts<'_> {
                 if let (RequestSource::New, Some(request)) = (source, &request)
                     && result.outcome != Outcome::Failed
                 {
-                    self.caller.remember(request);
+                    self.caller.remember(self.order.call, request);
                 }
                 return (result, request);
             }
@@ -193,13 +219,12 @@ impl CallAttempts<'_> {
         };
         let request = match source {
             RequestSource::Earlier(request) => request.clone(),
-            RequestSource::New => match (node.within(timeout))
-                .compose(self.order, &self.caller.kek)
-                .await
-            {
-                Ok(request) => request,
-                Err(error) => return Attempt::Unsent(error.to_string()),
-            },
+            RequestSource::New => {
+                match self.caller.compose(&node.within(timeout), self.order).await {
+                    Ok(request) => request,
+                    Err(error) => return Attempt::Unsent(error),
+                }
+            }
         };
         let client = match self.flight {
             Some(flight) => node.calls.watched(flight.clone()),
@@ -235,6 +260,7 @@ impl CallAttempts<'_> {
             | Refusal::RacedRotation
             | Refusal::AnotherChangePending
             | Refusal::WritesNotDrained
+            | Refusal::RewriteRunning
             | Refusal::RotationPending => true,
             // A node that has just started re-registers its epoch.
             Refusal::EpochBehindRegistry

@@ -86,6 +86,10 @@ impl Node {
             Call::Resync => Ok(Request::Resync(ResyncSidecarRequest {
                 caller_full_node_id: full_node_id(&self.id),
             })),
+            Call::RewrapDeks => Ok(Request::RewrapDeks),
+            Call::Rewrite => Ok(Request::Rewrite),
+            Call::RetireDek => recipient.retire(Purpose::Storage, order.mistake),
+            Call::RetireRaftDek => recipient.retire(Purpose::Raft, order.mistake),
         }
     }
 
@@ -198,6 +202,27 @@ impl Recipient {
             proposer_node_id: full_node_id(&self.id),
             proposer_local_epoch: self.epoch(purpose, epoch)?,
         })
+    }
+
+    /// Builds a request that retires the newest inactive key. If there is none, the request names the active key.
+    fn retire(&self, purpose: Purpose, mistake: Option<Mistake>) -> Result<Request, ComposeError> {
+        let active = self.active(purpose);
+        // Only the sidecar has the purposes and creation times of inactive keys.
+        let keys = self
+            .queries
+            .sidecar_on_disk()
+            .into_iter()
+            .flat_map(|sidecar| sidecar.keys);
+        let inactive = keys.filter(|(id, key)| {
+            key.purpose == purpose && *id != active && self.used().contains(id)
+        });
+        let newest = inactive.max_by(|(_, one), (_, other)| one.created.cmp(&other.created));
+        let key_id = match (mistake, newest) {
+            (None, Some((id, _))) => id,
+            _ if active != 0 && mistake != Some(Mistake::UnknownKey) => active,
+            _ => new_id(&self.used())?,
+        };
+        Ok(Request::RetireDek { key_id })
     }
 
     /// Returns the key IDs that are in use, plus 0.

@@ -13,6 +13,9 @@ use super::keys::{Kek, KeyError};
 use crate::system::NODES;
 
 const KEK: &str = "kek";
+
+/// The environment variable in which a node's launch keeps the URI of the KEK, even while its flags omit the KEK.
+pub(in crate::elastickv) const KEK_URI_VARIABLE: &str = "KEYQUAKE_KEK_URI";
 /// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first file in the list is never
 /// created.
 const KEKS: [(KekFile, &str); 5] = [
@@ -33,18 +36,31 @@ pub(in crate::elastickv) fn run_dir(data_dir: &Path) -> &Path {
 
 /// Returns the key files of the node's run, whether or not its flags refer to them.
 pub fn key_files(node: &NodeSpec) -> KeyFiles {
-    KeyFiles::of_run(run_dir(&node.data_dir))
+    let uri = node
+        .launch
+        .env
+        .iter()
+        .find(|(name, _)| name == KEK_URI_VARIABLE);
+    KeyFiles {
+        kek_uri: uri.map(|(_, uri)| uri.clone()),
+        ..KeyFiles::of_run(run_dir(&node.data_dir))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyFiles {
     run: PathBuf,
+    /// If the KEK is in a KMS, the URI that replaces the KEK file on command lines.
+    pub(in crate::elastickv) kek_uri: Option<String>,
 }
 
 impl KeyFiles {
     /// Returns the key files of the run in this directory, without creating them.
     pub fn of_run(run: impl Into<PathBuf>) -> KeyFiles {
-        KeyFiles { run: run.into() }
+        KeyFiles {
+            run: run.into(),
+            kek_uri: None,
+        }
     }
 
     /// Returns the path of the key-encryption key that all nodes share.

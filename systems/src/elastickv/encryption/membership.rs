@@ -74,6 +74,7 @@ impl Membership {
                         outcome: outcome_of(&error),
                         index: None,
                         first_index: None,
+                        key_id: None,
                         evidence: format!("{leader}: {error}"),
                     };
                 }
@@ -98,6 +99,7 @@ impl Membership {
                         outcome: Outcome::Accepted,
                         index: Some(index),
                         first_index: None,
+                        key_id: None,
                         evidence: format!("at index {index}: {seen}"),
                     };
                 }
@@ -107,6 +109,7 @@ impl Membership {
                     outcome: Outcome::Indeterminate,
                     index: Some(index),
                     first_index: None,
+                    key_id: None,
                     evidence: format!("{leader} accepted the change at index {index}, but {seen}"),
                 };
             }
@@ -128,6 +131,7 @@ impl Membership {
                         outcome: Outcome::Accepted,
                         index: None,
                         first_index: None,
+                        key_id: None,
                         evidence: format!("{} is the leader", to.id),
                     };
                 }
@@ -148,6 +152,7 @@ impl Membership {
                     outcome,
                     index: None,
                     first_index: None,
+                    key_id: None,
                     evidence: format!("{} is not the leader: {last}", to.id),
                 };
             }

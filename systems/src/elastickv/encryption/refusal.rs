@@ -56,6 +56,14 @@ refusals! {
     /// The key ID is already used for different key material.
     KeyIdUsed = "key-id-used",
     KeyUnknown = "key-unknown",
+/// The key to retire is the active key.
+KeyActive = "key-active",
+/// A member still has data that is encrypted with the key to retire.
+KeyInUse = "key-in-use",
+/// The rewrite job has not finished yet on every member.
+RewriteRunning = "rewrite-running",
+/// The leader cannot use the KMS.
+KmsUnavailable = "kms-unavailable",
     /// The writer has already registered a higher epoch.
     EpochBehindRegistry = "epoch-behind-registry",
     /// The proposer is registered with a different epoch.
@@ -143,7 +151,7 @@ pub const ROWS: &[RefusalRow] = &[
     refused(PRECONDITION, "proposer is not configured on this node", Refusal::ProposerNotConfigured),
     refused(PRECONDITION, "encryption: not leader", Refusal::NotLeader),
     refused(PRECONDITION, "etcd raft engine is not leader", Refusal::NotLeader),
-    refused(PRECONDITION, "membership change refused (unreachable member", Refusal::MemberUnreachable),
+    refused(PRECONDITION, "(unreachable member", Refusal::MemberUnreachable),
     refused(PRECONDITION, "ErrPeerNotEncryptionCapable", Refusal::MemberNotCapable),
     refused(PRECONDITION, "writer registry uint16 collision", Refusal::NodeIdCollision),
     refused(PRECONDITION, "configuration index does not match", Refusal::ConfigurationChanged),
@@ -156,12 +164,11 @@ pub const ROWS: &[RefusalRow] = &[
     refused(PRECONDITION, "sidecar file is missing", Refusal::SidecarMissing),
     refused(PRECONDITION, "sidecar path is not configured", Refusal::SidecarPathNotConfigured),
     refused(PRECONDITION, "unsupported sidecar version", Refusal::SidecarUnreadable),
-    refused(PRECONDITION, "capability check refused cutover (unreachable member", Refusal::MemberUnreachable),
-    refused(PRECONDITION, "capability check refused cutover (not-capable member", Refusal::MemberNotCapable),
+    refused(PRECONDITION, "(not-capable member", Refusal::MemberNotCapable),
     refused(REFUSED_OR_CUT, "encryption: capability fan-out", Refusal::CapabilityNotChecked),
     refused(PRECONDITION, "cutover proposal raced a RotateDEK", Refusal::RacedRotation),
     refused(PRECONDITION, "cutover marker applied as stale-DEK no-op", Refusal::RacedRotation),
-    refused(PRECONDITION, "raft envelope cutover requires exactly one shard group", Refusal::SeveralGroups),
+    refused(PRECONDITION, "exactly one shard group", Refusal::SeveralGroups),
     refused(CUT_SHORT, "encryption: cutover mutator wait", Refusal::AnotherChangePending),
     refused(NOT_IN_TIME, "step-2 drain wait", Refusal::WritesNotDrained),
     refused(PRECONDITION, "cutover outcome is unsafe on this process", Refusal::CutoverUnsafe),
@@ -182,6 +189,12 @@ pub const ROWS: &[RefusalRow] = &[
     refused(PRECONDITION, "is not a member's", Refusal::NotAMember),
     refused(PRECONDITION, "ErrNodeIDCollision", Refusal::NodeIdCollision),
     refused(PRECONDITION, "writer_batch must have", Refusal::WriterBatch),
+    refused(PRECONDITION, "ErrKMSUnavailable", Refusal::KmsUnavailable),
+    refused(PRECONDITION, "ErrDEKActive", Refusal::KeyActive),
+    refused(PRECONDITION, "ErrDEKStillInUse", Refusal::KeyInUse),
+    refused(PRECONDITION, "ErrRaftDEKWALStillReferences", Refusal::KeyInUse),
+    refused(PRECONDITION, "ErrKeyIDRetired", Refusal::KeyIdUsed),
+    refused(PRECONDITION, "rewrite is still running", Refusal::RewriteRunning),
     refused(&[Code::Unavailable], "startup rotation has not completed", Refusal::RotationPending),
     refused(&[Code::Unimplemented], "", Refusal::CallUnknown),
 ];

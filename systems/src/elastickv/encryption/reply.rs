@@ -19,6 +19,10 @@ pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> An
         Attempt::Unsent(why) => return Answer::failed(format!("nothing was sent: {why}")),
         Attempt::Sent { node, result } => (node, result),
     };
+    let key_id = match request {
+        Some(Request::RetireDek { key_id }) => Some(*key_id),
+        _ => None,
+    };
     match result {
         Ok(done) => {
             let how = if done.already { "active since" } else { "at" };
@@ -27,6 +31,7 @@ pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> An
                 outcome: Outcome::Accepted,
                 index: Some(done.index),
                 first_index: None,
+                key_id,
                 evidence: format!("{what}{how} index {} on {node}", done.index),
             }
         }
@@ -34,6 +39,7 @@ pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> An
             outcome: outcome_of(error),
             index: None,
             first_index: None,
+            key_id,
             evidence: format!("{node}: {error}"),
         },
     }
@@ -55,6 +61,7 @@ pub(super) fn combined_result(first: Answer, second: Answer) -> Answer {
         outcome,
         index: first.index.max(second.index),
         first_index: first.index,
+        key_id: first.key_id,
         evidence,
     }
 }
@@ -80,6 +87,7 @@ mod tests {
             outcome,
             index,
             first_index: None,
+            key_id: None,
             evidence: "x".to_owned(),
         }
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use elastickv_wire::rotate_dek_request::Purpose as WirePurpose;
 use elastickv_wire::{
-    BootstrapEncryptionRequest, EnableRaftEnvelopeRequest, EnableStorageEnvelopeRequest,
-    RegisterEncryptionWriterRequest, ResyncSidecarRequest, RotateDekRequest,
+    BootstrapEncryptionRequest, Empty, EnableRaftEnvelopeRequest, EnableStorageEnvelopeRequest,
+    RegisterEncryptionWriterRequest, ResyncSidecarRequest, RetireDekRequest, RotateDekRequest,
 };
 use keyquake_operator::Call;
 
@@ -25,6 +25,13 @@ pub enum Request {
     Rotate(RotateDekRequest),
     Register(RegisterEncryptionWriterRequest),
     Resync(ResyncSidecarRequest),
+    /// Wraps every key with the current KEK.
+    RewrapDeks,
+    /// Removes the data that is encrypted with inactive keys from every member's disk.
+    Rewrite,
+    RetireDek {
+        key_id: u32,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +63,20 @@ impl Request {
             Request::Rotate(_) => Call::RotateStorage,
             Request::Register(_) => Call::RegisterWriter,
             Request::Resync(_) => Call::Resync,
+            Request::RewrapDeks => Call::RewrapDeks,
+            Request::Rewrite => Call::Rewrite,
+            Request::RetireDek { .. } => Call::RetireDek,
+        }
+    }
+
+    /// Returns the new keys that the request contains, in wrapped form.
+    pub(super) fn new_keys(&mut self) -> Vec<&mut bytes::Bytes> {
+        match self {
+            Request::Bootstrap(body) => {
+                vec![&mut body.wrapped_storage_dek, &mut body.wrapped_raft_dek]
+            }
+            Request::Rotate(body) => vec![&mut body.wrapped_new_dek],
+            _ => Vec::new(),
         }
     }
 }
@@ -94,6 +115,9 @@ impl fmt::Display for Request {
                 f.write_str("the envelope")
             }
             Request::Resync(_) => f.write_str("the leader's keys"),
+            Request::RewrapDeks => f.write_str("all keys"),
+            Request::Rewrite => f.write_str("all members"),
+            Request::RetireDek { key_id } => write!(f, "key {key_id}"),
         }
     }
 }
@@ -140,6 +164,20 @@ impl AdminClient {
                 Request::Register(body) => {
                     let body = limited(body, deadline);
                     let response = client.register_encryption_writer(body).await?;
+                    response.map(|response| CommitInfo::at(response.applied_index))
+                }
+                Request::RewrapDeks => {
+                    let response = client.rewrap_deks(limited(Empty {}, deadline)).await?;
+                    response.map(|response| CommitInfo::at(response.applied_index))
+                }
+                Request::Rewrite => {
+                    let response = client.rewrite(limited(Empty {}, deadline)).await?;
+                    response.map(|response| CommitInfo::at(response.applied_index))
+                }
+                Request::RetireDek { key_id } => {
+                    let response = client
+                        .retire_dek(limited(RetireDekRequest { key_id }, deadline))
+                        .await?;
                     response.map(|response| CommitInfo::at(response.applied_index))
                 }
                 Request::Resync(body) => {

@@ -9,11 +9,12 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::{NodeSpec, node_name};
+use keyquake_cluster::{KmsKey, NodeSpec, node_name};
 use keyquake_operator::{
     Answer, CallRequest, DiskState, ExitReason, InFlight, KeyPaths, KeyState, MemberChange,
     Operator, Outcome, Progress, RaftGroups, Roll, Setup, Tamper,
 };
+use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::disk::NodeFiles;
@@ -229,6 +230,18 @@ impl Operator for StoreOperator {
                 .map(|node| files.sidecar(&node.id))
                 .collect(),
         })
+    }
+
+    fn use_kms(&self, key: Arc<KmsKey>) {
+        if let Some(caller) = self.caller.get() {
+            caller.use_kms(key);
+        }
+    }
+
+    fn wrapped_keys(&self, node: &NodeSpec) -> Vec<Vec<u8>> {
+        let sidecar = Sidecar::read(&key_files(node).sidecar(&node.id));
+        let keys = sidecar.iter().flat_map(|sidecar| sidecar.keys.values());
+        keys.map(|key| key.wrapped.as_bytes().to_vec()).collect()
     }
 
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)> {

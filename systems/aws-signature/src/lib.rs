@@ -13,21 +13,21 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~');
 
 /// The credentials that requests are signed with, and the target service.
-pub(super) struct Signer {
-    pub access_key: &'static str,
-    pub secret_key: &'static str,
-    pub region: &'static str,
-    pub service: &'static str,
+pub struct Signer<'a> {
+    pub access_key: &'a str,
+    pub secret_key: &'a str,
+    pub region: &'a str,
+    pub service: &'a str,
 }
 
 /// Formats a timestamp for a request, such as `20150830T123600Z`.
-pub(super) fn date(now: SystemTime) -> String {
+pub fn date(now: SystemTime) -> String {
     let text = humantime::format_rfc3339_seconds(now).to_string();
     text.replace(['-', ':'], "")
 }
 
 /// The parts of a request that the signature covers, exactly as they are sent.
-pub(super) struct SignedParts<'a> {
+pub struct SignedParts<'a> {
     pub method: &'a str,
     pub path: &'a str,
     pub query: &'a str,
@@ -37,20 +37,20 @@ pub(super) struct SignedParts<'a> {
 }
 
 /// Builds the canonical query string.
-pub(super) fn query(mut pairs: Vec<(&str, String)>) -> String {
+pub fn query(mut pairs: Vec<(&str, String)>) -> String {
     pairs.sort();
     let pair =
         |(name, value): &(&str, String)| format!("{name}={}", utf8_percent_encode(value, RESERVED));
     Vec::from_iter(pairs.iter().map(pair)).join("&")
 }
 
-pub(super) fn hash(bytes: &[u8]) -> String {
+pub fn hash(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes))
 }
 
-impl Signer {
+impl Signer<'_> {
     /// Returns the `Authorization` header of a request.
-    pub(super) fn authorization(&self, date: &str, parts: &SignedParts<'_>) -> String {
+    pub fn authorization(&self, date: &str, parts: &SignedParts<'_>) -> String {
         let SignedParts {
             method,
             path,

@@ -1,0 +1,61 @@
+//! The values of `kms` in a campaign file.
+
+use std::fmt;
+
+use keyquake_cluster::KmsKind;
+use keyquake_operator::CATALOGUE;
+use serde::Deserialize;
+
+use super::file::Combine;
+
+/// Where a trial keeps its key-encryption key: in a KMS, or in a file if `None`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct KekSource(pub Option<KmsKind>);
+
+impl KekSource {
+    pub const FILE: KekSource = KekSource(None);
+
+    pub fn all() -> impl Iterator<Item = KekSource> {
+        let servers = KmsKind::ALL.map(|kind| KekSource(Some(kind)));
+        [KekSource::FILE].into_iter().chain(servers)
+    }
+
+    pub fn as_str(self) -> &'static str {
+        self.0.map_or("file", KmsKind::as_str)
+    }
+
+    /// Returns why this host cannot use the source, if it cannot.
+    pub fn host_limit(self) -> Option<String> {
+        self.0?.find_server().err()
+    }
+}
+
+impl TryFrom<String> for KekSource {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<KekSource, String> {
+        let found = KekSource::all().find(|source| source.as_str() == name);
+        found.ok_or_else(|| format!("unknown KMS `{name}`; expected file, vault or aws"))
+    }
+}
+
+impl fmt::Display for KekSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// Checks whether a value of `faults` selects faults that need a KMS.
+pub(super) fn needs_kms(name: &str) -> bool {
+    let kinds = CATALOGUE.family(name).unwrap_or_default();
+    kinds.iter().any(|kind| kind.needs_kms)
+}
+
+/// Fails if the server of a listed KMS is not installed.
+pub fn check_servers(combine: &Combine) -> anyhow::Result<()> {
+    match combine.kms.iter().find_map(|source| source.host_limit()) {
+        Some(reason) => anyhow::bail!("{reason}, or remove it from `kms` in [combine]"),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,195 @@
+//! Checks the disks and sidecars after keys were retired: RET-GONE, RET-READ and RET-ID.
+
+use std::collections::BTreeSet;
+
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::{Location, Place};
+use keyquake_record::counted;
+
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
+use crate::disk::{self, DiskError};
+use crate::envelope::{Envelope, HEADER_BYTES};
+use crate::finding::Findings;
+use crate::inspect::{DiskSnapshot, Item, Known, Need};
+use crate::subject::NodePaths;
+
+pub(super) const GONE: DiskInvariant = DiskInvariant {
+    id: Invariant::RetGone,
+    needs: &[Need::Copies, Need::Disks],
+    new_checker: |_, _| Box::new(Leftovers::default()),
+};
+
+pub(super) const READABLE: DiskInvariant = DiskInvariant {
+    id: Invariant::RetRead,
+    needs: &[Need::Copies, Need::Disks, Need::Kek],
+    new_checker: |_, _| Box::new(LiveRows::default()),
+};
+
+pub(super) const PERMANENT: DiskInvariant = DiskInvariant {
+    id: Invariant::RetId,
+    needs: &[Need::Copies, Need::Sidecars],
+    new_checker: |_, _| Box::new(permanent),
+};
+
+/// Returns the number of retired keys as text, or `None` if no key was retired.
+fn retired_count(known: &Known<'_>) -> Option<String> {
+    let count = known.states.retired.len();
+    (count > 0).then(|| counted(count, "retired key"))
+}
+
+/// Returns whether a retirement applies to a node. The store has no control over the disks of former members.
+fn is_covered(known: &Known<'_>, node: &str) -> bool {
+    known
+        .evidence()
+        .is_some_and(|evidence| evidence.is_intact_member(node))
+}
+
+/// Returns the items on a member's final disk that are encrypted with a retired key, each with the key's ID.
+fn under_retired_keys<'d>(disk: &'d DiskSnapshot<'_>) -> impl Iterator<Item = (u32, &'d Item<'d>)> {
+    let applies = disk.node.is_final() && is_covered(disk.known, disk.node.name);
+    let items = disk.items.iter().take_while(move |_| applies);
+    items.filter_map(|item| Some((item.key_id.filter(|id| disk.known.is_retired(*id))?, item)))
+}
+
+/// Finds envelopes under retired keys, first in the parsed files and then in the raw bytes of all files.
+#[derive(Default)]
+struct Leftovers {
+    /// The nodes and keys for which a parsed envelope was reported.
+    reported: BTreeSet<(String, u32)>,
+}
+
+fn report(findings: &mut Findings, key_id: u32, location: Location) {
+    let text = format!(
+        "key {key_id} was retired, but this node's disk still has data that is encrypted with it"
+    );
+    findings.add_by_cause(GONE.id, Anomaly::RetiredKeyOnDisk, key_id, location, text);
+}
+
+impl Leftovers {
+    /// Searches a node's files for the header of an envelope under a retired key, followed by the node ID that starts
+    /// the nonce. This also covers files that no reader parses. Returns the number of files.
+    fn scan(
+        &self,
+        known: &Known<'_>,
+        node: &NodePaths,
+        findings: &mut Findings,
+    ) -> Result<usize, DiskError> {
+        let (files, writers) = (disk::files(&node.data_dir)?, known.members());
+        let is_writer = |id: &[u8; 2]| writers.contains_key(&u16::from_be_bytes(*id));
+        for path in &files {
+            let bytes = disk::read_file(path)?;
+            let retired = known.states.retired.keys().copied();
+            for key_id in retired.filter(|id| !self.reported.contains(&(node.name.clone(), *id))) {
+                let header = Envelope::header(key_id);
+                let mut offsets = memchr::memmem::find_iter(&bytes, &header);
+                if let Some(offset) = offsets.find(|at| {
+                    bytes[at + HEADER_BYTES..]
+                        .first_chunk()
+                        .is_some_and(is_writer)
+                }) {
+                    let location = Location::new(&node.name, Place::Other, path);
+                    report(
+                        findings,
+                        key_id,
+                        location.offset(Some(offset as u64)).key_id(key_id),
+                    );
+                }
+            }
+        }
+        Ok(files.len())
+    }
+}
+
+impl InvariantChecker for Leftovers {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+        for (key_id, item) in under_retired_keys(disk) {
+            self.reported.insert((disk.node.name.to_owned(), key_id));
+            report(findings, key_id, disk.location(item));
+        }
+    }
+
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+        let known = all.known;
+        let keys = retired_count(known)?;
+        let nodes = known
+            .subject
+            .nodes
+            .iter()
+            .filter(|node| is_covered(known, &node.name));
+        let scanned = Vec::from_iter(nodes.map(|node| self.scan(known, node, &mut all.findings)));
+        Some(match scanned.into_iter().sum::<Result<usize, _>>() {
+            Ok(0) => Err("No member has a disk that only the store has written".to_owned()),
+            Ok(files) => Ok(format!(
+                "No data under {keys}: scanned {}",
+                counted(files, "file")
+            )),
+            Err(error) => Err(error.to_string()),
+        })
+    }
+}
+
+/// Checks that no row of a member's state needs a retired key.
+#[derive(Default)]
+struct LiveRows {
+    decrypted: u64,
+}
+
+impl InvariantChecker for LiveRows {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+        if !disk.node.is_final() || disk.known.states.retired.is_empty() {
+            return;
+        }
+        for (key_id, item) in under_retired_keys(disk).filter(|(_, item)| disk.is_in_state(item)) {
+            let text = format!(
+                "a row of the state is encrypted with the retired key {key_id}, so the node cannot read it"
+            );
+            findings.add_by_cause(
+                READABLE.id,
+                Anomaly::RowUnderRetiredKey,
+                key_id,
+                disk.location(item),
+                text,
+            );
+        }
+        let rows = disk
+            .items
+            .iter()
+            .filter(|item| item.sealed().is_some() && disk.is_in_state(item));
+        self.decrypted += rows.count() as u64;
+    }
+
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+        let keys = retired_count(all.known)?;
+        Some(Ok(format!(
+            "Decrypted {} without {keys}",
+            counted(self.decrypted, "row")
+        )))
+    }
+}
+
+fn permanent(all: &mut AuditState<'_>) -> Basis {
+    let keys = retired_count(all.known)?;
+    let states = &all.known.states;
+    for state in states.by_node.values().flatten() {
+        let applied = state.sidecar.raft_applied_index;
+        for (&key_id, &index) in &states.retired {
+            if applied >= index && state.sidecar.keys.contains_key(&key_id) {
+                let text = format!(
+                    "key {key_id} was retired by log index {index}, but the sidecar has it at index {applied}"
+                );
+                let location = state.location.clone().key_id(key_id);
+                all.findings.add_by_cause(
+                    PERMANENT.id,
+                    Anomaly::RetiredKeyReturned,
+                    key_id,
+                    location,
+                    text,
+                );
+            }
+        }
+    }
+    Some(Ok(format!(
+        "No retired key returned: checked {keys} in {}",
+        counted(states.count(), "sidecar state")
+    )))
+}

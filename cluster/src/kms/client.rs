@@ -1,0 +1,238 @@
+//! The suite's own requests to the KMS server. They bypass the gateway, so faults never affect them.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::{Duration, SystemTime};
+
+use aws_signature::{SignedParts, Signer};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use tokio::net::{TcpSocket, TcpStream};
+
+use super::kind::KmsKind;
+use crate::network::PrivateNetwork;
+
+pub(super) const AWS_REGION: &str = "us-east-1";
+const AWS_ALIAS: &str = "alias/keyquake";
+const VAULT_KEY: &str = "transit/keys/keyquake";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A client for the KMS server of a run.
+pub(crate) struct KmsClient {
+    pub(crate) kind: KmsKind,
+    pub(crate) network: PrivateNetwork,
+    pub(crate) port: u16,
+    /// The random credential of this run. It is both the Vault token and the AWS access key.
+    pub(crate) token: String,
+}
+
+/// Sends one request over a new connection.
+pub(super) async fn exchange(
+    stream: TcpStream,
+    request: Request<Bytes>,
+) -> Result<Response<Bytes>, hyper::Error> {
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let response = async move {
+        let (head, body) = sender
+            .send_request(request.map(Full::new))
+            .await?
+            .into_parts();
+        Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
+    };
+    // A connection error also fails the response.
+    tokio::join!(response, connection).0
+}
+
+impl KmsClient {
+    /// Sends a request to the server unchanged.
+    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
+        let sent = async {
+            let socket = self.network.run(TcpSocket::new_v4)?;
+            let stream = socket
+                .connect(SocketAddr::from((Ipv4Addr::LOCALHOST, self.port)))
+                .await?;
+            exchange(stream, request)
+                .await
+                .map_err(std::io::Error::other)
+        };
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, sent)
+            .await
+            .unwrap_or_else(|error| Err(error.into()));
+        response.map_err(|error| format!("the {} server did not respond: {error}", self.kind))
+    }
+
+    /// Builds an authenticated request. `operation` is a Vault path or an AWS action.
+    fn request(&self, operation: &str, body: &Value) -> Request<Bytes> {
+        let (body, host) = (body.to_string(), format!("127.0.0.1:{}", self.port));
+        let request = match self.kind {
+            KmsKind::Vault => Request::post(format!("/v1/{operation}"))
+                .header("host", host)
+                .header("x-vault-token", &self.token),
+            KmsKind::Aws => {
+                let date = aws_signature::date(SystemTime::now());
+                let headers = [
+                    ("content-type", "application/x-amz-json-1.1".to_owned()),
+                    ("host", host),
+                    ("x-amz-date", date.clone()),
+                    ("x-amz-target", format!("TrentService.{operation}")),
+                ];
+                let signer = Signer {
+                    access_key: &self.token,
+                    secret_key: &self.token,
+                    region: AWS_REGION,
+                    service: "kms",
+                };
+                let body_hash = &aws_signature::hash(body.as_bytes());
+                let parts = SignedParts {
+                    method: "POST",
+                    path: "/",
+                    query: "",
+                    headers: &headers,
+                    body_hash,
+                };
+                let request =
+                    Request::post("/").header("authorization", signer.authorization(&date, &parts));
+                headers.into_iter().fold(request, |request, (name, value)| {
+                    request.header(name, value)
+                })
+            }
+        };
+        request
+            .body(body.into())
+            .expect("the paths and headers are ASCII")
+    }
+
+    async fn call(&self, operation: &str, body: Value) -> Result<Value, String> {
+        self.response_to(self.request(operation, &body)).await
+    }
+
+    async fn response_to(&self, request: Request<Bytes>) -> Result<Value, String> {
+        let response = self.send(request).await?;
+        if !response.status().is_success() {
+            let text = String::from_utf8_lossy(response.body());
+            return Err(format!(
+                "the {} server responded with {}: {}",
+                self.kind,
+                response.status(),
+                text.trim()
+            ));
+        }
+        Ok(serde_json::from_slice(response.body()).unwrap_or_default())
+    }
+
+    /// Creates the next version of the key-encryption key, and returns its ID. `version` starts at 1.
+    ///
+    /// AWS cannot destroy a single version of a key, so each version is a separate key behind one alias.
+    pub(crate) async fn create_version(&self, version: usize) -> Result<String, String> {
+        match (self.kind, version) {
+            (KmsKind::Vault, 1) => {
+                self.call("sys/mounts/transit", json!({ "type": "transit" }))
+                    .await?;
+                self.call(VAULT_KEY, json!({})).await?;
+            }
+            (KmsKind::Vault, _) => {
+                drop(self.call(&format!("{VAULT_KEY}/rotate"), json!({})).await?)
+            }
+            (KmsKind::Aws, _) => {
+                let key = self.call("CreateKey", json!({})).await?;
+                let arn = key["KeyMetadata"]["Arn"]
+                    .as_str()
+                    .ok_or("the new key has no ARN")?;
+                let action = if version == 1 {
+                    "CreateAlias"
+                } else {
+                    "UpdateAlias"
+                };
+                self.call(
+                    action,
+                    json!({ "AliasName": AWS_ALIAS, "TargetKeyId": arn }),
+                )
+                .await?;
+                return Ok(arn.to_owned());
+            }
+        }
+        Ok(format!("v{version}"))
+    }
+
+    /// Makes the oldest versions unusable. `old` lists their IDs.
+    pub(super) async fn destroy_versions(&self, old: &[String]) -> Result<(), String> {
+        match self.kind {
+            KmsKind::Vault => {
+                let first = old.len() + 1;
+                let limits =
+                    json!({ "min_decryption_version": first, "min_encryption_version": first });
+                self.call(&format!("{VAULT_KEY}/config"), limits).await?;
+                self.call(
+                    &format!("{VAULT_KEY}/trim"),
+                    json!({ "min_available_version": first }),
+                )
+                .await?;
+            }
+            // AWS deletes a key only after a waiting period of at least a week.
+            KmsKind::Aws => {
+                for arn in old {
+                    self.call("DisableKey", json!({ "KeyId": arn })).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn encrypt_request(&self, plaintext: &[u8]) -> Request<Bytes> {
+        let plaintext = STANDARD.encode(plaintext);
+        match self.kind {
+            KmsKind::Vault => self.request(
+                "transit/encrypt/keyquake",
+                &json!({ "plaintext": plaintext }),
+            ),
+            KmsKind::Aws => self.request(
+                "Encrypt",
+                &json!({ "KeyId": AWS_ALIAS, "Plaintext": plaintext }),
+            ),
+        }
+    }
+
+    /// Encrypts with the current version, and returns the ciphertext and the ID of that version.
+    pub(super) async fn encrypt(&self, plaintext: &[u8]) -> Result<(Vec<u8>, String), String> {
+        let response = self.response_to(self.encrypt_request(plaintext)).await?;
+        self.ciphertext_in(&response)
+            .ok_or_else(|| "the KMS returned no ciphertext".to_owned())
+    }
+
+    /// Returns the ciphertext in a response, if it has one, and the ID of the version that encrypted it.
+    pub(super) fn ciphertext_in(&self, response: &Value) -> Option<(Vec<u8>, String)> {
+        match self.kind {
+            KmsKind::Vault => {
+                let text = response["data"]["ciphertext"].as_str()?;
+                Some((text.as_bytes().to_vec(), text.split(':').nth(1)?.to_owned()))
+            }
+            KmsKind::Aws => Some((
+                decode(&response["CiphertextBlob"])?,
+                response["KeyId"].as_str()?.to_owned(),
+            )),
+        }
+    }
+
+    pub(super) async fn decrypt(&self, ciphertext: &[u8]) -> Result<Vec<u8>, String> {
+        let plaintext = match self.kind {
+            KmsKind::Vault => {
+                let request = json!({ "ciphertext": String::from_utf8_lossy(ciphertext) });
+                decode(&self.call("transit/decrypt/keyquake", request).await?["data"]["plaintext"])
+            }
+            KmsKind::Aws => {
+                let request = json!({ "CiphertextBlob": STANDARD.encode(ciphertext) });
+                decode(&self.call("Decrypt", request).await?["Plaintext"])
+            }
+        };
+        plaintext.ok_or_else(|| "the KMS returned no plaintext".to_owned())
+    }
+}
+
+fn decode(value: &Value) -> Option<Vec<u8>> {
+    STANDARD.decode(value.as_str()?).ok()
+}

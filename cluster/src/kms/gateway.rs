@@ -1,0 +1,149 @@
+//! The gateway through which one node reaches the KMS server. KMS faults are injected here.
+//!
+//! A gateway accepts connections only from its node and from the suite, and requires the run's credential.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::key::KmsKey;
+use super::kind::KmsKind;
+
+/// The header that marks the suite's own probes, which are neither counted nor recorded.
+pub(super) const PROBE: &str = "x-keyquake-probe";
+
+/// How the KMS fails for a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KmsFailure {
+    /// Requests get no response. Their connections are closed when the failure is cleared.
+    Unreachable,
+    /// Each request is delayed.
+    Slow(Duration),
+    /// Each request is rejected for lack of permission.
+    Denied,
+}
+
+/// The number of requests from a node since the start of the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KmsCounts {
+    /// The requests that the server responded to.
+    pub served: u64,
+    /// The requests that a failure affected.
+    pub affected: u64,
+}
+
+pub(super) struct Gateway {
+    key: Arc<KmsKey>,
+    pub(super) failure: watch::Sender<Option<KmsFailure>>,
+    served: AtomicU64,
+    affected: AtomicU64,
+}
+
+impl Gateway {
+    pub(super) fn new(key: Arc<KmsKey>) -> Arc<Self> {
+        Arc::new(Self {
+            key,
+            failure: watch::Sender::new(None),
+            served: 0.into(),
+            affected: 0.into(),
+        })
+    }
+
+    pub(super) fn counts(&self) -> KmsCounts {
+        KmsCounts {
+            served: self.served.load(Ordering::Relaxed),
+            affected: self.affected.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Serves the connections from these addresses until the future is dropped.
+    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener, allowed: [IpAddr; 2]) {
+        let mut connections = JoinSet::new();
+        while let Ok((stream, peer)) = listener.accept().await {
+            while connections.try_join_next().is_some() {}
+            if allowed.contains(&peer.ip()) {
+                let gateway = self.clone();
+                let service = service_fn(move |request| gateway.clone().respond(request));
+                let builder = hyper::server::conn::http1::Builder::new();
+                connections.spawn(builder.serve_connection(TokioIo::new(stream), service));
+            }
+        }
+    }
+
+    /// Responds to a request. An error closes the connection.
+    async fn respond(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> io::Result<Response<Full<Bytes>>> {
+        let (head, body) = request.into_parts();
+        let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
+        let client = &self.key.client;
+        let mut headers = head
+            .headers
+            .values()
+            .filter_map(|value| value.to_str().ok());
+        if !headers.any(|value| value.contains(&client.token)) {
+            return Ok(denial(client.kind));
+        }
+        let is_counted = !head.headers.contains_key(PROBE);
+        let failure = *self.failure.borrow();
+        self.affected.fetch_add(
+            u64::from(is_counted && failure.is_some()),
+            Ordering::Relaxed,
+        );
+        match failure {
+            None => {}
+            Some(KmsFailure::Slow(delay)) => tokio::time::sleep(delay).await,
+            Some(KmsFailure::Denied) => return Ok(denial(client.kind)),
+            Some(KmsFailure::Unreachable) => {
+                let _ = self
+                    .failure
+                    .subscribe()
+                    .wait_for(|now| *now != failure)
+                    .await;
+                return Err(io::ErrorKind::ConnectionReset.into());
+            }
+        }
+        let response = client
+            .send(Request::from_parts(head, body))
+            .await
+            .map_err(io::Error::other)?;
+        if is_counted {
+            let body = serde_json::from_slice(response.body()).unwrap_or_default();
+            if let Some((ciphertext, version)) = client.ciphertext_in(&body) {
+                self.key
+                    .record(&ciphertext, &version)
+                    .await
+                    .map_err(io::Error::other)?;
+            }
+            self.served.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(response.map(Full::new))
+    }
+}
+
+/// Returns the service's response to a caller without permission.
+fn denial(kind: KmsKind) -> Response<Full<Bytes>> {
+    let (status, body) = match kind {
+        KmsKind::Vault => (StatusCode::FORBIDDEN, r#"{"errors":["permission denied"]}"#),
+        KmsKind::Aws => (
+            StatusCode::BAD_REQUEST,
+            r#"{"__type":"AccessDeniedException","message":"access denied"}"#,
+        ),
+    };
+    let mut response = Response::new(Full::from(body));
+    *response.status_mut() = status;
+    response
+}

@@ -1,0 +1,72 @@
+//! The supported key management services, and how to find their servers.
+
+use std::fmt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// A key management service (KMS).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KmsKind {
+    /// Vault Transit.
+    Vault,
+    /// AWS KMS, as implemented by moto.
+    Aws,
+}
+
+impl KmsKind {
+    pub const ALL: [KmsKind; 2] = [KmsKind::Vault, KmsKind::Aws];
+
+    /// Returns the name used in plans.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            KmsKind::Vault => "vault",
+            KmsKind::Aws => "aws",
+        }
+    }
+
+    /// Returns the URI of a run's key-encryption key. The account ID is moto's default.
+    pub const fn key_uri(self) -> &'static str {
+        match self {
+            KmsKind::Vault => "vault-transit://transit/keyquake",
+            KmsKind::Aws => "aws-kms://arn:aws:kms:us-east-1:123456789012:alias/keyquake",
+        }
+    }
+
+    /// Finds the server's binary in `PATH`. The error says how to install it.
+    pub fn find_server(self) -> Result<PathBuf, String> {
+        let (name, install) = match self {
+            KmsKind::Vault => ("vault", "conda install -c conda-forge vault"),
+            KmsKind::Aws => ("moto_server", "pip install 'moto[server]'"),
+        };
+        let is_executable = |path: &PathBuf| {
+            path.metadata()
+                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+        };
+        let dirs = std::env::var_os("PATH").unwrap_or_default();
+        let found = std::env::split_paths(&dirs)
+            .map(|dir| dir.join(name))
+            .find(is_executable);
+        found.ok_or_else(|| {
+            format!("the KMS `{self}` needs `{name}` in PATH; install it with `{install}`")
+        })
+    }
+}
+
+impl fmt::Display for KmsKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl FromStr for KmsKind {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = Self::ALL.into_iter().find(|kind| kind.as_str() == text);
+        found.ok_or_else(|| format!("unknown KMS `{text}`; expected vault or aws"))
+    }
+}

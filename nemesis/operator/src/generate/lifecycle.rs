@@ -1,0 +1,294 @@
+//! Generates schedules for a cluster that supports the whole key lifecycle. A key can only be retired after a specific
+//! sequence of calls, which a random walk rarely produces, so these schedules consist of complete episodes.
+
+use std::time::Duration;
+
+use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
+use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When};
+use keyquake_rollout::{Call, FlagChange, KekFile, Mistake, Release, Send};
+use toml::Table;
+
+use crate::request::{CallRequest, Roll, planned};
+use crate::steps::{ADMIN, DESTROY_KEK, ROLL, ROTATE_KEK};
+
+/// The time reserved for each kind of step. All times in this module are in milliseconds.
+const CALL: u64 = 600;
+const REWRITE: u64 = 1_300;
+const START: u64 = 1_300;
+/// The range of durations of a fault that hits a call.
+const HIT_HOLD: (u64, u64) = (500, 1_200);
+/// The range of durations of a KMS fault during a start. A node may give up within it, or may outlast it.
+const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
+/// The number of episodes that may be too long for the remaining time before the schedule is complete.
+const ATTEMPTS: u32 = 8;
+
+/// Generates a schedule for `nodes` nodes that run release 9 and have keys. `faults` lists the enabled kinds of fault,
+/// and `without` the calls to omit.
+pub fn generate_lifecycle(
+    seed: u64,
+    duration: Duration,
+    (nodes, has_kms): (u16, bool),
+    faults: &[&'static FaultKind],
+    without: &[Call],
+) -> Vec<PlannedFault> {
+    let mut rng = SeededRng::new(*b"keyquake lifecycl________ plan 1", seed);
+    let kinds = rng.shuffled(&possible(nodes, faults));
+    let mut builder = Episodes {
+        rng,
+        nodes,
+        has_kms,
+        kinds,
+        without,
+        at: 2_000,
+        schedule: Vec::new(),
+    };
+    let (mut pending, mut too_long) = (Vec::new(), 0);
+    while too_long < ATTEMPTS {
+        if pending.is_empty() {
+            pending = builder.round();
+        }
+        let (length, at) = (builder.schedule.len(), builder.at);
+        match pending.pop() {
+            Some(Episode::Retirement) => builder.retirement(),
+            Some(Episode::OfflineReplica) => builder.offline_replica(),
+            Some(Episode::Rewrap) => builder.rewrap(),
+            Some(Episode::Fault(kind)) => builder.fault(kind),
+            None => break,
+        }
+        if builder.at > last_heal(duration) {
+            builder.schedule.truncate(length);
+            (builder.at, too_long) = (at, too_long + 1);
+        }
+        // If every call is omitted, no episode may take any time.
+        builder.at += 100;
+    }
+    builder.schedule
+}
+
+#[derive(Clone, Copy)]
+enum Episode {
+    Retirement,
+    OfflineReplica,
+    Rewrap,
+    Fault(&'static FaultKind),
+}
+
+struct Episodes<'a> {
+    rng: SeededRng,
+    nodes: u16,
+    has_kms: bool,
+    kinds: Vec<&'static FaultKind>,
+    without: &'a [Call],
+    at: u64,
+    schedule: Vec<PlannedFault>,
+}
+
+impl Episodes<'_> {
+    /// Returns every episode once, in random order.
+    fn round(&mut self) -> Vec<Episode> {
+        let mut all = vec![Episode::Retirement, Episode::Rewrap];
+        all.extend((self.nodes > 2).then_some(Episode::OfflineReplica));
+        all.extend(self.kinds.iter().copied().map(Episode::Fault));
+        self.rng.shuffled(&all)
+    }
+
+    /// Rotates a key, rewrites the data and retires the old key. Crashes and invalid requests are mixed in.
+    fn retirement(&mut self) {
+        let (rotate, retire) = if self.rng.once_in(4) {
+            (Call::RotateRaft, Call::RetireRaftDek)
+        } else {
+            (Call::RotateStorage, Call::RetireDek)
+        };
+        let rotations = 1 + self.rng.below(2);
+        (0..rotations).for_each(|_| self.call(rotate));
+        if self.rng.once_in(2) {
+            let mistake = self.rng.one_of(&mut vec![
+                None,
+                Some(Mistake::ActiveKey),
+                Some(Mistake::UnknownKey),
+            ]);
+            self.send(CallRequest {
+                mistake: mistake.flatten(),
+                ..CallRequest::once(retire)
+            });
+        }
+        self.interrupted(Call::Rewrite);
+        self.call(Call::Rewrite);
+        for _ in 0..rotations {
+            if !(self.rng.once_in(3) && self.interrupted(retire)) {
+                self.call(retire);
+            }
+        }
+        if rotations > 1 {
+            // This is a duplicate of the first rotation, whose key has been retired.
+            self.send(CallRequest {
+                send: Send::Older,
+                ..CallRequest::once(rotate)
+            });
+        }
+    }
+
+    /// Tries to retire a key while a member is down, and again after it has returned.
+    fn offline_replica(&mut self) {
+        let node = self.node();
+        for kek in [KekFile::Missing, KekFile::Own] {
+            let flags = FlagChange {
+                kek: Some(kek),
+                ..FlagChange::default()
+            };
+            self.roll(
+                node.clone(),
+                &Roll {
+                    flags,
+                    ..Roll::default()
+                },
+            );
+            if kek == KekFile::Missing {
+                self.call(Call::RotateStorage);
+            }
+            self.call(Call::Rewrite);
+            self.call(Call::RetireDek);
+        }
+    }
+
+    /// Rewraps the keys. With a KMS, this replaces the KEK and restarts a node without the old version.
+    fn rewrap(&mut self) {
+        let replaces_kek = self.has_kms && !self.without.contains(&Call::RewrapDeks);
+        if replaces_kek {
+            self.kek_step(&ROTATE_KEK);
+        }
+        self.interrupted(Call::RewrapDeks);
+        self.call(Call::RewrapDeks);
+        let rotation = CallRequest::once(Call::RotateStorage);
+        if self.rng.once_in(2)
+            && self.ends_with(Call::RewrapDeks)
+            && !self.without.contains(&rotation.call)
+        {
+            self.trigger(
+                Call::RewrapDeks,
+                planned(0, &ADMIN, Target::Leader, &rotation),
+            );
+            self.at += CALL;
+        }
+        if replaces_kek && !self.without.contains(&Call::Rewrite) {
+            // This removes the old wraps from the logs, which a restart may replay.
+            self.call(Call::Rewrite);
+            self.kek_step(&DESTROY_KEK);
+            let node = self.node();
+            self.restart(node);
+        }
+    }
+
+    /// Injects one fault. During a KMS fault, keys change or a node restarts.
+    fn fault(&mut self, kind: &'static FaultKind) {
+        let restarts = kind.needs_kms && self.rng.once_in(3);
+        let hold = self
+            .rng
+            .between(if restarts { OUTAGE_AT_START } else { HOLD });
+        let target = if restarts {
+            self.node()
+        } else {
+            target(&mut self.rng, kind, self.nodes)
+        };
+        self.schedule.push(PlannedFault::generated(
+            &mut self.rng,
+            self.at,
+            hold,
+            kind,
+            target.clone(),
+        ));
+        let healed = self.at + hold;
+        self.at += 300;
+        if restarts {
+            self.restart(target);
+        } else if kind.needs_kms {
+            self.call(Call::RotateStorage);
+            self.call(Call::RewrapDeks);
+        }
+        self.at = self.at.max(healed) + self.rng.between(FAULT_GAP);
+    }
+
+    /// Sends a call that a fault hits in flight. Returns false, and adds nothing, if no enabled fault can do that.
+    fn interrupted(&mut self, call: Call) -> bool {
+        let mut kinds = self.kinds.clone();
+        // A call waits for a paused or isolated member until it times out.
+        kinds.retain(|kind| {
+            let crashes = kind.isolates == Some(Isolation::Sudden) && kind.terminates_nodes;
+            crashes || (kind.needs_kms && call == Call::RewrapDeks)
+        });
+        let Some(kind) = self
+            .rng
+            .one_of(&mut kinds)
+            .filter(|_| !self.without.contains(&call))
+        else {
+            return false;
+        };
+        self.call(call);
+        let (hold, target) = (
+            self.rng.between(HIT_HOLD),
+            target(&mut self.rng, kind, self.nodes),
+        );
+        let fault = PlannedFault::generated(&mut self.rng, 0, hold, kind, target);
+        self.trigger(call, fault);
+        self.at += hold + START;
+        true
+    }
+
+    /// Adds an entry that starts between 1 and 255 ms after the preceding call is sent.
+    fn trigger(&mut self, call: Call, entry: PlannedFault) {
+        let magnitude = 1 << self.rng.below(8);
+        self.schedule.push(PlannedFault {
+            at: Duration::from_millis(magnitude + self.rng.below(magnitude)),
+            when: Some(When {
+                trigger: Trigger::Sent(call.to_string()),
+                within: None,
+            }),
+            ..entry
+        });
+    }
+
+    fn ends_with(&self, call: Call) -> bool {
+        self.schedule.last().and_then(PlannedFault::call) == Some(call.as_str())
+    }
+
+    fn call(&mut self, call: Call) {
+        self.send(CallRequest::once(call));
+    }
+
+    fn send(&mut self, request: CallRequest) {
+        if !self.without.contains(&request.call) {
+            self.schedule
+                .push(planned(self.at, &ADMIN, Target::Leader, &request));
+            self.at += if request.call == Call::Rewrite {
+                REWRITE
+            } else {
+                CALL
+            };
+        }
+    }
+
+    fn kek_step(&mut self, kind: &'static FaultKind) {
+        self.schedule
+            .push(planned(self.at, kind, Target::Leader, &Table::new()));
+        self.at += 300;
+    }
+
+    fn restart(&mut self, target: Target) {
+        self.roll(
+            target,
+            &Roll {
+                release: Some(Release::R9.to_string()),
+                ..Roll::default()
+            },
+        );
+    }
+
+    fn roll(&mut self, target: Target, roll: &Roll) {
+        self.schedule.push(planned(self.at, &ROLL, target, roll));
+        self.at += START;
+    }
+
+    fn node(&mut self) -> Target {
+        Target::Nodes(vec![self.rng.below(self.nodes.into()) as u16])
+    }
+}

@@ -1,0 +1,90 @@
+//! Adjusts the rule for a node's start to the state of the KMS, which the rollout model does not track.
+
+use keyquake_cluster::{Kms, KmsCounts, NodeSpec};
+use keyquake_invariants::Invariant;
+use keyquake_nemesis::Context;
+use keyquake_rollout::{KekFile, Outcome, Release, SidecarPath};
+
+use super::StepContext;
+use crate::rollout::{Members, StepRule};
+
+const UNAVAILABLE: &str = "ErrKMSUnavailable";
+const MISMATCH: &str = "ErrKEKMismatch";
+
+/// Returns whether a node refused to start because it could not use the KMS.
+pub(super) fn is_kms_refusal(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Refused(Some(name)) if name == UNAVAILABLE)
+}
+
+/// The start of a node that must unwrap its keys through the KMS.
+pub(super) struct KmsStart<'a> {
+    kms: &'a Kms,
+    node: u16,
+    before: KmsCounts,
+    /// Whether a fault affected the node's access to the KMS when the start began.
+    pub(super) was_impaired: bool,
+}
+
+/// Checks whether a fault affects a node's access to the KMS. Degraded links may include the one to the gateway.
+fn is_impaired(context: &Context<'_>, kms: &Kms, node: u16) -> bool {
+    kms.failure(node).is_some() || context.others().any(|fault| fault.kind.needs_switch)
+}
+
+impl<'a> KmsStart<'a> {
+    /// Call this right before the process starts. Returns `None` if the node does not need the KMS to start.
+    pub(super) fn begin(context: &StepContext<'a>, spec: &NodeSpec) -> Option<Self> {
+        let kms = context.run.cluster.kms()?;
+        let setup = context.operator.setup(spec).ok()?;
+        let uses_kms = setup.release >= Release::FIRST_WITH_KEYS
+            && (setup.kek, setup.sidecar) == (KekFile::Own, SidecarPath::On);
+        (uses_kms && !context.operator.wrapped_keys(spec).is_empty()).then(|| Self {
+            kms,
+            node: spec.index,
+            before: kms.counts(spec.index),
+            was_impaired: is_impaired(context.run, kms, spec.index),
+        })
+    }
+
+    /// Changes the rule once the outcome is known. Returns whether the start tested an invariant of the KMS.
+    pub(super) async fn adjust(
+        &self,
+        context: &StepContext<'_>,
+        rule: &mut StepRule,
+        outcome: &Outcome,
+    ) -> bool {
+        let now = self.kms.counts(self.node);
+        let has_reached_kms = now.served > self.before.served;
+        if self.was_impaired
+            || now.affected > self.before.affected
+            || is_impaired(context.run, self.kms, self.node)
+        {
+            // Once the node has its keys, the usual rule applies.
+            let is_usual = has_reached_kms && !is_kms_refusal(outcome);
+            if is_usual && *outcome != Outcome::Serves {
+                return false;
+            }
+            rule.outcomes
+                .retain(|allowed| has_reached_kms || *allowed != Outcome::Serves);
+            rule.outcomes
+                .insert(0, Outcome::Refused(Some(UNAVAILABLE.to_owned())));
+            rule.invariant = Invariant::KmsStart;
+            "a node must not serve until the KMS has unwrapped its keys, and must name the KMS if it exits"
+                .clone_into(&mut rule.because);
+            if !is_usual {
+                (rule.modelled, rule.members) = (None, Members::new());
+            }
+            return true;
+        }
+        let is_about_kek =
+            [Outcome::Serves, Outcome::Refused(Some(MISMATCH.to_owned()))].contains(outcome);
+        let tests_replay = is_about_kek
+            && rule.outcomes == [Outcome::Serves]
+            && self.kms.key().has_destroyed_versions().await;
+        if tests_replay {
+            rule.invariant = Invariant::RwrReplay;
+            "all keys were rewrapped, so the node needs no destroyed version of the KEK"
+                .clone_into(&mut rule.because);
+        }
+        tests_replay
+    }
+}

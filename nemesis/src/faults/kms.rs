@@ -1,0 +1,278 @@
+//! `kms-unreachable`, `kms-slow` and `kms-denied`: make the KMS fail for some nodes.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use keyquake_cluster::{Ending, Kms, KmsFailure, KmsProbe, NodeStatus};
+use keyquake_invariants::Invariant;
+use keyquake_record::{OutcomeFacts, StepSubject, counted};
+use toml::Table;
+
+use super::join;
+use crate::fault::{Context, Fault, HEAL_WITHIN, ResolvedTarget};
+use crate::kind::{FaultKind, Field};
+use crate::record::OutcomeRecord;
+use crate::schedule::Seconds;
+use crate::target::Target;
+
+/// The default delay of a request.
+const DELAY: Duration = Duration::from_millis(400);
+/// How long a probe must remain without a response to show that the KMS is unreachable or slow.
+const SILENCE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const KMS_FAULT: FaultKind = FaultKind {
+    needs: "a cluster with `kms`",
+    needs_kms: true,
+    only_by_name: true,
+    // Nodes can be restarted during the fault.
+    holds_nodes: false,
+    draw_target: |rng, order| {
+        if rng.once_in(2) {
+            Target::All
+        } else {
+            rng.one_node(order)
+        }
+    },
+    ..FaultKind::HELD
+};
+
+pub static KMS_UNREACHABLE: FaultKind = FaultKind {
+    name: "kms-unreachable",
+    does: "leaves a node's requests to the KMS without a response",
+    proves: "a request to the node's KMS endpoint times out, and succeeds after healing",
+    ..KMS_FAULT
+};
+
+pub static KMS_SLOW: FaultKind = FaultKind {
+    name: "kms-slow",
+    does: "delays each of a node's requests to the KMS by `delay` (400 ms by default)",
+    proves: "a request to the node's KMS endpoint is delayed, and succeeds after healing",
+    fields: &[Field::of::<Seconds>("delay")],
+    describe: |details| {
+        Ok(format!(
+            "by {}",
+            humantime::format_duration(delay(details)?)
+        ))
+    },
+    ..KMS_FAULT
+};
+
+pub static KMS_DENIED: FaultKind = FaultKind {
+    name: "kms-denied",
+    does: "rejects a node's requests to the KMS with a permission error",
+    proves: "a request to the node's KMS endpoint is rejected, and succeeds after healing",
+    ..KMS_FAULT
+};
+
+pub(super) fn unreachable(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
+    make(resolved, KmsFailure::Unreachable)
+}
+
+pub(super) fn slow(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
+    // The plan has been validated, so its fields parse.
+    let delay = delay(resolved.details).unwrap_or(DELAY);
+    make(resolved, KmsFailure::Slow(delay))
+}
+
+pub(super) fn denied(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
+    make(resolved, KmsFailure::Denied)
+}
+
+fn make(resolved: ResolvedTarget<'_>, failure: KmsFailure) -> Box<dyn Fault> {
+    Box::new(FailingKms {
+        nodes: resolved.nodes,
+        failure,
+        applied: Vec::new(),
+        undisturbed: BTreeSet::new(),
+    })
+}
+
+fn delay(details: &Table) -> Result<Duration, String> {
+    let delay = details
+        .get("delay")
+        .cloned()
+        .map(toml::Value::try_into::<Seconds>)
+        .transpose();
+    match delay
+        .map_err(|error| error.to_string())?
+        .map_or(DELAY, |delay| delay.0)
+    {
+        Duration::ZERO => Err("`delay` must be greater than zero".to_owned()),
+        delay => Ok(delay),
+    }
+}
+
+struct FailingKms {
+    nodes: Vec<u16>,
+    failure: KmsFailure,
+    /// The nodes for which the KMS fails, each with its number of affected requests before this fault.
+    applied: Vec<(u16, u64)>,
+    /// The nodes that were running at the start, and that no other fault or step has affected since.
+    undisturbed: BTreeSet<u16>,
+}
+
+fn kms_of<'a>(context: &Context<'a>) -> Result<&'a Kms, String> {
+    context
+        .cluster
+        .kms()
+        .ok_or_else(|| "the cluster has no KMS".to_owned())
+}
+
+/// Checks whether another fault or step controls a node's process.
+fn is_held(context: &Context<'_>, node: u16) -> bool {
+    context
+        .others()
+        .any(|other| other.kind.holds_nodes && other.nodes.contains(&node))
+}
+
+impl FailingKms {
+    /// Checks with a real request that the KMS fails for a node.
+    async fn verify(&self, kms: &Kms, node: u16) -> Result<String, String> {
+        let timeout = match self.failure {
+            KmsFailure::Unreachable => SILENCE,
+            KmsFailure::Slow(delay) => delay.min(SILENCE),
+            KmsFailure::Denied => HEAL_WITHIN,
+        };
+        match (
+            self.failure,
+            kms.probe(node, timeout)
+                .await
+                .map_err(|error| error.to_string())?,
+        ) {
+            (KmsFailure::Denied, KmsProbe::Rejected(status)) => {
+                Ok(format!("rejects a request with status {status}"))
+            }
+            (KmsFailure::Unreachable | KmsFailure::Slow(_), KmsProbe::TimedOut) => Ok(format!(
+                "does not respond within {} ms",
+                timeout.as_millis()
+            )),
+            (KmsFailure::Slow(delay), KmsProbe::Served(time)) if time >= delay => {
+                Ok(format!("responds after {} ms", time.as_millis()))
+            }
+            (_, probe) => Err(format!("is not affected ({probe:?})")),
+        }
+    }
+
+    /// Records whether a node survived the fault.
+    async fn record_survival(context: &Context<'_>, node: u16) {
+        let (name, status) = (context.cluster.id(node), context.cluster.status(node));
+        let observed = match status {
+            NodeStatus::Running { .. } => "serves",
+            NodeStatus::Exited(Ending::Code(_)) => "halts",
+            _ => return,
+        };
+        let log_line = context.log_line(node).await;
+        context.sink.outcome(OutcomeRecord {
+            fault: context.fault,
+            invariant: Invariant::KmsRun,
+            node: Some(node),
+            expected: vec!["serves".to_owned()],
+            because: "a running node must wait for the KMS instead of exiting".to_owned(),
+            observed: observed.to_owned(),
+            evidence: format!(
+                "{name}: {status}{}",
+                log_line
+                    .as_ref()
+                    .map_or(String::new(), |line| format!(": {line}"))
+            ),
+            facts: OutcomeFacts::of(StepSubject::without_kms(name), log_line),
+        });
+    }
+
+    /// Checks that a node can use the KMS again, and restarts the node if it exited for lack of it.
+    async fn recover(
+        context: &Context<'_>,
+        node: u16,
+        affected_before: u64,
+    ) -> Result<String, String> {
+        let (kms, name) = (kms_of(context)?, context.cluster.id(node));
+        let restored = match kms.probe(node, HEAL_WITHIN).await {
+            Ok(KmsProbe::Served(time)) => {
+                format!("the KMS responds to {name} after {} ms", time.as_millis())
+            }
+            other => return Err(format!("the KMS still fails for {name} ({other:?})")),
+        };
+        if kms.counts(node).affected == affected_before {
+            return Ok(restored);
+        }
+        // A start that another entry has begun may still fail because of this fault.
+        let deadline = Instant::now() + HEAL_WITHIN;
+        while is_held(context, node) && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        if context.cluster.status(node).is_up()
+            || is_held(context, node)
+            || !context.supervisor.is_member(node)
+        {
+            return Ok(restored);
+        }
+        Ok(format!(
+            "{restored}; {}",
+            context.supervisor.start_again(context, node).await?
+        ))
+    }
+}
+
+#[async_trait]
+impl Fault for FailingKms {
+    fn nodes(&self) -> Vec<u16> {
+        self.nodes.clone()
+    }
+
+    async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
+        let kms = kms_of(context)?;
+        for &node in &self.nodes {
+            if kms.failure(node).is_some() {
+                return Err(format!(
+                    "the KMS already fails for {}",
+                    context.cluster.id(node)
+                ));
+            }
+            self.applied.push((node, kms.counts(node).affected));
+            self.undisturbed
+                .extend(Some(node).filter(|&node| context.cluster.status(node).is_up()));
+            kms.set_failure(node, Some(self.failure));
+        }
+        let this = &*self;
+        let probes = self.nodes.iter().map(|&node| async move {
+            let describe =
+                |text| format!("the KMS endpoint of {} {text}", context.cluster.id(node));
+            this.verify(kms, node).await.map(describe).map_err(describe)
+        });
+        join(futures_util::future::join_all(probes).await)
+    }
+
+    async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
+        let kms = kms_of(context)?;
+        self.undisturbed.retain(|&node| !is_held(context, node));
+        let affected = self
+            .applied
+            .iter()
+            .map(|&(node, before)| kms.counts(node).affected - before);
+        Ok(format!(
+            "{} affected",
+            counted(affected.sum::<u64>(), "node request")
+        ))
+    }
+
+    async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
+        let kms = kms_of(context)?;
+        for &node in self
+            .undisturbed
+            .iter()
+            .filter(|&&node| !is_held(context, node))
+        {
+            Self::record_survival(context, node).await;
+        }
+        for &(node, _) in &self.applied {
+            kms.set_failure(node, None);
+        }
+        let recoveries = self
+            .applied
+            .iter()
+            .map(|&(node, before)| Self::recover(context, node, before));
+        join(futures_util::future::join_all(recoveries).await)
+    }
+}

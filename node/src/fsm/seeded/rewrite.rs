@@ -1,0 +1,36 @@
+//! Seeded bugs in which the rewrite job writes a batch of rows later than it reads them.
+
+use std::sync::{MutexGuard, PoisonError};
+
+use crate::bugs::{self, Bug};
+use crate::fsm::{Fsm, FsmError, Row};
+
+impl Fsm {
+    fn deferred(&self) -> MutexGuard<'_, Vec<Row>> {
+        self.seeded
+            .deferred
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the rows of a batch, so that only its cursor is committed now. Returns true if there were any.
+    pub(in crate::fsm) fn defer_rows(&self, rows: &mut Vec<Row>) -> bool {
+        let defers = !rows.is_empty()
+            && (bugs::acts(Bug::CursorBeforeRows) || bugs::acts(Bug::RewriteRevivesRows));
+        if defers {
+            *self.deferred() = std::mem::take(rows);
+        }
+        defers
+    }
+
+    /// Writes the previous batch. `rewrite-revives-rows` also writes rows that have been deleted in the meantime.
+    pub(in crate::fsm) fn write_deferred_rows(&self) -> Result<(), FsmError> {
+        let table = self.rows();
+        for (key, value) in self.deferred().drain(..) {
+            if bugs::on(Bug::RewriteRevivesRows) || table.contains_key(&key)? {
+                table.insert(key, value)?;
+            }
+        }
+        Ok(())
+    }
+}
