@@ -68,6 +68,7 @@ impl KmsServer {
         let process = Arc::new(process.map_err(io::Error::other)?);
         process.start(0).await.map_err(io::Error::other)?;
         let client = KmsClient {
+            disabled: Default::default(),
             kind,
             network: private,
             port,

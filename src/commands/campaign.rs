@@ -61,7 +61,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let fixed = fixed_trials(&file).map_err(input)?;
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let binaries = file.programs().map_err(input)?;
-    check_servers(&file.combine).map_err(input)?;
+    check_servers(&file.combine.kms).map_err(input)?;
     let configured = Untried::of(&file);
     let missing = drop_missing_releases(&mut file, &binaries).map_err(input)?;
     if args.coverage {

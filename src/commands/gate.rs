@@ -74,7 +74,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let binaries = file.programs().map_err(input)?;
     let builds = compared_builds(&args, &file, &binaries).map_err(input)?;
-    check_servers(&file.combine).map_err(input)?;
+    check_servers(&file.combine.kms).map_err(input)?;
     let configured = match file.gate.random {
         0 => Untried::default(),
         _ => Untried::for_random_trials(&file),

@@ -123,6 +123,8 @@ impl StepLines {
             self.kills.insert(event.step);
             let timing = timing(step, after_trigger).unwrap_or_default();
             format!("killed {role}{nodes}{timing}")
+        } else if event.nodes.is_empty() {
+            step.title()
         } else {
             format!("{nodes}: {}", step.title())
         }

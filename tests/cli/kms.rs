@@ -89,3 +89,43 @@ fn campaign_names_the_missing_server() {
         output.stderr
     );
 }
+
+#[test]
+fn node_refuses_two_kek_sources() {
+    let scene = Scene::new();
+    let dir = scene.dir.path().display();
+    let output = run(
+        &scene,
+        &format!(
+            "node --raftId=n1 --raftDataDir={dir} --kekFile={dir}/kek --kekUri=vault-transit://transit/key"
+        ),
+    );
+    assert_ne!(output.code, 0);
+    assert!(
+        output.stderr.contains("remove one of the two flags"),
+        "{}",
+        output.stderr
+    );
+}
+
+#[test]
+fn every_seed_gives_a_valid_plan_on_release_9() {
+    let scene = Scene::new();
+    for options in [
+        "--release 9",
+        "--release n1=9,n2=9,n3=6f --encryption keys",
+        "--kms vault --encryption raft --nodes 1",
+    ] {
+        for seed in 1..=10 {
+            let output = run(
+                &scene,
+                &format!("plan --seed {seed} --time 3m --faults operator,kill {options}"),
+            );
+            assert_eq!(output.code, 0, "{options}: {}", output.stderr);
+            Plan::parse(&output.stdout)
+                .expect("a plan")
+                .check()
+                .expect("a valid plan");
+        }
+    }
+}

@@ -87,7 +87,8 @@ fn every_seed_gives_a_valid_plan_that_runs_on_any_host() {
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:#}"));
             assert_eq!(Plan::parse(&plan.to_toml().unwrap()).unwrap(), plan);
             assert!(!plan.needs_links() && !plan.needs_groups() && !plan.mounts_disks());
-            first_targets.insert(plan.faults[0].target.named());
+            let first_roll = plan.faults.iter().find(|step| step.kind.name == "roll");
+            first_targets.insert(first_roll.unwrap().target.named());
             first_times.insert(plan.faults[0].at);
         }
         assert_eq!(first_targets.len(), usize::from(Scenario::NODES));

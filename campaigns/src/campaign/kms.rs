@@ -6,8 +6,6 @@ use keyquake_cluster::KmsKind;
 use keyquake_operator::CATALOGUE;
 use serde::Deserialize;
 
-use super::file::Combine;
-
 /// Where a trial keeps its key-encryption key: in a KMS, or in a file if `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -53,8 +51,8 @@ pub(super) fn needs_kms(name: &str) -> bool {
 }
 
 /// Fails if the server of a listed KMS is not installed.
-pub fn check_servers(combine: &Combine) -> anyhow::Result<()> {
-    match combine.kms.iter().find_map(|source| source.host_limit()) {
+pub fn check_servers(sources: &[KekSource]) -> anyhow::Result<()> {
+    match sources.iter().find_map(|source| source.host_limit()) {
         Some(reason) => anyhow::bail!("{reason}, or remove it from `kms` in [combine]"),
         None => Ok(()),
     }

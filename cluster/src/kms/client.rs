@@ -1,6 +1,7 @@
 //! The suite's own requests to the KMS server. They bypass the gateway, so faults never affect them.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use aws_signature::{SignedParts, Signer};
@@ -8,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::{TcpSocket, TcpStream};
@@ -28,6 +29,8 @@ pub(crate) struct KmsClient {
     pub(crate) port: u16,
     /// The random credential of this run. It is both the Vault token and the AWS access key.
     pub(crate) token: String,
+    /// The ARNs of the AWS keys that have been disabled.
+    pub(crate) disabled: Mutex<Vec<String>>,
 }
 
 /// Sends one request over a new connection.
@@ -49,7 +52,7 @@ pub(super) async fn exchange(
 }
 
 impl KmsClient {
-    /// Sends a request to the server unchanged.
+    /// Sends a request to the server.
     pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
         let sent = async {
             let socket = self.network.run(TcpSocket::new_v4)?;
@@ -63,7 +66,23 @@ impl KmsClient {
         let response = tokio::time::timeout(REQUEST_TIMEOUT, sent)
             .await
             .unwrap_or_else(|error| Err(error.into()));
-        response.map_err(|error| format!("the {} server did not respond: {error}", self.kind))
+        let response = response
+            .map_err(|error| format!("the {} server did not respond: {error}", self.kind))?;
+        Ok(self.reject_disabled_key(response))
+    }
+
+    /// Replaces a response for which the server used a disabled key, as older versions of moto do, with AWS's error.
+    fn reject_disabled_key(&self, response: Response<Bytes>) -> Response<Bytes> {
+        let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let disabled = self.disabled.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(arn) = disabled.iter().find(|arn| body["KeyId"] == **arn) else {
+            return response;
+        };
+        let error =
+            json!({ "__type": "DisabledException", "message": format!("{arn} is disabled.") });
+        let mut rejection = Response::new(error.to_string().into());
+        *rejection.status_mut() = StatusCode::BAD_REQUEST;
+        rejection
     }
 
     /// Builds an authenticated request. `operation` is a Vault path or an AWS action.
@@ -176,7 +195,13 @@ impl KmsClient {
             // AWS deletes a key only after a waiting period of at least a week.
             KmsKind::Aws => {
                 for arn in old {
-                    self.call("DisableKey", json!({ "KeyId": arn })).await?;
+                    // Older versions of moto accept only the ID at the end of the ARN.
+                    self.call("DisableKey", json!({ "KeyId": arn.rsplit('/').next() }))
+                        .await?;
+                    self.disabled
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .push(arn.clone());
                 }
             }
         }

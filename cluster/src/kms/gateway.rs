@@ -31,7 +31,7 @@ pub enum KmsFailure {
     Unreachable,
     /// Each request is delayed.
     Slow(Duration),
-    /// Each request is rejected for lack of permission.
+    /// Each request is rejected with a permission error.
     Denied,
 }
 

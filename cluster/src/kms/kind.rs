@@ -36,7 +36,7 @@ impl KmsKind {
         }
     }
 
-    /// Finds the server's binary in `PATH`. The error says how to install it.
+    /// Finds the server's binary in `PATH`. The error explains how to install it.
     pub fn find_server(self) -> Result<PathBuf, String> {
         let (name, install) = match self {
             KmsKind::Vault => ("vault", "conda install -c conda-forge vault"),

@@ -51,7 +51,11 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
         spares: 1,
         collides: false,
         calls: calls.to_vec(),
-        releases: Release::ALL.to_vec(),
+        releases: Vec::from_iter(
+            Release::ALL
+                .into_iter()
+                .filter(|release| *release <= Release::DEFAULT),
+        ),
         replaces_since: Release::R5D,
         refuses_downgrades: true,
         snapshot_every: Some(500),
@@ -202,7 +206,7 @@ fn generates_every_kind_of_step_except_destructive_ones() {
         }
     }
     let message = format!("{seen:#?} {flags:?} hit {hit} short {short} over {over} all {all}");
-    for call in Call::ALL {
+    for call in Call::ALL.into_iter().filter(|call| !call.is_lifecycle()) {
         for send in ["once", "twice", "concurrent", "late"] {
             assert!(
                 seen.contains_key(&format!("{call} {send}")),
@@ -262,7 +266,10 @@ fn generates_every_kind_of_step_except_destructive_ones() {
     for label in epochs.map(|epoch| epoch.to_string()) {
         assert!(careless.contains(&label), "{label}: {message}");
     }
-    for mistake in Mistake::ALL {
+    for mistake in Mistake::ALL
+        .into_iter()
+        .filter(|mistake| !mistake.fits(Call::RetireDek))
+    {
         assert!(careless.contains(mistake.as_str()), "{mistake}: {message}");
     }
 }

@@ -20,6 +20,8 @@ use crate::target::Target;
 const DELAY: Duration = Duration::from_millis(400);
 /// How long a probe must remain without a response to show that the KMS is unreachable or slow.
 const SILENCE: Duration = Duration::from_millis(200);
+/// How long a node gets to react to the pending requests that fail when the fault is healed.
+const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const KMS_FAULT: FaultKind = FaultKind {
@@ -181,7 +183,7 @@ impl FailingKms {
         });
     }
 
-    /// Checks that a node can use the KMS again, and restarts the node if it exited for lack of it.
+    /// Checks that a node can use the KMS again, and restarts the node if the fault made it exit.
     async fn recover(
         context: &Context<'_>,
         node: u16,
@@ -197,7 +199,7 @@ impl FailingKms {
         if kms.counts(node).affected == affected_before {
             return Ok(restored);
         }
-        // A start that another entry has begun may still fail because of this fault.
+        // A node that another entry is starting may still exit because of this fault.
         let deadline = Instant::now() + HEAL_WITHIN;
         while is_held(context, node) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -259,15 +261,22 @@ impl Fault for FailingKms {
 
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let kms = kms_of(context)?;
+        let is_affected = self
+            .applied
+            .iter()
+            .any(|&(node, before)| kms.counts(node).affected > before);
+        for &(node, _) in &self.applied {
+            kms.set_failure(node, None);
+        }
+        if is_affected {
+            tokio::time::sleep(REACTION_TIME).await;
+        }
         for &node in self
             .undisturbed
             .iter()
             .filter(|&&node| !is_held(context, node))
         {
             Self::record_survival(context, node).await;
-        }
-        for &(node, _) in &self.applied {
-            kms.set_failure(node, None);
         }
         let recoveries = self
             .applied

@@ -279,7 +279,7 @@ impl Encryption {
         self.can_hold_keys().map_err(AdoptError::CannotHold)?;
         let mut held = self.held_mut();
         let known = held.sidecar.as_ref().map_or(0, |s| s.raft_applied_index);
-        // While the log is replayed, the sidecar is ahead of the state: it lacks retired keys, and has newer wraps.
+        // While the log is replayed, the sidecar is ahead of the state: it has no retired keys, and newer wraps.
         let ahead = held
             .sidecar
             .as_ref()

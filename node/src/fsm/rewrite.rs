@@ -86,6 +86,9 @@ impl Fsm {
             );
         }
         batch.commit()?;
+        if is_deferred && bugs::on(Bug::CursorBeforeRows) {
+            self.sync()?;
+        }
         Ok(is_done && !is_deferred)
     }
 

@@ -65,7 +65,7 @@ impl RowContent {
 }
 
 impl Rewrites {
-    /// Compares a row with its first observation. Returns what has changed besides its key, if anything.
+    /// Compares a row with its first observation. Returns what has changed other than its key, if anything.
     fn change(&mut self, group: u64, item: &Item<'_>, row: &Row) -> Option<&'static str> {
         let now = RowContent::of(item, row)?;
         let first = *self.first.entry((group, row.key.clone())).or_insert(now);

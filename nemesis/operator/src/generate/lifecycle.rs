@@ -159,16 +159,8 @@ impl Episodes<'_> {
         }
         self.interrupted(Call::RewrapDeks);
         self.call(Call::RewrapDeks);
-        let rotation = CallRequest::once(Call::RotateStorage);
-        if self.rng.once_in(2)
-            && self.ends_with(Call::RewrapDeks)
-            && !self.without.contains(&rotation.call)
-        {
-            self.trigger(
-                Call::RewrapDeks,
-                planned(0, &ADMIN, Target::Leader, &rotation),
-            );
-            self.at += CALL;
+        if self.rng.once_in(2) {
+            self.call_during(Call::RewrapDeks, Call::RotateStorage);
         }
         if replaces_kek && !self.without.contains(&Call::Rewrite) {
             // This removes the old wraps from the logs, which a restart may replay.
@@ -202,8 +194,9 @@ impl Episodes<'_> {
         if restarts {
             self.restart(target);
         } else if kind.needs_kms {
+            // A step waits until the nodes have applied its entry, so only a concurrent call is sent during the fault.
             self.call(Call::RotateStorage);
-            self.call(Call::RewrapDeks);
+            self.call_during(Call::RotateStorage, Call::RewrapDeks);
         }
         self.at = self.at.max(healed) + self.rng.between(FAULT_GAP);
     }
@@ -247,8 +240,16 @@ impl Episodes<'_> {
         });
     }
 
-    fn ends_with(&self, call: Call) -> bool {
-        self.schedule.last().and_then(PlannedFault::call) == Some(call.as_str())
+    /// Sends `second` while `first` is in flight, provided that `first` is the preceding entry.
+    fn call_during(&mut self, first: Call, second: Call) {
+        let follows = self.schedule.last().and_then(PlannedFault::call) == Some(first.as_str());
+        if follows && !self.without.contains(&second) {
+            self.trigger(
+                first,
+                planned(0, &ADMIN, Target::Leader, &CallRequest::once(second)),
+            );
+            self.at += CALL;
+        }
     }
 
     fn call(&mut self, call: Call) {

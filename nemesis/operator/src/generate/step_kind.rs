@@ -149,7 +149,8 @@ fn call_kind(
         Call::RegisterWriter | Call::Resync => true,
         // `lifecycle` generates the accepted calls, which need a particular order.
         Call::RewrapDeks | Call::Rewrite | Call::RetireDek | Call::RetireRaftDek => {
-            return (end == PredictedResult::Refused).then_some(Kind::Refused);
+            return (end == PredictedResult::Refused && send == Send::Once)
+                .then_some(Kind::Refused);
         }
     };
     // According to the rollout rules, enabling phase 1 bootstraps the cluster if necessary, but this call does not

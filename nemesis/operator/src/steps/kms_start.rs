@@ -21,7 +21,7 @@ pub(super) struct KmsStart<'a> {
     kms: &'a Kms,
     node: u16,
     before: KmsCounts,
-    /// Whether a fault affected the node's access to the KMS when the start began.
+    /// Whether a fault affected the node's access to the KMS when the process started.
     pub(super) was_impaired: bool,
 }
 

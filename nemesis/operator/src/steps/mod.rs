@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(error, expected);
         assert!(
             names.starts_with("kill, pause,")
-                && names.ends_with("transfer, split, save, rotate-key, task")
+                && names.ends_with("save, rotate-kek, destroy-kek, rotate-key, task")
         );
     }
 }

@@ -30,8 +30,15 @@ impl Reachability {
 
 impl StepContext<'_> {
     pub(super) fn reachability(&self) -> Reachability {
-        let runs =
-            |&node: &u16| matches!(self.run.cluster.status(node), NodeStatus::Running { .. });
+        let runs = |node: &u16| match self.run.cluster.status(*node) {
+            NodeStatus::Running { .. } => true,
+            // Without a fault, the node is paused only until its files have been copied, and then responds.
+            NodeStatus::Paused { .. } => !self
+                .run
+                .others()
+                .any(|fault| fault.kind.holds_nodes && fault.nodes.contains(node)),
+            NodeStatus::NeverStarted | NodeStatus::Exited(_) => false,
+        };
         Reachability {
             members: self.run.members(),
             running: (0..self.run.cluster.node_count()).filter(runs).collect(),

@@ -119,7 +119,7 @@ fn errors_name_file_and_field() {
         (
             |v| v["keys"]["7"]["wrapped"] = json!("AAAA"),
             "keys.7.wrapped",
-            "exactly 60 bytes",
+            "between 60 and 4096 bytes",
         ),
         (
             |v| v["keys"]["7"]["wrapped"] = json!("%"),

@@ -34,7 +34,6 @@ const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
     (Code::FailedPrecondition, "encryption: sidecar file is missing", Class::Refused(Refusal::SidecarMissing)),
     (Code::FailedPrecondition, "encryption: sidecar path is not configured on this node", Class::Refused(Refusal::SidecarPathNotConfigured)),
     (Code::FailedPrecondition, "encryption: got version 3, want 1..2: encryption: unsupported sidecar version", Class::Refused(Refusal::SidecarUnreadable)),
-    (Code::FailedPrecondition, "encryption: capability check refused cutover (unreachable member full_node_id=7)", Class::Refused(Refusal::MemberUnreachable)),
     (Code::FailedPrecondition, "encryption: capability check refused cutover (not-capable member full_node_id=7)", Class::Refused(Refusal::MemberNotCapable)),
     (Code::DeadlineExceeded, "encryption: capability fan-out deadline exceeded: x", Class::Refused(Refusal::CapabilityNotChecked)),
     (Code::FailedPrecondition, "encryption: cutover proposal raced a RotateDEK (sidecar.Active.Storage moved); retry against the new active DEK", Class::Refused(Refusal::RacedRotation)),
@@ -58,6 +57,12 @@ const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
     (Code::FailedPrecondition, "encryption: proposer_node_id 0x1 is not a member's", Class::Refused(Refusal::NotAMember)),
     (Code::FailedPrecondition, "encryption: ErrNodeIDCollision: writer-registry uint16 collision: 0x1 and 0x10001 have one 16-bit node id; choose a different raftID", Class::Refused(Refusal::NodeIdCollision)),
     (Code::FailedPrecondition, "encryption: writer_batch must have a row for every member; n3 (0x1) is missing", Class::Refused(Refusal::WriterBatch)),
+    (Code::FailedPrecondition, "encryption: ErrKMSUnavailable: the KMS is unavailable: timeout", Class::Refused(Refusal::KmsUnavailable)),
+    (Code::FailedPrecondition, "encryption: ErrDEKActive: key_id 7 is active; rotate it first", Class::Refused(Refusal::KeyActive)),
+    (Code::FailedPrecondition, "encryption: ErrDEKStillInUse: key_id 7 is still needed: n2 has not caught up", Class::Refused(Refusal::KeyInUse)),
+    (Code::FailedPrecondition, "encryption: ErrRaftDEKWALStillReferences: key_id 9 is still needed: n2 has not caught up", Class::Refused(Refusal::KeyInUse)),
+    (Code::FailedPrecondition, "encryption: ErrKeyIDRetired: key_id 7 was retired", Class::Refused(Refusal::KeyIdUsed)),
+    (Code::FailedPrecondition, "encryption: rewrite is still running on n2; try again", Class::Refused(Refusal::RewriteRunning)),
     (Code::Unavailable, "startup rotation has not completed", Class::Refused(Refusal::RotationPending)),
     (Code::Unimplemented, "unknown service EncryptionAdmin", Class::Refused(Refusal::CallUnknown)),
 ];
@@ -73,6 +78,20 @@ fn each_sample_matches_its_own_row_first() {
         let fits = |row: &super::RefusalRow| row.codes.contains(code) && text.contains(row.text);
         assert_eq!(ROWS.iter().position(fits), Some(at), "{text}");
         assert_eq!(class_of(*code, text), *class, "{text}");
+    }
+}
+
+#[test]
+fn any_call_can_report_an_unreachable_member() {
+    for text in [
+        "capability check refused cutover (unreachable member full_node_id=7)",
+        "rewrite is incomplete (unreachable member id=\"n2\")",
+    ] {
+        assert_eq!(
+            class_of(Code::FailedPrecondition, text),
+            Class::Refused(Refusal::MemberUnreachable),
+            "{text}"
+        );
     }
 }
 
