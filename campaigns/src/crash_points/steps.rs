@@ -74,12 +74,14 @@ fn without_numbers(path: &str) -> String {
     pattern
 }
 
-/// Returns whether a name looks randomly generated, such as `or0cSRBv`: it is long, and a lowercase letter precedes
-/// an uppercase one.
+/// Returns whether a name looks generated: it is long, and is either hexadecimal, or a temporary name such as
+/// `tmppecjdu`, or has a lowercase letter before an uppercase one, such as `or0cSRBv`.
 fn is_random(name: &str) -> bool {
     let small = name.find(|ch: char| ch.is_ascii_lowercase());
     let large = name.rfind(|ch: char| ch.is_ascii_uppercase());
-    name.len() >= RANDOM_MIN && small.zip(large).is_some_and(|(small, large)| small < large)
+    let is_mixed = small.zip(large).is_some_and(|(small, large)| small < large);
+    let is_hex = name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    name.len() >= RANDOM_MIN && (is_mixed || is_hex || name.starts_with("tmp"))
 }
 
 /// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. This
@@ -195,6 +197,8 @@ mod tests {
         for (path, pattern) in [
             ("_js_/S-R3F-or0cSRBv/msgs/1.blk", "_js_/S-R*F-*/msgs/*.blk"),
             ("MANIFEST-000012", "MANIFEST-*"),
+            ("000000000000007a.fsm.0cef8c05.tmp", "*.fsm.*.tmp"),
+            ("keyspaces/0/.tmppecjdu", "keyspaces/*/.*"),
             (
                 "appendonlydir/appendonly.aof.1.incr.aof",
                 "appendonlydir/appendonly.aof.*.incr.aof",
