@@ -69,7 +69,7 @@ impl Gateway {
     }
 
     /// Serves the connections from these addresses until the future is dropped.
-    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener, allowed: [IpAddr; 2]) {
+    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener, allowed: [IpAddr; 3]) {
         let mut connections = JoinSet::new();
         while let Ok((stream, peer)) = listener.accept().await {
             while connections.try_join_next().is_some() {}

@@ -9,12 +9,12 @@ mod key;
 mod kind;
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hyper::header::HeaderValue;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
 
 pub(crate) use client::KmsClient;
@@ -30,6 +30,9 @@ pub const KMS_RECORD_FILE: &str = "kms-keys.jsonl";
 
 /// The prefixes of the environment variables that select a KMS endpoint, credentials or server settings.
 const AMBIENT: [&str; 3] = ["AWS_", "MOTO_", "VAULT_"];
+
+/// The source address of the suite's probes. Docker would masquerade the suite's address in the nodes' network.
+const PROBE_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// A running KMS. Dropping it closes the gateways.
 pub struct Kms {
@@ -58,11 +61,10 @@ impl Kms {
         for node in 0..nodes {
             let listener = TcpListener::bind(&own[..]).await?;
             let (address, gateway) = (listener.local_addr()?, Gateway::new(key.clone()));
-            tasks.spawn(
-                gateway
-                    .clone()
-                    .serve(listener, [network.node_ip(node), address.ip()]),
-            );
+            tasks.spawn(gateway.clone().serve(
+                listener,
+                [network.node_ip(node), address.ip(), PROBE_SOURCE],
+            ));
             gateways.push((address, gateway));
         }
         Ok(Self {
@@ -111,7 +113,9 @@ impl Kms {
         request
             .headers_mut()
             .insert(gateway::PROBE, HeaderValue::from_static("1"));
-        let stream = TcpStream::connect(self.gateways[usize::from(node)].0).await?;
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(SocketAddr::new(PROBE_SOURCE, 0))?;
+        let stream = socket.connect(self.gateways[usize::from(node)].0).await?;
         let started = Instant::now();
         let Ok(response) = tokio::time::timeout(timeout, client::exchange(stream, request)).await
         else {
