@@ -175,7 +175,7 @@ fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
             time_ns: response.map_or(0, |response| response.event.time_ns),
             accepted,
             must_change: matches!(kind, CallKind::RotateStorage | CallKind::RotateRaft)
-                && request.send != Send::Late,
+                && !request.send.is_earlier(),
             entries_max: match observed {
                 Some(Outcome::Refused(_)) if sends == 1 => 0,
                 _ => sends,

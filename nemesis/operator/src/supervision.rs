@@ -18,6 +18,14 @@ impl Supervisor for Supervision<'_> {
         self.at(context).mark_down(node);
     }
 
+    async fn restarted(&self, context: &Context<'_>, node: u16) {
+        if !self.rollout.counts_as_up(node)
+            && let Ok(spec) = context.cluster.spec(node).await
+        {
+            self.at(context).mark_serving(&spec);
+        }
+    }
+
     async fn start_again(&self, context: &Context<'_>, node: u16) -> Result<String, String> {
         let start = Start {
             node,

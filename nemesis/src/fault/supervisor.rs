@@ -22,6 +22,9 @@ pub trait Supervisor: Send + Sync {
     /// Records that a fault has killed a node.
     fn killed(&self, _context: &Context<'_>, _node: u16) {}
 
+    /// Records that a node serves after a fault has started it without [`Supervisor::start_again`].
+    async fn restarted(&self, _context: &Context<'_>, _node: u16) {}
+
     /// Restarts a stopped node with its existing spec, and waits until it serves or exits as expected.
     async fn start_again(&self, context: &Context<'_>, node: u16) -> Result<String, String> {
         let (name, started) = (context.cluster.id(node), Instant::now());

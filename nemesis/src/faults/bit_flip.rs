@@ -75,6 +75,15 @@ impl Fault for BitFlip {
     }
 
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
-        self.0.heal(context).await
+        let healed = self.0.heal(context).await?;
+        for &node in self
+            .0
+            .nodes
+            .iter()
+            .filter(|&&node| context.cluster.status(node).is_up())
+        {
+            context.supervisor.restarted(context, node).await;
+        }
+        Ok(healed)
     }
 }

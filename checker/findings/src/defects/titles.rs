@@ -249,6 +249,14 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::SealedUnregistered | A::WriterWithoutRow) => {
             "A node encrypts without being registered as a writer"
         }
+        Some(A::RetiredKeyOnDisk | A::RowUnderRetiredKey) => {
+            "Data is still encrypted with a retired key"
+        }
+        Some(A::RetiredKeyReturned) => "A retired key returns to a sidecar",
+        Some(A::KeyNotRewrapped) => "A rewrap omits a key",
+        Some(A::RewrapLostKey | A::RewrapChangedKey) => "A rewrap loses or changes a key",
+        Some(A::RewriteChangedRow) => "The rewrite job changes a value or its expiry",
+        Some(A::RewriteRestoredRow) => "The rewrite job restores a deleted version",
         Some(A::OldKeyUsed) => "A node encrypts with the old key after a rotation",
         Some(A::KeyMissingHere) => "A node is missing a key that its data needs",
         Some(A::KeyDoesNotUnwrap) => "A stored key can't be unwrapped with the KEK",

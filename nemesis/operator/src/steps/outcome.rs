@@ -66,6 +66,21 @@ impl StepContext<'_> {
         }
     }
 
+    /// Records in the model that a node serves again with unchanged files.
+    pub(crate) fn mark_serving(&self, spec: &NodeSpec) {
+        let Ok(setup) = self.operator.setup(spec) else {
+            return;
+        };
+        let step = Step::Start {
+            node: spec.index,
+            setup,
+            tampers: Vec::new(),
+            cloned: None,
+            was_serving: false,
+        };
+        self.observe(&step, Outcome::Serves, BTreeMap::new());
+    }
+
     /// Records in the model that a fault terminated a node.
     pub(crate) fn mark_down(&self, node: u16) {
         self.rollout.ends(node);
