@@ -58,11 +58,20 @@ pub struct SidecarKey {
     pub local_epoch: u16,
 }
 
+/// A sidecar as it is stored. A flipped bit can leave the JSON valid, and the node would then write the wrong value back
+/// at startup, so the file includes a checksum.
+#[derive(Serialize)]
+struct SidecarFile<'a> {
+    #[serde(flatten)]
+    sidecar: &'a Sidecar,
+    crc32c: u32,
+}
+
 /// The contents of a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sidecar {
     version: u64,
-    /// The index of the last bootstrap or rotation-family entry that the sidecar reflects.
+    /// The index of the last entry that changed the keys or the encryption phase.
     pub raft_applied_index: u64,
     /// Whether values are encrypted.
     pub storage_envelope_active: bool,
@@ -95,14 +104,26 @@ impl Sidecar {
         #[derive(Deserialize)]
         struct Head {
             version: u64,
+            /// Absent if the file was edited, or written by an earlier version of keyquake.
+            crc32c: Option<u32>,
         }
         let head: Head = serde_json::from_slice(&text).map_err(parse)?;
         if !matches!(head.version, 1 | 2) {
             return Err(SidecarError::Version(head.version));
         }
         let sidecar: Self = serde_json::from_slice(&text).map_err(parse)?;
+        if let Some(stored) = head.crc32c
+            && stored != sidecar.checksum()
+        {
+            return Err(SidecarError::Parse("sidecar checksum mismatch".to_owned()));
+        }
         sidecar.check().map_err(SidecarError::Parse)?;
         Ok(sidecar)
+    }
+
+    /// Returns the checksum of the parsed fields, so that whitespace does not affect it.
+    fn checksum(&self) -> u32 {
+        crc32c::crc32c(&serde_json::to_vec(self).expect("a sidecar has only integer map keys"))
     }
 
     fn check(&self) -> Result<(), String> {
@@ -164,8 +185,12 @@ impl Sidecar {
             move |source| SidecarError::Disk { path, source }
         };
         let temporary = temporary(path);
+        let contents = SidecarFile {
+            sidecar: self,
+            crc32c: self.checksum(),
+        };
         let mut text =
-            serde_json::to_vec_pretty(self).map_err(|e| SidecarError::Parse(e.to_string()))?;
+            serde_json::to_vec_pretty(&contents).map_err(|e| SidecarError::Parse(e.to_string()))?;
         text.push(b'\n');
         let mut file = OpenOptions::new()
             .write(true)
@@ -240,6 +265,8 @@ fn temporary(path: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
+
     use super::*;
     use crate::encryption::state::KnownKey;
 
@@ -284,6 +311,33 @@ mod tests {
         sidecar.write(&path)?;
         assert!(matches!(Sidecar::read(&path), Err(SidecarError::Parse(_))));
         assert_eq!(fs::read_dir(dir.path())?.count(), 1);
+        Ok(())
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_the_contents() -> Result<(), Box<dyn std::error::Error>> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("keys.json");
+        let sidecar = Sidecar::project(
+            None,
+            &state(),
+            Epochs {
+                storage: 3,
+                raft: 4,
+            },
+        );
+        sidecar.write(&path)?;
+        let intact = fs::read(&path)?;
+        let file = OpenOptions::new().write(true).open(&path)?;
+        for (offset, byte) in (0..).zip(intact) {
+            for bit in 0..8 {
+                file.write_all_at(&[byte ^ (1 << bit)], offset)?;
+                if let Ok(read) = Sidecar::read(&path) {
+                    assert_eq!(read, sidecar, "bit {bit} of byte {offset}");
+                }
+            }
+            file.write_all_at(&[byte], offset)?;
+        }
         Ok(())
     }
 }

@@ -238,6 +238,10 @@ impl NodeFiles {
         let mut sidecar: Value =
             serde_json::from_slice(&text).map_err(|error| format!("{file}: {error}"))?;
         let done = change(&mut sidecar).map_err(|error| format!("{file}: {error}"))?;
+        // The reference store would otherwise reject the file as corrupt, before it reaches the guard under test.
+        if let Some(fields) = sidecar.as_object_mut() {
+            fields.remove("crc32c");
+        }
         let text = serde_json::to_vec_pretty(&sidecar).map_err(|error| error.to_string())?;
         fs::write(&self.sidecar, text).map_err(|error| format!("{file}: {error}"))?;
         Ok(format!("{file}: {done}"))

@@ -196,8 +196,9 @@ impl Lab {
     pub fn edit_sidecar(&self, node: usize, edit: impl FnOnce(&mut serde_json::Value)) {
         let path = self.sidecar_path(node);
         let text = fs::read_to_string(&path).expect("a sidecar");
-        let mut value = serde_json::from_str(&text).expect("JSON");
+        let mut value: serde_json::Value = serde_json::from_str(&text).expect("JSON");
         edit(&mut value);
+        value.as_object_mut().expect("an object").remove("crc32c");
         let text = serde_json::to_string_pretty(&value).expect("JSON");
         fs::write(&path, text).expect("a sidecar");
     }
