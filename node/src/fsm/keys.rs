@@ -90,7 +90,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn writer(&self, slot: Slot) -> Result<Option<Writer>, FsmError> {
-        match self.with_engine(|_, rows| rows.get(slot.key()))? {
+        match self.with_engine(|_, rows| rows.get(slot.key()))?? {
             Some(value) => match Writer::decode(&value) {
                 Some(writer) => Ok(Some(writer)),
                 None => Err(FsmError::Row(

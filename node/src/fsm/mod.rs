@@ -12,7 +12,7 @@ mod view;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use fjall::{Database, Keyspace, PersistMode, Readable};
 use thiserror::Error;
@@ -52,6 +52,9 @@ pub enum FsmError {
         /// The underlying I/O error.
         source: io::Error,
     },
+    /// Replacing the state with a snapshot has failed, so the node is about to exit.
+    #[error("the state is incomplete, because loading a snapshot failed")]
+    Incomplete,
     /// A row is not in the format that this release writes.
     #[error("{0}")]
     Row(String),
@@ -66,10 +69,11 @@ pub enum FsmError {
 /// The state machine. One thread applies entries while many threads read.
 pub struct Fsm {
     dir: PathBuf,
-    /// `None` only while the database is being recreated.
+    /// `None` while the database is being recreated, and after that has failed.
     engine: RwLock<Option<(Database, Keyspace)>>,
-    /// Write-locked while a snapshot replaces the state, so that readers never see a partial state.
-    replaced: RwLock<()>,
+    /// Write-locked while a snapshot replaces the state, and left `false` if that fails, so that readers never see a
+    /// partial state.
+    is_complete: RwLock<bool>,
     files: SnapshotFiles,
     encryption: Arc<Encryption>,
     /// A cached copy of the encryption state row.
@@ -90,7 +94,7 @@ impl Fsm {
         Ok(Self {
             dir: dir.to_owned(),
             engine: RwLock::new(Some((database, rows))),
-            replaced: RwLock::new(()),
+            is_complete: RwLock::new(true),
             files: SnapshotFiles::open(dir)?,
             encryption,
             keys: RwLock::new(Arc::new(keys)),
@@ -100,22 +104,48 @@ impl Fsm {
     }
 
     /// Calls `access` with the database, which is not recreated in the meantime.
-    fn with_engine<T>(&self, access: impl FnOnce(&Database, &Keyspace) -> T) -> T {
+    fn with_engine<T>(
+        &self,
+        access: impl FnOnce(&Database, &Keyspace) -> T,
+    ) -> Result<T, FsmError> {
         let engine = self.engine.read().unwrap_or_else(PoisonError::into_inner);
-        let (database, rows) = engine
-            .as_ref()
-            .expect("the node exits if its database cannot be recreated");
-        access(database, rows)
+        let (database, rows) = engine.as_ref().ok_or(FsmError::Incomplete)?;
+        Ok(access(database, rows))
     }
 
-    /// Returns the database. Only the consensus thread, its snapshot writer and holders of `replaced` may call this.
+    /// Prevents a snapshot from replacing the state until the guard is dropped.
+    fn lock_for_reading(&self) -> Result<RwLockReadGuard<'_, bool>, FsmError> {
+        let is_complete = self
+            .is_complete
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        (*is_complete)
+            .then_some(is_complete)
+            .ok_or(FsmError::Incomplete)
+    }
+
+    /// Runs `load` while readers are locked out.
+    fn replace(&self, load: impl FnOnce() -> Result<(), FsmError>) -> Result<(), FsmError> {
+        let mut is_complete = self
+            .is_complete
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        let result = load();
+        *is_complete = result.is_ok();
+        result
+    }
+
+    /// Returns the database. Threads other than the consensus thread and its snapshot writer must call
+    /// [`Fsm::lock_for_reading`] first.
     fn database(&self) -> Database {
         self.with_engine(|database, _| database.clone())
+            .expect("the database is open")
     }
 
     /// Returns the rows. The restriction of [`Fsm::database`] applies.
     fn rows(&self) -> Keyspace {
         self.with_engine(|_, rows| rows.clone())
+            .expect("the database is open")
     }
 
     /// Configures the state for a group that has no keys in its own log and encrypts according to the node's sidecar.
@@ -167,7 +197,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn applied(&self) -> Result<u64, FsmError> {
-        match self.with_engine(|_, rows| rows.get(rows::META_APPLIED))? {
+        match self.with_engine(|_, rows| rows.get(rows::META_APPLIED))?? {
             Some(value) => value
                 .as_ref()
                 .try_into()
@@ -237,7 +267,7 @@ impl Fsm {
     /// # Errors
     /// See [`FsmError`].
     pub fn read(&self, command: &Command) -> Result<(Reply, bool), FsmError> {
-        let _guard = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.lock_for_reading()?;
         let sizes = self.sizes();
         let (snapshot, now) = (self.database().snapshot(), clock::now_ms());
         let view = View::new(self.rows(), &self.encryption, snapshot, now);
@@ -257,7 +287,7 @@ impl Fsm {
     /// # Errors
     /// See [`FsmError`].
     pub fn speculate(&self, command: &Command, writes: &mut Writes) -> Result<Reply, FsmError> {
-        let _guard = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.lock_for_reading()?;
         let before = writes.clone();
         let mut view = self.view(command)?.with_writes(std::mem::take(writes));
         let reply = evaluate::evaluate(&mut view, command)?;
@@ -319,11 +349,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error, or if the file is missing or corrupt.
     pub fn install(&self, index: u64) -> Result<(), FsmError> {
-        let _alone = self
-            .replaced
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        self.load(index)
+        self.replace(|| self.load(index))
     }
 
     /// Deletes the database and loads the snapshot file for `index` into a new one. This is the only way to remove
@@ -332,19 +358,16 @@ impl Fsm {
     /// # Errors
     /// See [`Fsm::install`].
     pub fn recreate(&self, index: u64) -> Result<(), FsmError> {
-        let _alone = self
-            .replaced
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        {
+        self.replace(|| {
             let mut engine = self.engine.write().unwrap_or_else(PoisonError::into_inner);
             // The engine refers to its files by path, so it must be closed first.
             *engine = None;
             discard(&self.dir)?;
             *engine = Some(database::open_or_make(&self.dir.join(DATABASE))?);
-        }
-        self.load(index)?;
-        self.mark_purged()
+            drop(engine);
+            self.load(index)?;
+            self.mark_purged()
+        })
     }
 
     fn load(&self, index: u64) -> Result<(), FsmError> {
@@ -399,4 +422,25 @@ fn discard(dir: &Path) -> Result<(), FsmError> {
 /// Returns a node's data directory, `<raftDataDir>/<raftId>`.
 pub fn node_dir(data_dir: &Path, raft_id: &str) -> PathBuf {
     data_dir.join(raft_id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::flags::Flags;
+
+    #[test]
+    fn reads_fail_after_a_snapshot_could_not_be_loaded() {
+        let flags = Flags::parse_go(["--raftId", "n1"].map(Into::into).into_iter()).expect("flags");
+        let encryption = Arc::new(Encryption::new(&flags).expect("no keys"));
+        for replace in [Fsm::install, Fsm::recreate] {
+            let dir = tempfile::tempdir().expect("temp dir");
+            let fsm = Fsm::open(dir.path(), encryption.clone()).expect("a state");
+            replace(&fsm, 7).expect_err("the snapshot file does not exist");
+            assert!(matches!(
+                fsm.read(&Command::default()),
+                Err(FsmError::Incomplete)
+            ));
+        }
+    }
 }

@@ -4,7 +4,6 @@
 //! because the snapshot may contain rows under an older key.
 
 use std::ops::Bound;
-use std::sync::PoisonError;
 use std::sync::atomic::AtomicU64;
 
 use super::rows::{self, Body};
@@ -135,7 +134,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt snapshot file.
     pub fn key_usage(&self, key_id: u32) -> Result<Option<String>, FsmError> {
-        let _guard = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.lock_for_reading()?;
         let purged = self.rows().get(META_PURGED)?;
         let is_purged =
             purged.is_some_and(|ids| ids.chunks(4).any(|id| id == key_id.to_be_bytes()));
