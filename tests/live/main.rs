@@ -12,6 +12,7 @@ mod docker;
 mod encrypted;
 mod evidence;
 mod exact;
+mod false_alarms;
 mod groups;
 mod inherited_settings;
 mod key_lifecycle;

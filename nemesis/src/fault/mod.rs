@@ -92,6 +92,13 @@ impl Context<'_> {
         all.into_iter()
     }
 
+    /// Checks whether another active fault or step may pause, terminate or restart a node's process.
+    pub fn is_held_by_another(&self, node: u16) -> bool {
+        self.others().any(|other| {
+            other.kind.holds_nodes && !other.kind.needs_links && other.nodes.contains(&node)
+        })
+    }
+
     /// Checks whether another active fault may terminate or isolate nodes.
     pub fn is_disturbed(&self) -> bool {
         self.others().any(|fault| !fault.kind.step)

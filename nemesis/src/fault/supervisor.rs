@@ -22,7 +22,7 @@ pub trait Supervisor: Send + Sync {
     /// Records that a fault has killed a node.
     fn killed(&self, _context: &Context<'_>, _node: u16) {}
 
-    /// Records that a node serves after a fault has started it without [`Supervisor::start_again`].
+    /// Records that a fault has started a node directly. Unlike with [`Supervisor::start_again`], the node may exit.
     async fn restarted(&self, _context: &Context<'_>, _node: u16) {}
 
     /// Restarts a stopped node with its existing spec, and waits until it serves or exits as expected.

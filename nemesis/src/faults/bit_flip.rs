@@ -63,7 +63,10 @@ impl Fault for BitFlip {
             let name = context.cluster.id(node);
             let started = context.cluster.start(node).await;
             seen.push(match started {
-                Ok(pid) => Ok(format!("{name} was restarted (pid {pid})")),
+                Ok(pid) => {
+                    context.supervisor.restarted(context, node).await;
+                    Ok(format!("{name} was restarted (pid {pid})"))
+                }
                 Err(error) => Err(error.to_string()),
             });
         }
@@ -75,15 +78,6 @@ impl Fault for BitFlip {
     }
 
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
-        let healed = self.0.heal(context).await?;
-        for &node in self
-            .0
-            .nodes
-            .iter()
-            .filter(|&&node| context.cluster.status(node).is_up())
-        {
-            context.supervisor.restarted(context, node).await;
-        }
-        Ok(healed)
+        self.0.heal(context).await
     }
 }

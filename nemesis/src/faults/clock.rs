@@ -60,14 +60,6 @@ struct ClockSkew {
     are_read: bool,
 }
 
-/// Checks whether another fault or a step may have terminated or paused a node.
-fn is_held_by_another(context: &Context<'_>, node: u16) -> bool {
-    let mut others = context.others();
-    others.any(|other| {
-        other.kind.holds_nodes && !other.kind.needs_links && other.nodes.contains(&node)
-    })
-}
-
 async fn change(context: &Context<'_>, node: u16, change: ClockChange) -> Result<String, String> {
     let name = context.cluster.id(node);
     let status = context.cluster.thawed_status(node).await;
@@ -96,7 +88,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
     loop {
         match context.cluster.thawed_status(node).await {
             NodeStatus::Running { .. } => {}
-            status if is_held_by_another(context, node) => {
+            status if context.is_held_by_another(node) => {
                 return Ok(format!("{name}: {status}"));
             }
             status => {
@@ -189,7 +181,7 @@ impl Fault for ClockSkew {
         };
         let restored = join_all(self.nodes.iter().map(restore)).await;
         let mut own = self.nodes.clone();
-        own.retain(|node| !is_held_by_another(context, *node));
+        own.retain(|node| !context.is_held_by_another(*node));
         join(vec![
             join(restored),
             ensure_all_serving(context, &own).await,

@@ -171,6 +171,7 @@ pub(super) async fn serve_or_stop(context: &Context<'_>, node: u16) -> Result<St
         let spec = cluster.spec(node).await.map_err(|e| e.to_string())?;
         let pid = cluster.restart(node, spec).await;
         let pid = pid.map_err(|e| e.to_string())?;
+        context.supervisor.restarted(context, node).await;
         format!("{name} was restarted (pid {pid})")
     };
     let Err(reason) = context.serves(node, started + SERVES_WITHIN).await else {
@@ -179,6 +180,7 @@ pub(super) async fn serve_or_stop(context: &Context<'_>, node: u16) -> Result<St
     };
     let stopped = cluster.stop(node, Duration::ZERO).await;
     stopped.map_err(|error| format!("failed to stop {name}: {error}"))?;
+    context.supervisor.killed(context, node);
     Ok(format!(
         "{how}, but does not serve, which is allowed after file damage: {reason}"
     ))

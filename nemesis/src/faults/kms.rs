@@ -122,13 +122,6 @@ fn kms_of<'a>(context: &Context<'a>) -> Result<&'a Kms, String> {
         .ok_or_else(|| "the cluster has no KMS".to_owned())
 }
 
-/// Checks whether another fault or step controls a node's process.
-fn is_held(context: &Context<'_>, node: u16) -> bool {
-    context
-        .others()
-        .any(|other| other.kind.holds_nodes && other.nodes.contains(&node))
-}
-
 impl FailingKms {
     /// Checks with a real request that the KMS fails for a node.
     async fn verify(&self, kms: &Kms, node: u16) -> Result<String, String> {
@@ -201,11 +194,11 @@ impl FailingKms {
         }
         // A node that another entry is starting may still exit because of this fault.
         let deadline = Instant::now() + HEAL_WITHIN;
-        while is_held(context, node) && Instant::now() < deadline {
+        while context.is_held_by_another(node) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         if context.cluster.status(node).is_up()
-            || is_held(context, node)
+            || context.is_held_by_another(node)
             || !context.supervisor.is_member(node)
         {
             return Ok(restored);
@@ -248,7 +241,8 @@ impl Fault for FailingKms {
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
         let kms = kms_of(context)?;
-        self.undisturbed.retain(|&node| !is_held(context, node));
+        self.undisturbed
+            .retain(|&node| !context.is_held_by_another(node));
         let affected = self
             .applied
             .iter()
@@ -274,7 +268,7 @@ impl Fault for FailingKms {
         for &node in self
             .undisturbed
             .iter()
-            .filter(|&&node| !is_held(context, node))
+            .filter(|&&node| !context.is_held_by_another(node))
         {
             Self::record_survival(context, node).await;
         }

@@ -30,20 +30,27 @@ impl Reachability {
 
 impl StepContext<'_> {
     pub(super) fn reachability(&self) -> Reachability {
-        let runs = |node: &u16| match self.run.cluster.status(*node) {
-            NodeStatus::Running { .. } => true,
-            // Without a fault, the node is paused only until its files have been copied, and then responds.
-            NodeStatus::Paused { .. } => !self
-                .run
-                .others()
-                .any(|fault| fault.kind.holds_nodes && fault.nodes.contains(node)),
-            NodeStatus::NeverStarted | NodeStatus::Exited(_) => false,
+        let runs = |&node: &u16| {
+            can_respond(
+                self.run.cluster.status(node),
+                self.run.is_held_by_another(node),
+            )
         };
         Reachability {
             members: self.run.members(),
             running: (0..self.run.cluster.node_count()).filter(runs).collect(),
             links: self.run.cluster.links(),
         }
+    }
+}
+
+/// Checks whether a process can respond to a request. `is_held` is set if a fault controls the process.
+fn can_respond(status: NodeStatus, is_held: bool) -> bool {
+    match status {
+        NodeStatus::Running { .. } => true,
+        // Without a fault, the node is paused only until its files have been copied, and then responds.
+        NodeStatus::Paused { .. } => !is_held,
+        NodeStatus::NeverStarted | NodeStatus::Exited(_) => false,
     }
 }
 
@@ -69,6 +76,13 @@ mod tests {
         assert_eq!(alone.unreachable_from(0), [1]);
         assert_eq!(alone.unreachable_from(1), [0, 2]);
         assert!(alone.runs(1), "keyquake still reaches it");
+    }
+
+    #[test]
+    fn node_paused_for_a_disk_copy_is_reachable() {
+        let paused = NodeStatus::Paused { pid: 1 };
+        assert!(can_respond(paused, false));
+        assert!(!can_respond(paused, true));
     }
 
     #[test]

@@ -1,0 +1,47 @@
+//! Plans under which keyquake could mistake the correct behavior of the reference store for a violation.
+
+use keyquake_test_support::{Scene, verdict_of};
+use serde_json::Value;
+
+/// Runs these plan entries, asserts that the run is valid, and returns its verdict.
+fn assert_valid(encryption: &str, faults: &str) -> Value {
+    let plan = format!(
+        r#"
+format = 1
+seed = 11
+time = "8s"
+faults = [{faults}]
+cluster = {{ system = "reference", nodes = 3, release = "9", encryption = "{encryption}" }}
+workloads = [{{ name = "register", rate = 20.0 }}]
+"#
+    );
+    let scene = Scene::new();
+    let plan = scene.file("plan.toml", &plan);
+    let output = scene.conclusive(&["run", "--plan", &plan, "--json"]);
+    assert_eq!(output.code, 0, "{}", output.stdout);
+    output.json()
+}
+
+#[test]
+fn a_replayed_older_rotation_need_not_change_a_sidecar() {
+    let verdict = assert_valid(
+        "storage",
+        r#"{ at = "1s", fault = "admin", call = "rotate-storage" },
+        { at = "2s", fault = "admin", call = "rotate-storage" },
+        { at = "3s", fault = "admin", call = "rotate-storage", send = "older" },
+        { at = "6s", fault = "admin", call = "rotate-storage" }"#,
+    );
+    assert_eq!(verdict_of(&verdict, "ENC-SIDECAR-DURABLE"), "valid");
+}
+
+/// The selected bit is in a field of the journal that does not affect recovery, so the node keeps running.
+#[test]
+fn a_node_that_survives_a_bit_flip_can_take_part_in_a_cutover_on_the_fuse_disk() {
+    let verdict = assert_valid(
+        "keys",
+        r#"{ at = "1s", for = "5s", fault = "bit-flip", target = "follower", file = "wal/*.jnl", draw = 92 },
+        { at = "4s", fault = "admin", call = "enable-storage-envelope" }"#,
+    );
+    // This invariant is checked only after a cutover.
+    assert_eq!(verdict_of(&verdict, "ENC-ONEWAY"), "valid");
+}
