@@ -55,6 +55,7 @@ pub use responses::{ResponseCounts, ResponseProxy, WithheldResponses};
 pub use runtime::{
     ClockCommand, ClockState, EFFECT_SECONDS, LINE_BYTES_MAX, LogTail, NodeLog, ProcessRuntime,
     Running, Runtime, RuntimeError, check_directory, control_clocks_of_others, done_by,
+    find_on_path,
 };
 pub use spec::{Launch, LaunchFile, NodeAddresses, NodeSpec, node_name};
 pub use status::{Ending, NodeStatus};

@@ -46,13 +46,6 @@ impl Programs {
     }
 }
 
-/// Looks up a binary in `PATH` and returns its absolute path.
-pub(crate) fn on_path(binary: &str) -> Option<PathBuf> {
-    let search_path = std::env::var_os("PATH")?;
-    let mut paths = std::env::split_paths(&search_path).map(|dir| dir.join(binary));
-    paths.find_map(|path| executable(&path).ok())
-}
-
 fn executable(path: &Path) -> Result<PathBuf, SystemError> {
     let bad = |reason: String| SystemError::BadBinary {
         path: path.to_owned(),

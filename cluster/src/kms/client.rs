@@ -2,9 +2,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use aws_signature::{SignedParts, Signer};
+use aws_signature::Signer;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -71,10 +71,13 @@ impl KmsClient {
         Ok(self.reject_disabled_key(response))
     }
 
-    /// Replaces a response for which the server used a disabled key, as older versions of moto do, with AWS's error.
+    /// Returns AWS's error if the server has used a disabled key. Older versions of moto do not enforce `DisableKey`.
     fn reject_disabled_key(&self, response: Response<Bytes>) -> Response<Bytes> {
-        let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let disabled = self.disabled.lock().unwrap_or_else(PoisonError::into_inner);
+        if disabled.is_empty() {
+            return response;
+        }
+        let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let Some(arn) = disabled.iter().find(|arn| body["KeyId"] == **arn) else {
             return response;
         };
@@ -93,32 +96,19 @@ impl KmsClient {
                 .header("host", host)
                 .header("x-vault-token", &self.token),
             KmsKind::Aws => {
-                let date = aws_signature::date(SystemTime::now());
-                let headers = [
-                    ("content-type", "application/x-amz-json-1.1".to_owned()),
-                    ("host", host),
-                    ("x-amz-date", date.clone()),
-                    ("x-amz-target", format!("TrentService.{operation}")),
-                ];
                 let signer = Signer {
                     access_key: &self.token,
                     secret_key: &self.token,
                     region: AWS_REGION,
                     service: "kms",
                 };
-                let body_hash = &aws_signature::hash(body.as_bytes());
-                let parts = SignedParts {
-                    method: "POST",
-                    path: "/",
-                    query: "",
-                    headers: &headers,
-                    body_hash,
-                };
-                let request =
-                    Request::post("/").header("authorization", signer.authorization(&date, &parts));
-                headers.into_iter().fold(request, |request, (name, value)| {
-                    request.header(name, value)
-                })
+                let headers =
+                    signer.json_headers(&host, "/", format!("TrentService.{operation}"), &body);
+                headers
+                    .into_iter()
+                    .fold(Request::post("/"), |request, (name, value)| {
+                        request.header(name, value)
+                    })
             }
         };
         request

@@ -1,11 +1,12 @@
 //! The supported key management services, and how to find their servers.
 
 use std::fmt;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+
+use crate::runtime::find_on_path;
 
 /// A key management service (KMS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,15 +43,7 @@ impl KmsKind {
             KmsKind::Vault => ("vault", "conda install -c conda-forge vault"),
             KmsKind::Aws => ("moto_server", "pip install 'moto[server]'"),
         };
-        let is_executable = |path: &PathBuf| {
-            path.metadata()
-                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-        };
-        let dirs = std::env::var_os("PATH").unwrap_or_default();
-        let found = std::env::split_paths(&dirs)
-            .map(|dir| dir.join(name))
-            .find(is_executable);
-        found.ok_or_else(|| {
+        find_on_path(name).ok_or_else(|| {
             format!("the KMS `{self}` needs `{name}` in PATH; install it with `{install}`")
         })
     }

@@ -10,6 +10,15 @@ use nix::unistd::{AccessFlags, Uid, access, geteuid};
 use super::RuntimeError;
 use crate::spec::NodeSpec;
 
+/// Returns the absolute path of the first executable file with this name in `PATH`.
+pub fn find_on_path(binary: impl AsRef<Path>) -> Option<PathBuf> {
+    let search_path = std::env::var_os("PATH")?;
+    let found = std::env::split_paths(&search_path)
+        .map(|dir| dir.join(&binary))
+        .find(|path| path.is_file() && access(path, AccessFlags::X_OK).is_ok())?;
+    std::path::absolute(found).ok()
+}
+
 /// Resolves the node's binary like a shell would, and checks that it can be run.
 pub(super) fn check_binary(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
     let binary = &spec.launch.program;
@@ -18,10 +27,7 @@ pub(super) fn check_binary(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
         program: binary.clone(),
     };
     if binary.components().count() == 1 && !binary.is_absolute() {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let candidates = std::env::split_paths(&path).map(|dir| dir.join(binary));
-        let runs = |dir: &PathBuf| dir.is_file() && access(dir, AccessFlags::X_OK).is_ok();
-        return candidates.into_iter().find(runs).ok_or_else(not_found);
+        return find_on_path(binary).ok_or_else(not_found);
     }
     let refuse = |reason: String| RuntimeError::NotExecutable {
         node: spec.id.clone(),

@@ -20,7 +20,7 @@ use crate::journal::Undo;
 use crate::proc::ThreadCensus;
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
-pub use checks::check_directory;
+pub use checks::{check_directory, find_on_path};
 pub use clocks::{ClockCommand, ClockState, control_clocks_of_others};
 pub use log::{LINE_BYTES_MAX, NodeLog};
 pub use process::ProcessRuntime;

@@ -1,9 +1,9 @@
 //! A client for Vault Transit and AWS KMS, over HTTP without TLS. The endpoint and the credentials come from the
 //! environment variables that the official SDKs use.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use aws_signature::{SignedParts, Signer};
+use aws_signature::Signer;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::{RequestBuilder, StatusCode, Url};
@@ -171,31 +171,23 @@ impl KmsClient {
                 secret_key,
                 ..
             } => {
-                let date = aws_signature::date(SystemTime::now());
-                let headers = [
-                    ("content-type", "application/x-amz-json-1.1".to_owned()),
-                    ("host", url.authority().to_owned()),
-                    ("x-amz-date", date.clone()),
-                    ("x-amz-target", format!("TrentService.{action}")),
-                ];
                 let signer = Signer {
                     access_key,
                     secret_key,
                     region,
                     service: "kms",
                 };
-                let parts = SignedParts {
-                    method: "POST",
-                    path: url.path(),
-                    query: "",
-                    headers: &headers,
-                    body_hash: &aws_signature::hash(body.as_bytes()),
-                };
-                let authorization = signer.authorization(&date, &parts);
-                let request = self.http.post(url).header("authorization", authorization);
-                headers.into_iter().fold(request, |request, (name, value)| {
-                    request.header(name, value)
-                })
+                let headers = signer.json_headers(
+                    url.authority(),
+                    url.path(),
+                    format!("TrentService.{action}"),
+                    &body,
+                );
+                headers
+                    .into_iter()
+                    .fold(self.http.post(url), |request, (name, value)| {
+                        request.header(name, value)
+                    })
             }
         };
         request.body(body)

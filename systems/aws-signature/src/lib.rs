@@ -49,6 +49,34 @@ pub fn hash(bytes: &[u8]) -> String {
 }
 
 impl Signer<'_> {
+    /// Returns all headers of a signed `POST` in the AWS JSON 1.1 protocol. `target` names the operation, such as
+    /// `TrentService.Encrypt`.
+    pub fn json_headers(
+        &self,
+        host: &str,
+        path: &str,
+        target: String,
+        body: &str,
+    ) -> Vec<(&'static str, String)> {
+        let date = date(SystemTime::now());
+        let mut headers = vec![
+            ("content-type", "application/x-amz-json-1.1".to_owned()),
+            ("host", host.to_owned()),
+            ("x-amz-date", date.clone()),
+            ("x-amz-target", target),
+        ];
+        let parts = SignedParts {
+            method: "POST",
+            path,
+            query: "",
+            headers: &headers,
+            body_hash: &hash(body.as_bytes()),
+        };
+        let authorization = self.authorization(&date, &parts);
+        headers.push(("authorization", authorization));
+        headers
+    }
+
     /// Returns the `Authorization` header of a request.
     pub fn authorization(&self, date: &str, parts: &SignedParts<'_>) -> String {
         let SignedParts {

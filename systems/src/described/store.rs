@@ -9,7 +9,6 @@ use keyquake_formats::text_file;
 
 use super::check::{check, has_query_commands};
 use super::file::StoreFile;
-use crate::binaries::on_path;
 use crate::system::SystemError;
 
 /// The built-in store files.
@@ -99,7 +98,7 @@ impl Store {
     /// Looks up the store's binary in `PATH`.
     pub(crate) fn on_path(self) -> Result<PathBuf, SystemError> {
         let binary = &self.0.start.program;
-        on_path(binary).ok_or_else(|| SystemError::NotOnPath {
+        keyquake_cluster::find_on_path(binary).ok_or_else(|| SystemError::NotOnPath {
             system: self.name(),
             program: binary.clone(),
         })

@@ -54,7 +54,8 @@ impl Caller {
         self.kms.get_or_init(|| key);
     }
 
-    /// Builds a request for a node.
+    /// Builds a request for a node. With a KMS, the request's new keys are replaced afterwards, so that building the
+    /// rest of it does not depend on where the KEK is.
     async fn compose(&self, node: &Node, order: &CallRequest) -> Result<Request, String> {
         let mut request = node
             .compose(order, &self.kek)
