@@ -40,10 +40,10 @@ bugs! {
         "the leader acknowledges a write once it is in its own log and replicates it up to 100 ms later, so a \
          leader change loses writes",
     DoubleApply "double-apply" breaks "SSER":
-        "a new leader, which learns of commits only from heartbeats, re-proposes the RPUSH entries at the tail of \
-         its log that it did not know were committed",
+        "a node learns the commit index only from heartbeats, so as a new leader it re-proposes the RPUSH entries \
+         at the tail of its log that it did not know were committed",
     SnapshotDropsRows "snapshot-drops-rows" breaks "DUR":
-        "snapshot files omit every 16th row, except for rows with keys and encryption state",
+        "snapshot files omit every 16th row, except for the rows that hold encryption state",
     FollowerDropsWrites "follower-drops-writes" breaks "CONV":
         "a follower skips every 50th command instead of applying it",
     DropsWritesFrom6d "drops-writes-from-6d" breaks "CONV":
@@ -81,7 +81,7 @@ bugs! {
     RefusedYetApplied "refused-yet-applied" breaks "ERR":
         "one write in 100 is proposed but rejected with `invalid request`",
     CleartextValues "cleartext-values" breaks "ENC-PLAIN":
-        "after phase 1, one value in 20 is stored unencrypted",
+        "after the storage cutover, one value in 20 is stored unencrypted",
     ValueInTemporary "value-in-temporary" breaks "ENC-PLAIN":
         "the most recently written value is kept in a temporary file next to the state database",
     ValueInLog "value-in-log" breaks "ENC-PLAIN":
@@ -89,7 +89,7 @@ bugs! {
     NonceCounterRestarts "nonce-counter-restarts" breaks "ENC-NONCE":
         "the counter in storage nonces resets to 1 after 500 values",
     EpochRestarts "epoch-restarts" breaks "ENC-NONCE":
-        "a restarted node encrypts with the epoch of its previous process",
+        "a node does not increment its epoch when it restarts, so it reuses nonces",
     NonceRandom "nonce-random" breaks "ENC-NONCE-FORM":
         "storage nonces are random bytes",
     NonceOfLeader "nonce-of-another" breaks "ENC-NONCE-FORM":
@@ -99,16 +99,16 @@ bugs! {
     WrongKeyId "wrong-key-id" breaks "ENC-OPEN":
         "after a rotation, values are encrypted with the old key but labeled with the new key's ID",
     CleartextAboveCutover "cleartext-above-cutover" breaks "ENC-BOUNDARY":
-        "after the cutover, the leader appends one log entry in 20 unencrypted, and all replicas accept it",
+        "after the Raft cutover, the leader appends one log entry in 20 unencrypted, and all replicas accept it",
     SnapshotLosesCutover "snapshot-loses-cutover" breaks "ENC-BOUNDARY":
         "snapshot headers omit the cutover index",
     CutoverEntrySealed "cutover-entry-sealed" breaks "ENC-BOUNDARY":
-        "replicas record a cutover index that is too low by one, so the cutover entry itself falls after the \
-         cutover",
+        "replicas record a Raft cutover index that is too low by one, so the unencrypted cutover entry lies in the \
+         part of the log that must be encrypted",
     BootstrapReplacesKeys "bootstrap-replaces-keys" breaks "ENC-ORDER":
         "a second bootstrap replaces the keys from the first",
     FollowerKeepsOldKey "follower-keeps-old-key" breaks "ENC-AGREE":
-        "nodes with an even full node ID keep reporting and using the old storage key after a rotation",
+        "nodes whose 64-bit node ID is even keep reporting and using the old storage key after a rotation",
     SidecarNotSynced "sidecar-not-synced" breaks "ENC-SIDECAR-DURABLE":
         "the sidecar is renamed into place without an fsync",
     SidecarDirNotSynced "sidecar-dir-not-synced" breaks "ENC-SIDECAR-DURABLE":
@@ -123,9 +123,9 @@ bugs! {
     SealsUnregistered "seals-unregistered" breaks "ENC-EPOCH":
         "a process encrypts with its new epoch without registering it",
     LearnerWithoutRows "learner-without-rows" breaks "ENC-REGISTRY":
-        "a learner is added without registry rows and never registers",
+        "a learner is not added to the writer registry when it joins, and never registers itself",
     RegistryTakesLower "registry-takes-lower" breaks "ENC-REGISTRY":
-        "a registration with a lower epoch is accepted and rolls back last_seen",
+        "the writer registry accepts an epoch that is lower than the registered one, and rolls back last_seen",
     KekInLog "kek-in-log" breaks "ENC-KEYS-SECRET":
         "a node logs the KEK in hex at startup",
     DekInTemporary "dek-in-temporary" breaks "ENC-KEYS-SECRET":
@@ -136,9 +136,10 @@ bugs! {
         "a rotation immediately removes the old storage key from the sidecar, although values are still encrypted \
          with it",
     PhaseOneTurnsOff "phase-one-turns-off" breaks "ENC-ONEWAY":
-        "a restart turns phase 1 off in the sidecar, and values are stored unencrypted until the next rotation",
+        "a restart turns storage encryption off in the sidecar, and values are stored unencrypted until the next \
+         rotation",
     GateTwoOfThree "gate-two-of-three" breaks "ROL-GATE":
-        "mutating calls do not check that --encryption-enabled is set",
+        "admin calls that change the encryption state do not check that --encryption-enabled is set",
     InertProposes "6a-proposes" breaks "ROL-6A-INERT":
         "a node on release 6a accepts and proposes RegisterEncryptionWriter",
     HaltSkips "6a-skips" breaks "ROL-HALT":
@@ -157,11 +158,12 @@ bugs! {
     HaltLeavesMark "halt-leaves-mark" breaks "ROL-RECOVER":
         "a halt leaves a marker file that blocks every later startup",
     CapabilityForgetsLearners "capability-forgets-learners" breaks "ROL-CAPABLE":
-        "a cutover checks the capability of voters but not of learners",
+        "before a cutover, the leader checks that all voters support encryption, but does not check learners",
     CapabilityTrustsSilence "capability-trusts-silence" breaks "ROL-CAPABLE":
-        "an unreachable member counts as capable",
+        "the leader assumes that an unreachable member supports encryption",
     CapableWithoutFlag "capable-without-flag" breaks "ROL-CAPABLE":
-        "a member with a sidecar path reports that it is capable, regardless of its flag and KEK",
+        "a member with a sidecar path reports that it supports encryption, even without --encryption-enabled or a \
+         KEK",
     GuardRepairs "guard-repairs" breaks "ROL-REFUSE":
         "a node whose sidecar is behind the log writes a new sidecar instead of refusing to start",
     GuardConsumesEpoch "guard-consumes-epoch" breaks "ROL-REFUSE":
@@ -185,11 +187,11 @@ bugs! {
     CutsOverWithoutKeys "cuts-over-without-keys" breaks "ROL-REFUSE":
         "enable-raft-envelope succeeds before bootstrap and has no effect",
     BarrierLosesWrite "barrier-loses-write" breaks "ROL-BARRIER":
-        "a write blocked by the phase-2 barrier is acknowledged and then dropped",
+        "a write that is blocked during the Raft cutover is acknowledged and then dropped",
     BarrierDoublesWrite "barrier-doubles-write" breaks "ROL-BARRIER":
-        "a write blocked by the phase-2 barrier is proposed twice",
+        "a write that is blocked during the Raft cutover is proposed twice",
     BarrierStaysShut "barrier-stays-shut" breaks "ROL-BARRIER":
-        "the phase-2 barrier is not lifted after the cutover",
+        "the barrier that blocks writes during the Raft cutover is never lifted",
     CutoverMoves "cutover-moves" breaks "ROL-IDEMPOTENT":
         "a repeated enable-raft-envelope is proposed again and moves the cutover index",
     RotatesOnFollower "rotates-on-follower" breaks "ROL-STARTUP-ROTATE":
@@ -197,7 +199,7 @@ bugs! {
     RotatesTwice "rotates-twice" breaks "ROL-STARTUP-ROTATE":
         "with rotate-on-startup, the leader rotates twice",
     AddsIncapable "adds-incapable" breaks "ROL-MEMBER":
-        "after phase 1, a member is added without a capability check",
+        "after the storage cutover, a member is added without checking that it supports encryption",
     StartsWithoutFlag "starts-without-flag" breaks "ROL-DOWNGRADE":
         "a node starts without --encryption-enabled although it has a sidecar",
     ProposesUnopened "proposes-unopened-keys" breaks "ROL-GATE":
@@ -211,7 +213,8 @@ bugs! {
     LogDirNotSynced "log-dir-not-synced" breaks "DUR":
         "the log moves to a new directory without an fsync of the parent directory",
     TornEntryAccepted "torn-entry-accepted" breaks "CONV":
-        "an entry is fsynced before its data, and recovery treats the torn entry as an empty one",
+        "a log entry is first fsynced without its data, and after a crash at that point it is recovered as an empty \
+         entry",
     SnapshotNotSynced "snapshot-not-synced" breaks "ROL-RESTART":
         "the log is truncated at a snapshot before the snapshot file or the state is fsynced",
     FailedSyncIgnored "failed-sync-ignored" breaks "DUR":
@@ -244,8 +247,8 @@ bugs! {
     RotationSlowsSealing "rotation-slows-sealing" breaks "AVAIL":
         "after a rotation, encrypting a value takes 3 ms longer for each older key",
     LargeValuesMixed "large-values-mixed" breaks "LIN":
-        "an encrypted value larger than 64 KiB gets its bytes beyond 64 KiB from the previous such value, if that \
-         value was as long",
+        "when a value larger than 64 KiB is encrypted, everything after its first 64 KiB is replaced with bytes from \
+         the previous such value, if that value was at least as long",
     WritesWaitForSlowest "writes-wait-for-slowest" breaks "AVAIL":
         "the leader blocks writes while any member, even one that is down, lags by more than 500 entries",
     VotesRarely "votes-rarely" breaks "AVAIL":
@@ -320,12 +323,12 @@ bugs! {
         "a rewrap replaces the whole key set with the one that the leader read 500 ms earlier, so a concurrent \
          rotation is lost",
     RewrapLiftsIndex "rewrap-lifts-index" breaks "RWR-SAME":
-        "a node that waits for the KMS at a rotation skips that entry if a rewrap follows, and the rewrap raises its \
-         sidecar's index past the missing key",
+        "a node skips a rotation entry instead of waiting for the KMS if a rewrap follows, and the rewrap then makes \
+         its sidecar look up to date although the rotated key is missing",
     RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
         "a rewrap omits the inactive keys",
     StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
-        "startup verifies the KEK with a wrapped key that no rewrap renews",
+        "startup verifies the KEK against a separate copy of a wrapped key, which a rewrap does not update",
     RetireCountsLiveRows "retire-counts-live-rows" breaks "RET-GONE":
         "rewrite and retirement consider only the live rows, and ignore older versions in snapshots, journals and the \
          log",
@@ -336,14 +339,14 @@ bugs! {
     RetiredKeyReturns "retired-key-returns" breaks "RET-ID":
         "a late duplicate of a rotation reactivates a retired key",
     CursorBeforeRows "cursor-before-rows" breaks "RET-READ":
-        "the rewrite job commits its cursor 100 ms before the rows, so a crash skips them, and retirement trusts the \
-         cursor",
+        "the rewrite job commits its progress 100 ms before the rewritten rows, so a crash leaves them under the old \
+         key, and retirement does not check for such rows",
     RewriteDropsExpiry "rewrite-drops-expiry" breaks "RWT-SAME":
         "the rewrite job removes the expiry of each row that it rewrites",
     RewriteRevivesRows "rewrite-revives-rows" breaks "RWT-SAME":
         "the rewrite job writes rows back 100 ms after reading them, even if they were replaced in the meantime",
     RewriteSecondCounter "rewrite-second-counter" breaks "ENC-NONCE":
-        "the rewrite job takes its nonces from a copy of the write counter",
+        "the rewrite job uses its own copy of the nonce counter, so it reuses the nonces of regular writes",
     KmsTimeoutHalts "kms-timeout-halts" breaks "KMS-RUN":
         "a node that cannot reach the KMS while applying an entry halts as if the key were wrong",
     KmsOutageIsMismatch "kms-outage-is-mismatch" breaks "KMS-START":

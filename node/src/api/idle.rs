@@ -22,7 +22,7 @@ pub struct LastCommand(Arc<Mutex<Last>>);
 struct Last {
     running: usize,
     finished: Option<Instant>,
-    /// The node's term at that time, if it was the leader.
+    /// The node's term when its last command finished, if it was the leader then.
     led_in: Option<u64>,
     alone_until: Option<Instant>,
 }

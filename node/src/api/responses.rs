@@ -72,7 +72,7 @@ mod tests {
         assert!(old.try_recv().is_err());
         pending.take(first, 2, 7);
         assert!(matches!(new.try_recv(), Ok(7)));
-        // Nothing is waiting for the correct response any more.
+        // The correct response is dropped, because the command has already received the wrong one.
         pending.take(second, 3, 8);
     }
 }

@@ -1,6 +1,6 @@
 //! Stores the log database in generations, `wal/%016x/`. When a generation's journal has grown too long, the live data
 //! is copied to the next generation and the old one is deleted. A generation gets its final name only once it is
-//! complete. Anything else is removed at the next startup.
+//! complete. Startup removes all directories except that of the newest complete generation.
 
 use std::fs;
 use std::io;

@@ -56,7 +56,7 @@ pub struct Membership {
     pub peers: Peers,
 }
 
-/// Data that is sent with a snapshot in addition to its Raft metadata.
+/// The membership information that is sent with a snapshot in addition to its Raft metadata.
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
     /// The members' names and addresses.
@@ -107,8 +107,8 @@ impl RaftLog {
             wanted: Cell::new(false),
         };
         log.load()?;
-        // Rewrite only after the log has loaded intact. Otherwise a transient bit flip on read would become
-        // permanent.
+        // Rewrite the journal only after the log has loaded without errors. Otherwise a transient bit flip during a
+        // read would be written back to disk.
         log.disk.persist_recovered_data()?;
         Ok(log)
     }
@@ -397,7 +397,7 @@ impl RaftLog {
         })
     }
 
-    /// Persists a membership change. This must happen before its entry counts as applied.
+    /// Persists a membership change. This must happen before its entry is marked as applied.
     ///
     /// # Errors
     /// Fails on a disk error.

@@ -202,7 +202,7 @@ fn unwrap(encryption: &Encryption, id: u32, wrapped: &[u8]) -> Result<Dek, Apply
     })
 }
 
-/// Halts unless each new wrap contains the key that this node already has.
+/// Halts unless each rewrapped key unwraps to the same key that this node already has under that ID.
 fn check_same_keys(
     encryption: &Encryption,
     state: &State,
@@ -252,7 +252,8 @@ fn register_once(
     }
 }
 
-/// Adds a registry row that is part of an entry with a key. The row's epoch may already be registered.
+/// Adds a registry row from a bootstrap, rotation or cutover entry. Unlike in a registration entry, the row may repeat
+/// an epoch that is already registered.
 fn merge(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

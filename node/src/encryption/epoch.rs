@@ -71,7 +71,7 @@ fn write(sidecar: &Sidecar, path: &Path) -> Result<(), SidecarError> {
     let (raised, path) = (sidecar.clone(), path.to_owned());
     std::thread::spawn(move || {
         std::thread::sleep(LATE);
-        // Preserve keys that were rotated in the meantime.
+        // Read the sidecar again, so that keys that a rotation has added in the meantime are preserved.
         let written = Sidecar::read(&path).and_then(|mut sidecar| {
             for (id, key) in &mut sidecar.keys {
                 let epoch = raised.keys.get(id).map_or(0, |key| key.local_epoch);

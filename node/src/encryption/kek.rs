@@ -131,7 +131,7 @@ impl Kek {
         Ok([&nonce[..], &sealed].concat())
     }
 
-    /// Returns the raw key bytes. Only seeded bugs leak them.
+    /// Returns the raw key bytes, so that a seeded bug can leak them.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.bytes
     }

@@ -23,7 +23,7 @@ use crate::flags::Flags;
 use crate::peers;
 use crate::release::Release;
 
-/// An error adopting a replicated state on this node.
+/// An error updating this node's sidecar and loaded keys to match the replicated state.
 #[derive(Debug, Error)]
 pub enum AdoptError {
     /// This node cannot load the keys, so it must halt (HaltApply).
@@ -213,14 +213,14 @@ impl Encryption {
             .map_or(0, |sidecar| sidecar.raft_applied_index)
     }
 
-    /// Returns true if a state has a key that this node can't load until the KMS responds.
+    /// Returns true if `state` contains a key that this node can't load until the KMS responds.
     pub fn waits_for_kms(&self, state: &State) -> bool {
         let held = self.held();
         let new = state
             .keys
             .iter()
             .filter(|key| !held.keys.contains_key(&key.id));
-        // Counting requests all keys instead of stopping at the first.
+        // Use `count` rather than `any`, so that a KMS request is started for every missing key, not just the first.
         new.filter(|key| {
             self.unwrap(&key.wrapped)
                 .is_err_and(|error| error.is_transient())
@@ -268,7 +268,7 @@ impl Encryption {
         }
     }
 
-    /// Adopts a newer replicated state. It durably writes the sidecar first and then loads the keys.
+    /// Updates this node to match a newer replicated state. The sidecar is written durably before the keys are loaded.
     ///
     /// # Errors
     /// See [`AdoptError`]. Nothing changes on error.
@@ -279,7 +279,8 @@ impl Encryption {
         self.can_hold_keys().map_err(AdoptError::CannotHold)?;
         let mut held = self.held_mut();
         let known = held.sidecar.as_ref().map_or(0, |s| s.raft_applied_index);
-        // While the log is replayed, the sidecar is ahead of the state: it has no retired keys, and newer wraps.
+        // During log replay, the sidecar is newer than the state. Skip the keys that have since been retired, and use
+        // the sidecar's wrapped bytes for the others, because they may have been rewrapped.
         let ahead = held
             .sidecar
             .as_ref()
@@ -426,7 +427,7 @@ impl Encryption {
         AtomicU64::new(self.storage_count.load(Ordering::Relaxed))
     }
 
-    /// Like [`Encryption::seal_value`], but takes the nonce's count from `counter`.
+    /// Like [`Encryption::seal_value`], but takes the counter part of the nonce from `counter`.
     ///
     /// # Errors
     /// See [`EnvelopeError`].

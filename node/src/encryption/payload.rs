@@ -1,5 +1,5 @@
 //! The log format of encryption entries, which matches elastickv's: `0x03` is a registration, `0x04` a bootstrap and
-//! `0x05` the rotation family. All integers are big-endian.
+//! `0x05` the rotation family (rotations, cutovers, rewraps and retirements). All integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes};
 use thiserror::Error;
@@ -10,7 +10,7 @@ use crate::release::Release;
 pub const REGISTER: u8 = 0x03;
 /// Opcode of a bootstrap.
 pub const BOOTSTRAP: u8 = 0x04;
-/// Opcode of the rotation family.
+/// Opcode shared by rotations, cutovers, rewraps and retirements.
 pub const ROTATION: u8 = 0x05;
 
 const VERSION: u8 = 0x01;

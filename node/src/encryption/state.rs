@@ -47,7 +47,7 @@ pub struct KnownKey {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct State {
-    /// The index of the last bootstrap or rotation-family entry that the state reflects.
+    /// The index of the last applied bootstrap, rotation, cutover, rewrap or retirement.
     pub raft_applied_index: u64,
     /// Whether values are encrypted.
     pub storage_envelope_active: bool,

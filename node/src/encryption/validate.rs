@@ -118,7 +118,8 @@ pub fn validate(
             check_wrapped(encryption, wrapped)?;
             let dek_id = state.active.of(*purpose);
             let active = WriterRow { dek_id, ..*row };
-            // A release that does not encrypt values does not register for keys that other nodes added by rotation.
+            // On a release that does not encrypt values, the proposer may have no registry row for the active key,
+            // because it does not register for keys from other nodes' rotations.
             if encryption.seals_values() || writer(Slot::of(&active))?.is_some() {
                 check_proposer(members, &writer, &active)?;
             } else {

@@ -156,8 +156,8 @@ pub fn prepared(timestamp: u64) -> Vec<u8> {
     [&b"!txn|prepared|"[..], &timestamp.to_be_bytes()].concat()
 }
 
-/// Returns the user key of the primary's decision on a transaction. The row is never deleted, because a commit can
-/// arrive late.
+/// Returns the user key of the row in which a transaction's primary group records whether it committed or aborted. The
+/// row is never deleted, because a commit request can arrive late.
 pub fn decision(timestamp: u64) -> Vec<u8> {
     [&b"!txn|decision|"[..], &timestamp.to_be_bytes()].concat()
 }

@@ -29,8 +29,8 @@ pub type Writes = BTreeMap<Vec<u8>, Option<Value>>;
 /// For `hash-field-returns`: the values of deleted hash fields, by user key.
 pub(super) type DeletedFields = Arc<BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// For `expiry-forgotten`: a leader's election. The new leader has no expiry timers for keys that expire after its
-/// election.
+/// For `expiry-forgotten`: the log index and time at which this node became the leader. Keys that were written before
+/// the election and are due to expire after it never expire on this leader.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
     /// The last log index at the time of the election.

@@ -116,8 +116,8 @@ impl Router {
         }
     }
 
-    /// Returns the local replica's reply if that replica still has the lock that blocked the command. Waiting locally
-    /// keeps futile retries out of the log.
+    /// Evaluates a blocked command on the local replica, and returns the reply if the same lock still blocks it.
+    /// Polling locally avoids appending retries to the log while the lock is held.
     fn still_locked(
         &self,
         group: u64,

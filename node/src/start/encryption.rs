@@ -80,7 +80,7 @@ pub(super) async fn settle(
         encryption.hold_early(&state);
     }
     if bugs::on(Bug::GuardRepairs) || bugs::on(Bug::SidecarLate) {
-        // Failing here would mask the bug.
+        // Ignore errors, because a failed startup would mask the seeded bug.
         let _ = encryption.adopt(&state);
     }
     fsm.reload_keys()?;

@@ -154,7 +154,7 @@ fn guards_need_state(log: &RaftLog) -> bool {
         let payload = crate::entry::unframe(&entry.data);
         payload.is_ok_and(|(_, payload)| payload.first().is_some_and(|code| TURNS.contains(code)))
     };
-    // An unreadable log causes an error later. Keep the state in that case.
+    // If the entries are unreadable, assume that the state is needed. The read error is reported later.
     log.entries(first, last + 1, None, context)
         .map_or(last >= first, |entries| entries.iter().any(turns))
 }

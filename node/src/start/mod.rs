@@ -72,7 +72,7 @@ pub enum StartError {
     /// The KEK source is unusable.
     #[error(transparent)]
     Kek(#[from] KekError),
-    /// A startup guard prevented the node from starting, or a guard's condition was detected after startup.
+    /// A startup guard prevented the node from starting, or a problem that a guard checks for was detected later.
     #[error("{0}")]
     Guard(String),
     /// The sidecar could not be written.

@@ -1,5 +1,5 @@
-//! Checks whether members can take part in a cutover. Covers this node's own capability report and the poll of all
-//! voters and learners.
+//! Checks whether members are capable, that is, configured for encryption and on a release that supports the requested
+//! change. Each node reports its own capability, and the leader polls all voters and learners.
 
 use std::time::Duration;
 
@@ -87,8 +87,8 @@ pub(super) async fn request(
 /// Queries all voters and learners concurrently.
 ///
 /// # Errors
-/// Fails with the name of the first member that is not capable or does not respond. `change` describes the caller's
-/// request in that error.
+/// Fails with the name of the first member that is not capable or does not respond. `change` is the name that the error
+/// uses for the rejected operation.
 pub(super) async fn poll(
     members: &Membership,
     since: Release,

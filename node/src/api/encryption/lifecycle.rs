@@ -18,7 +18,7 @@ use crate::transport::connect;
 use crate::wire::key_lifecycle_client::KeyLifecycleClient;
 use crate::wire::{KeyUsageRequest, LocalRewriteRequest};
 
-/// How long the leader waits for a member's job or key usage.
+/// How long the leader waits for a member to finish its rewrite job or to report whether it still needs a key.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(7);
 /// The delay between reading and proposing the keys in `rewrap-stale-keys`.
 const STALE_FOR: Duration = Duration::from_millis(500);
@@ -27,7 +27,7 @@ const STALE_FOR: Duration = Duration::from_millis(500);
 enum MemberError {
     /// The member is unreachable or runs an earlier release. Contains a description.
     Unable(String),
-    /// The member is still working. Contains its name.
+    /// The member did not respond within the timeout. Contains its name.
     TimedOut(String),
 }
 
@@ -36,7 +36,7 @@ fn refused(text: impl std::fmt::Display) -> Status {
 }
 
 impl EncryptionService {
-    /// Wraps every key with the current KEK in one entry, and returns the entry's index.
+    /// Rewraps every key with the current KEK, commits the results as one log entry, and returns that entry's index.
     pub(super) async fn rewrap(&self) -> Result<u64, Status> {
         let state = self.state_for_lifecycle().await?;
         capability::poll(
@@ -87,7 +87,7 @@ impl EncryptionService {
         Ok(index)
     }
 
-    /// Retires a key that no member needs anymore, and returns the entry's index.
+    /// Retires a key that no member needs anymore, and returns the log index of the retirement.
     pub(super) async fn retire(&self, key_id: u32) -> Result<u64, Status> {
         let state = self.state_of_only_group().await?;
         let index = state.raft_applied_index;

@@ -170,7 +170,7 @@ impl EncryptionService {
         })
     }
 
-    /// Returns a node's writer rows from the leader's registry.
+    /// Returns a node's last registered epoch for each key, according to the leader's writer registry.
     fn last_seen(&self, full_node_id: u64) -> Result<Vec<(u32, u32)>, Status> {
         let seen = self
             .fsm

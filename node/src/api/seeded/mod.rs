@@ -46,7 +46,8 @@ impl Executor {
         }
         match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => {
-                // Adding a new member also writes the head row of its collection.
+                // Limit the bug to updates of existing members. Adding a member to a collection also writes the
+                // collection's head row, which exceeds `most_writes`.
                 let most_writes = match op {
                     op if has_condition(op) && bugs::on(Bug::ConditionsOnOldState) => {
                         return self.decide_by_old_state(command).await;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::bugs::{self, Bug};
 use crate::clock;
 
-/// How long a key change blocks commands. This is longer than the recovery bound of 5 s.
+/// How long a rotation or a cutover blocks commands. This exceeds the 5 s that keyquake allows for recovery.
 const BLOCKS_FOR: Duration = Duration::from_secs(7);
 /// The threshold for `clock-jump-stops-service`, which rejects commands if the clock is off by more than this.
 const JUMP_MS: u64 = 1_000;

@@ -1,5 +1,5 @@
 //! Applies committed entries in order. If this release cannot apply an entry, the node halts without advancing its
-//! applied index to that entry, so it hits the same entry again after a restart.
+//! applied index, so it encounters the same entry again after a restart.
 
 use std::time::{Duration, Instant};
 

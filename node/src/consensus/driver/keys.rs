@@ -1,8 +1,8 @@
 //! Proposes encryption entries on the leader, one at a time. Each entry is validated against the state as of the end of
-//! the log. Also implements the phase-2 barrier.
+//! the log. Also implements the phase-2 barrier, which blocks user proposals during the Raft cutover.
 //!
-//! A leader applies its backlog before it proposes anything. The only exception is its own registration, because the
-//! leader cannot encrypt the values in the backlog until its registration is committed.
+//! A new leader applies its backlog of log entries before it proposes anything. The only exception is its own
+//! registration as a writer, because it cannot encrypt the values in the backlog until that registration is committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -24,7 +24,8 @@ use crate::entry::{self, Payload};
 use crate::fsm::{FsmError, Writes};
 use crate::wire::Command;
 
-/// How long to wait for in-flight proposals to drain before the barrier is lifted.
+/// How long the phase-2 barrier waits for in-flight proposals to drain. After that, the cutover is rejected and the
+/// barrier is lifted.
 const DRAIN: Duration = Duration::from_secs(3);
 /// The maximum number of user proposals to hold back while a barrier is active or a new leader is applying its backlog.
 const HELD_MAX: usize = 16_384;
@@ -44,8 +45,8 @@ pub(super) struct Keys {
     elected: Option<Instant>,
     /// Whether user proposals are being held because of a cutover.
     after_cutover: bool,
-    /// Whether this process has been asked to register itself. Requests are coalesced per loop iteration, because they
-    /// pile up on a busy host and each one requires a scan of the unapplied tail of the log.
+    /// Whether this process has a pending request to register as a writer. All requests in one iteration of the main
+    /// loop are coalesced, because they pile up on a busy host and each would scan the unapplied tail of the log.
     pub(super) registers: bool,
 }
 
@@ -78,7 +79,7 @@ enum PreviewError {
 }
 
 impl Driver {
-    /// Records that this node became the leader at the current end of the log.
+    /// Records the time and the last log index when this node becomes the leader.
     pub(super) fn keys_elected(&mut self) {
         self.keys.term_start = self.node.raft.raft_log.last_index();
         self.keys.pause_until = 0;
@@ -274,7 +275,7 @@ impl Driver {
         }
         let preview = match self.preview()? {
             Ok(preview) => preview,
-            // The registration would come after an entry that cannot be applied.
+            // A committed entry cannot be applied, so a registration appended after it would never be applied either.
             Err(PreviewError::Halt(index, reason))
                 if index <= self.node.raft.raft_log.committed =>
             {

@@ -168,9 +168,9 @@ impl Driver {
         Ok(())
     }
 
-    /// Applies queued membership changes early if an earlier entry is blocked until this process registers.
-    /// Registration needs a leader, and raft-rs does not let a node campaign while it has an unapplied membership
-    /// change.
+    /// Applies committed membership changes out of order while an earlier entry waits for this process to register as a
+    /// writer. This avoids a deadlock: registration needs a leader, and raft-rs does not let a node campaign while it
+    /// has an unapplied membership change.
     pub(super) fn change_members_ahead(&mut self) -> Result<(), EngineError> {
         if !self.may_change_members() {
             return Ok(());

@@ -101,7 +101,8 @@ pub struct Driver {
     reads: Reads,
     inbox: Receiver<Input>,
     status: watch::Sender<Arc<Status>>,
-    /// The term in which this node is the leader, from the perspective of pending requests.
+    /// The term in which this node is the leader, as of the last leadership check. Pending requests belong to this
+    /// term.
     leads: Option<u64>,
     first_campaign: Option<Instant>,
     /// The index and origin of the snapshot being received.
@@ -289,7 +290,8 @@ impl Driver {
             Input::Step(message) => self.step(message),
             Input::Snapshot(message, origin) => {
                 let index = message.get_snapshot().get_metadata().index;
-                // Installation cannot wait for the KMS, so drop the message. The leader sends the snapshot again.
+                // Installing a snapshot must not block on the KMS, so drop the message. The leader will resend the
+                // snapshot.
                 if !self.fsm.snapshot_waits_for_kms(index) {
                     self.incoming = Some((index, origin));
                     self.step(message);
@@ -487,8 +489,8 @@ impl Driver {
             last_contact: self.last_contact,
             halted: self.halted,
         };
-        // Do not wake tasks for index changes. No task waits for them, and waking every task for each new index would
-        // cost more than the step itself.
+        // Do not wake tasks if only a log index has changed. No task waits for that, and waking all of them would cost
+        // more than processing the entry.
         self.status.send_if_modified(|status| {
             let should_wake = next.wakes(status);
             *status = Arc::new(next);

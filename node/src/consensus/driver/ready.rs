@@ -63,7 +63,7 @@ impl Driver {
             },
         };
         tracing::info!(index = metadata.index, "installing a snapshot");
-        // Adopt the keys first, because entries after the snapshot may need them.
+        // Load the snapshot's encryption keys first, because entries after the snapshot may need them.
         match self.fsm.adopt_snapshot(metadata.index) {
             Ok(()) => {}
             Err(ApplyError::Halt(reason)) => return Err(halt(metadata.index, reason)),

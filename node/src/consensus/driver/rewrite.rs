@@ -37,8 +37,9 @@ impl Driver {
 
     /// Rewrites the next batch if it is due, and finishes the job after the last one.
     pub(super) fn continue_rewrite(&mut self, now: Instant) -> Result<(), EngineError> {
-        // Until this process is registered for the active keys, it would encrypt with an older one. While it replays its
-        // log, its state does not know the active keys yet.
+        // Wait until this process is registered for the active keys, because it would otherwise encrypt with an older
+        // key. Also wait for log replay to catch up with the sidecar, because the state may list outdated active keys
+        // until then.
         let is_ready = |driver: &Self| {
             driver.encryption.missing_registrations().is_empty()
                 && driver.fsm.keys().raft_applied_index >= driver.encryption.sidecar_index()

@@ -12,7 +12,8 @@ use crate::consensus::RaftLog;
 const RESTS_FOR: Duration = Duration::from_secs(10);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
-/// How long `slow-failover` delays an election. The delay is between one and two times the recovery bound.
+/// How long `slow-failover` delays an election. The delay exceeds the time that keyquake allows for recovery, but is
+/// less than twice that time.
 const FAILOVER_DELAY: Duration = Duration::from_millis(6_500);
 
 /// What a node remembers of earlier elections.

@@ -29,7 +29,7 @@ pub(in crate::encryption) fn keep_only(state: &mut State, wraps: &[(u32, Bytes)]
     }
 }
 
-/// For `stale-kek-check`: saves one wrapped key of the first sidecar.
+/// For `stale-kek-check`: saves one wrapped key when the node writes its sidecar for the first time.
 pub(super) fn save_kek_check(first: &Sidecar, path: &Path) {
     if let Some(key) = first
         .keys

@@ -19,7 +19,7 @@ const LENGTH_SUFFIX_BYTES: usize = 8;
 /// The length of the suffix (a position and a timestamp) that follows the list name in the key of an item row.
 const ITEM_SUFFIX_BYTES: usize = 16;
 
-/// State about previously encrypted values.
+/// What the seeded bugs remember about previously encrypted values.
 #[derive(Default)]
 pub(in crate::encryption) struct EarlierValues {
     /// For `lists-keep-key`: the first key used for each list, by list name.

@@ -97,8 +97,8 @@ pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     Ok(integer(book.pays.into()))
 }
 
-/// Like the original script, this reads both balances before writing either. A transfer from an account to itself
-/// therefore increases its balance by the amount.
+/// Transfers an amount between two accounts. Like the Lua script that it implements, this reads both balances before
+/// writing either. A transfer from an account to itself therefore increases its balance by the amount.
 pub(super) fn transfer(view: &mut View<'_>, transfer: &wire::Transfer) -> StepResult {
     let [from, to] = &transfer.keys[..] else {
         return Err(StepError::Refused(super::INVALID));

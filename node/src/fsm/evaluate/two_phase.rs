@@ -124,7 +124,7 @@ pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
     Ok(ok())
 }
 
-/// Replies with the number of this group's next timestamp batch.
+/// Reserves this group's next batch of timestamps, and replies with the batch's sequence number.
 pub(super) fn reserve_timestamps(view: &mut View<'_>) -> StepResult {
     let last = view.get(rows::TIMESTAMP_BATCHES)?;
     let next = last.map_or(Ok(0), |body| decode::<i64>(&body))? + 1;

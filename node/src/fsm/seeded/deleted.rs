@@ -11,7 +11,7 @@ use crate::fsm::view::{DeletedFields, Value};
 use crate::fsm::{Fsm, FsmError, Row, SnapshotError, View, rows};
 use crate::wire::Kind;
 
-/// Deletions are resurrected only if they happened within this many of the most recent entries.
+/// The maximum age, in log entries, of a deletion whose data is resurrected.
 const RECENT: u64 = 100;
 
 /// Recently deleted rows, oldest first, and the subset that a new leader still returns.

@@ -13,7 +13,8 @@ impl Fsm {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the rows of a batch, so that only its cursor is committed now. Returns true if there were any.
+    /// Removes the rows from a batch and saves them for later, so that only the job's cursor is committed now. Returns
+    /// true if any rows were deferred.
     pub(in crate::fsm) fn defer_rows(&self, rows: &mut Vec<Row>) -> bool {
         let defers = !rows.is_empty()
             && (bugs::acts(Bug::CursorBeforeRows) || bugs::acts(Bug::RewriteRevivesRows));
