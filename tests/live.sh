@@ -130,7 +130,7 @@ docker_responds || start_docker ||
     missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
         "no Docker daemon responds (on Debian, as root: apt-get install docker.io)"
 
-# These depend on the host, and no package provides them.
+# The remaining prerequisites are properties of the host, so they cannot be installed.
 is_root || skip 'test(as_root::) | package(forgetful-disk)' "some tests need root"
 [ -w /dev/fuse ] || skip 'test(/fuse_disk|^crash_points::/) | package(forgetful-disk)' "/dev/fuse is not writable"
 [ -w /dev/net/tun ] || skip 'test(/^links::/)' "/dev/net/tun is not writable"

@@ -1,7 +1,7 @@
 # Blocks a release if keyquake finds a bug. Add this to .gitlab-ci.yml, or include it from there.
 #
 # Set the variable KEYQUAKE to the URL of keyquake's Git repository, and add gate.toml to your repository.
-# `keyquake gate --example` prints a template. Container runners do not support partitions, so do not list them in it.
+# `keyquake gate --example` prints a template. Container runners do not support partitions, so omit them from gate.toml.
 store:
   stage: build
   # This image fetches the Go version that go.mod requires. Debian's Go package is too old to parse a current go.mod.

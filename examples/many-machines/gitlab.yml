@@ -1,7 +1,7 @@
 # Runs a sharded campaign on GitLab CI. Add this to .gitlab-ci.yml or include it from there, and create a schedule.
 #
 # Add nightly.toml to your repository; `keyquake campaign --example` prints a template. Container runners do not
-# support partitions, so do not list them in it. Set these project variables:
+# support partitions, so omit them from nightly.toml. Set these project variables:
 #   KEYQUAKE   the URL of keyquake's Git repository
 #   SHARE      a bucket, such as s3://BUCKET/nightly
 #   AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for that bucket

@@ -14,14 +14,15 @@ use keyquake_test_support::{Scene, anomalies_of, verdict_of};
 /// from before phase 1, from between the phases, and from after phase 2.
 const CUTOVERS: &str = "valid-cutovers";
 
-/// Returns a scene that contains one recorded run, and the directory of that run.
+/// Returns a test directory that contains one recorded run, and the directory of that run.
 fn scene_with(recording: &str) -> (Scene, PathBuf) {
     let scene = Scene::new();
     let run = unpack(recording, &scene.dir.path().join("runs"));
     (scene, run)
 }
 
-/// Returns how many envelopes in one kind of location were decrypted and how many were not, summed over all nodes.
+/// Returns how many envelopes the audit could and could not decrypt in `location` (such as the log), summed over all
+/// nodes.
 fn envelopes(audit: &Value, location: &str) -> (u64, u64) {
     let nodes = audit["nodes"].as_array().expect("nodes");
     let count = |node: &Value, field: &str| node["places"][location][field].as_u64().unwrap_or(0);
@@ -108,7 +109,7 @@ fn detects_state_replaced_by_an_older_copy() {
         .expect("a copy");
     let (dir, id) = (copy["folder"].as_str(), copy["raft_id"].as_str());
     let id = id.expect("a name");
-    // Take the older state from a second copy of the run, so that the evidence stays complete.
+    // Take the older state from a second copy of the run, so that no files are moved out of the audited run's evidence.
     let older = unpack(CUTOVERS, &scene.dir.path().join("second"))
         .join(dir.expect("a directory"))
         .join("data")

@@ -4,7 +4,7 @@ use keyquake_test_support::{CommandOutput, Scene};
 use std::path::Path;
 use std::process::Command;
 
-/// With this bug, followers always drop writes, regardless of the fault.
+/// A plan whose seeded bug makes followers drop writes, regardless of the injected fault.
 const PLAN: &str = r#"
 format = 1
 seed = 1

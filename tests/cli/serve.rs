@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use keyquake_test_support::Scene;
 use keyquake_test_support::mixed_results::{self, IntactRuns, NEWER_FORMAT};
 
-/// Long enough that only a hung server reaches it.
+/// The timeout for the server to respond. It is so long that only a hung server exceeds it.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -30,7 +30,7 @@ pub fn a_killed_campaign_leaves_no_trials_that_count(cli: &FakeCli) {
 
 pub fn trials_start_until_the_deadline(cli: &FakeCli) {
     cli.write("campaign.toml", CLEAN);
-    // The third round starts at 10 min 6 s, so it needs a deadline after 15 min 21 s.
+    // The third round of trials would start at 10 min 6 s, so it runs only if the deadline is after 15 min 21 s.
     for (time, rounds) in [("15m20s", 2), ("15m22s", 3)] {
         let start = cli.time();
         let campaign = cli.run(&format!(

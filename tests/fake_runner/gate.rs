@@ -16,7 +16,7 @@ fn write_clean_gate(cli: &FakeCli, settings: &str) {
     cli.write("gate.toml", &format!("format = 1\n{settings}{a}{b}"));
 }
 
-/// Writes a gate with a stale read, and accepts that finding until 2100.
+/// Writes a gate whose plan has the seeded bug `stale-read`, and accepts the resulting finding until 2100.
 fn write_gate_with_accepted_bug(cli: &FakeCli) {
     let plan = add_plan(
         cli,
@@ -29,7 +29,7 @@ fn write_gate_with_accepted_bug(cli: &FakeCli) {
         &format!("format = 1\nknown = \"known.toml\"\n{plan}"),
     );
     assert_eq!(cli.run(GATE).code, 1);
-    // Earlier versions gave this ID to all stale reads.
+    // Accept the finding by its old ID, which earlier versions of keyquake gave to all stale reads.
     let accept = "findings accept F-taq6 --reason issue-1 --until 2100-01-01 --known known.toml";
     assert_eq!(cli.run(accept).code, 0);
 }

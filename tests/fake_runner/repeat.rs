@@ -7,7 +7,7 @@ use crate::end_to_end::{Cli, assert_contains};
 use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
-/// The fake runner reproduces this bug only with the partition.
+/// A plan with the seeded bug `stale-read`, which the fake runner reproduces only if the plan contains the partition.
 const STALE_READ: &str = r#"
 format = 1
 seed = 1

@@ -35,7 +35,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(partial.code, 3);
     assert!(string(&partial.json()["lacks"][0]).starts_with("1 of 2 shards never started (2)"));
 
-    // This host does not have the finding's run.
+    // The results directory `other` simulates a host that does not have the run in which the finding occurred.
     let other = run_shard("2/2", "other");
     assert_eq!(other.code, 2);
     assert_contains(&other.stderr, "keyquake findings pin");
@@ -132,7 +132,8 @@ fn has_json_file(directory: &Path) -> bool {
     })
 }
 
-/// Runs a shard that loses its share during the first trial, and restores the share after the shard exits.
+/// Runs a shard and makes the share (the upload directory) unavailable during its first trial. Restores the share after
+/// the shard exits.
 fn run_and_lose_share(cli: &FakeCli, line: &str) -> CommandOutput {
     let (share, moved) = (cli.path("share"), cli.path("moved"));
     let mut shard = cli.pause_after(line, 0);

@@ -127,8 +127,8 @@ fn release_5d_rejects_every_mutation_with_a_named_error() {
             "{args:?}"
         );
     }
-    // Read the index only at this point. The leader can return the error above only after it has committed the first
-    // entry of its term.
+    // Do not read the commit index any earlier, because it advances when the leader commits the first entry of its
+    // term. The errors above show that this has happened.
     let before = nodes.commit_index(&scene);
     for args in changes {
         let output = nodes.admin(&scene, &[args, &["--json"]].concat());

@@ -63,7 +63,7 @@ fn members_are_added_triggers_fire_and_fuse_disks_lose_power_in_containers() {
     assert!(run_dir.join("saved/n2/kept/keys/sidecar.json").exists());
 }
 
-/// The second `network-hold` fault names a method that no node calls.
+/// A plan with link and clock faults. Its second `network-hold` fault names a gRPC method that no node calls.
 const LINKS_AND_CLOCKS: &str = r#"
 format = 1
 seed = 1

@@ -229,7 +229,8 @@ mod slow {
         }
     }
 
-    /// Kills nodes between the steps and while calls are in flight, so it also covers the plan without kills.
+    /// Kills nodes between the operator steps and while admin calls are in flight. This makes a separate test of the
+    /// rollout without kills unnecessary.
     #[test]
     fn a_rollout_from_5d_to_6f_under_kills_is_valid() {
         live("docs/plans/whole-life-with-kills.toml", &[]);
@@ -266,7 +267,7 @@ mod slow {
 
     #[test]
     fn a_trigger_finds_a_bug_with_a_50_ms_window() {
-        // On a busy host the window opens later and at varying times, so try several delays.
+        // On a busy host the time at which a kill exposes the bug is later and less predictable, so try several delays.
         let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
         retry(delays.len(), || {
             let delay = delays.next().expect("a delay for each attempt");

@@ -60,7 +60,7 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
         (&index["complete"], &index["lost"]),
         (&true.into(), &Value::Array(vec![]))
     );
-    // There is one collection after each of the three faults, and one at the end.
+    // Evidence is collected after each of the three faults, and once more at the end.
     let collections = index["collections"].as_array().expect("collections");
     assert!(collections.len() >= 4, "{index}");
     for collection in collections {
@@ -76,7 +76,7 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
         }
         assert_eq!(collection["answers"].as_array().map(Vec::len), Some(6));
     }
-    // Each of the three rotations adds a state to each sidecar.
+    // Each of the three rotations produces a new version of every node's sidecar.
     let states = index["sidecars"].as_array().map_or(0, Vec::len);
     assert!(states >= 3 * 4, "{states} states");
     let page = std::fs::read_to_string(run_dir.join("report.html")).expect("a report");
@@ -120,7 +120,8 @@ mod slow {
 
     use super::evidence;
 
-    /// Each node stays down long enough to be copied. Between its two outages, n3 has time to encrypt values.
+    /// A plan in which each node stays down long enough for its files to be copied. Between its two outages, n3 has
+    /// time to encrypt values.
     const RESTARTS: &str = r#"
 format = 1
 seed = 1
@@ -162,7 +163,7 @@ rate = 40.0
         let collections = index["collections"].as_array().expect("collections");
         let down = collections
             .iter()
-            // Ignore the collections that follow other faults, which may also find a node down.
+            // Ignore the evidence collected after other faults, because a node may be down at those times too.
             .filter(|collection| {
                 collection["why"]
                     .as_str()

@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// With this bug, followers drop writes regardless of timing.
+/// A plan whose seeded bug makes followers drop writes, regardless of timing.
 const PLAN: &str = r#"
 format = 1
 seed = 1

@@ -12,8 +12,8 @@ const DISK_INVARIANTS: [&str; 6] = [
     "RET-GONE", "RET-READ", "RET-ID", "RWR-NEW", "RWR-SAME", "RWT-SAME",
 ];
 
-/// Returns the process IDs of the scene's KMS servers. Their command lines do not name the scene, so `leftovers` misses
-/// them.
+/// Returns the process IDs of the KMS servers that this test started. `leftovers` misses them, because their command
+/// lines do not contain the test's directory.
 fn servers(scene: &Scene) -> Vec<u32> {
     let results = scene.dir.path().join("runs");
     let results = format!("KEYQUAKE_RESULTS={}", results.display());
@@ -36,7 +36,8 @@ fn assert_disks_are_valid(result: &Value) {
     }
 }
 
-/// Runs the scenario with ambient endpoints that must not be used, and checks the stored run without its server.
+/// Runs the `key-lifecycle` scenario with environment variables that point to a decoy KMS endpoint, which must not be
+/// contacted. Then checks the stored run after the real KMS server has stopped.
 fn assert_valid_lifecycle(kms: &str, options: &[&str]) {
     let scene = Scene::new();
     let decoy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
@@ -55,7 +56,7 @@ fn assert_valid_lifecycle(kms: &str, options: &[&str]) {
     assert_eq!(servers(&scene), [] as [u32; 0]);
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 
-    // Any connection would still be in the listener's backlog.
+    // If anything had connected to the decoy, the connection would still be in the listener's backlog.
     decoy.set_nonblocking(true).expect("a non-blocking socket");
     let error = decoy.accept().expect_err("an ambient endpoint was used");
     assert_eq!(error.kind(), ErrorKind::WouldBlock);
@@ -96,7 +97,8 @@ fn assert_server_exits_with_keyquake(kms: &str) {
     assert_eq!(scene.run(&["heal"]).code, 0);
 }
 
-/// Nodes in their own network namespaces could not reach the decoy endpoint.
+/// Options that run the nodes on loopback. In their own network namespaces, they could not reach the decoy endpoint, so
+/// the test would prove nothing.
 const ON_LOOPBACK: [&str; 2] = ["--network", "loopback"];
 
 #[test]

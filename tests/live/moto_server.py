@@ -78,7 +78,7 @@ def proxy(request):
         response = answer(request)
     is_fifo_batch = b".fifo" in request.get_data() and response.get_data().count(b'"ReceiptHandle"') > 1
     if lie == "late-batches" and is_fifo_batch and next(late_batches) < 3:
-        # Longer than the visibility timeout, and shorter than the client's timeout.
+        # The delay is longer than the visibility timeout, but shorter than the client's timeout.
         time.sleep(2.5)
     return response
 

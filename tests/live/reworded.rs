@@ -118,8 +118,8 @@ fn plan_of(recording: &str) -> String {
     fs::read_to_string(run.join("plan.toml")).expect("a plan")
 }
 
-/// Runs a plan, and asserts that rewording the run's messages does not change the result. Returns whether deleting the
-/// stored facts does change it.
+/// Runs a plan, and asserts that rewording the run's messages does not change the result. Returns true if deleting
+/// `history.facts.jsonl` afterwards changes the result.
 fn assert_same_after_rewording(plan: &str) -> bool {
     let scene = Scene::new();
     scene.run(&["run", "--plan", &scene.file("plan.toml", plan)]);

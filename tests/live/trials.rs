@@ -132,7 +132,8 @@ faults = ["kill"]
             string(&summary["lacks"][0]),
             "consecutive trials failed to run",
         );
-        // Unlike the fake runner's failures, these trials have run directories.
+        // These failed trials have run directories, unlike those of the fake runner, but they must not add to the
+        // coverage.
         let coverage = Cli::run(&scene, "campaign campaign.toml --coverage --json");
         assert_eq!(coverage.json()["pairs"], 0);
         scene.assert_no_leftovers();

@@ -21,8 +21,8 @@ const OFTEN_MISSED: [&str; 4] = [
 /// Bugs that need a power loss or a failing disk. The live tier runs them in addition to one bug per invariant.
 const DISK_BUGS: [&str; 2] = ["sidecar-not-synced", "failed-sync-ignored"];
 
-/// The bugs that the live tier also runs in containers. One affects a startup guard, and the other a cutover that one
-/// member should prevent.
+/// The bugs that the live tier also runs in containers. One disables a startup guard, and the other allows a cutover
+/// although a member is not configured for encryption.
 const CONTAINER_BUGS: [&str; 2] = ["guard-skips-kek", "capable-without-flag"];
 
 /// Bugs that a generated plan exposes, as in `keyquake run --bug NAME`.

@@ -15,8 +15,8 @@ use keyquake_test_support::{
 };
 use libtest_mimic::Trial;
 
-/// Maps command substrings that imply a prerequisite to tags for the test name. `./test` uses the tag to skip the test
-/// if the prerequisite is missing.
+/// Pairs of a command substring and the prerequisite that it implies. The prerequisite is added to the test's name, so
+/// that `./test` can skip the test if it is missing.
 const PREREQUISITES: [(&str, &str); 3] = [
     ("--runtime docker", "in_containers"),
     ("etcd", "etcd"),
@@ -107,7 +107,8 @@ fn follow(page: &str, commands: &[Shown], retried: &[String]) -> CommandOutput {
     CommandOutput::of(shell.output().expect("a shell"))
 }
 
-/// Returns a script that exits with `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 if not.
+/// Returns a shell script that runs the commands. If one has an unexpected exit code, the script exits with
+/// `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 otherwise.
 fn script(commands: &[Shown], retried: &[String], host: Ipv4Addr) -> String {
     // Kill the script's process group on exit, which includes any nodes that the page leaves running.
     let mut script = "trap 'trap : TERM; kill 0; wait' EXIT\n".to_owned();
@@ -146,7 +147,7 @@ const SEED: &str = "1";
 
 /// Adapts a command to the test: a shorter run, the reference store instead of elastickv, and free ports.
 fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
-    // An operator's steps take longer than faults.
+    // Operator steps take longer than faults.
     let seconds = if command.contains("operator") { 14 } else { 6 };
     let time = &*format!("{}s", seconds + 8 * retries);
     let mut args: Vec<&str> = command.split(' ').collect();

@@ -178,7 +178,7 @@ fn tree<'a>(text: &'a str, mut base: Module, paths: &mut Vec<Module>) -> &'a str
                 while !rest.trim_start().starts_with('}') && !rest.is_empty() {
                     rest = tree(rest, base.clone(), paths).trim_start();
                     rest = rest.strip_prefix(',').unwrap_or(rest);
-                    // A comma is followed by another import, unless the braces enclose ordinary code.
+                    // Stop if no import follows, because the braces then enclose ordinary code rather than a use tree.
                     if !rest
                         .trim_start()
                         .starts_with(|ch: char| ch.is_alphanumeric() || "_{}*".contains(ch))
@@ -191,7 +191,7 @@ fn tree<'a>(text: &'a str, mut base: Module, paths: &mut Vec<Module>) -> &'a str
             None => {
                 paths.push(base);
                 let remainder = remainder.trim_start();
-                // `name as other`
+                // Skip the alias in `name as other`.
                 return match remainder.strip_prefix("as ") {
                     Some(other) => {
                         let other = other.trim_start();

@@ -19,7 +19,7 @@ fn skipped_commands_appear_in_the_manual() {
     assert!(shown.len() >= 40, "{} commands are shown", shown.len());
 }
 
-/// Also covers commands in inline code, in comments and in the contents of files.
+/// Checks the options of every command in the manual, including commands in inline code, comments and example files.
 #[test]
 fn documented_options_exist() {
     let scene = Scene::new();
@@ -83,7 +83,8 @@ fn mentioned(page: &str) -> Vec<String> {
     found
 }
 
-/// These plans need builds of real stores, which the tests don't have. The missing binary must be the only error.
+/// The track record's plans need builds of real stores, which the tests don't have. The missing binary must be the only
+/// error.
 #[test]
 fn track_record_plans_are_valid() {
     let dir = root().join("docs/plans/track-record");

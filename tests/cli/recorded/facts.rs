@@ -1,4 +1,4 @@
-//! Extracts the structured facts from keyquake's JSON output, one item per line.
+//! Extracts the facts (verdicts, anomalies, counts and IDs) from keyquake's JSON output, one item per line.
 //!
 //! Fields are selected by name, so neither a reworded message nor a new field changes the result.
 
@@ -80,7 +80,7 @@ pub fn of_verdict(verdict: &Value) -> String {
     out
 }
 
-/// Returns the facts of `findings --json`. Signatures count as facts, because the IDs are their hashes.
+/// Returns the facts of `findings --json`. Signatures are included, because finding IDs are derived from them.
 pub fn of_findings(findings: &Value) -> String {
     let mut out = String::new();
     for finding in items(findings) {

@@ -119,7 +119,8 @@ fn check_recording(name: &str) {
     let run = unpack(&scene, name);
     let mut stored_verdict = without_causes(&read_verdict(&run));
     if name == "valid-cutovers" {
-        // The version that recorded this run skipped rotations whose log entries had been compacted.
+        // The version that recorded this run did not check ENC-ROTATE for rotations whose log entries had been
+        // compacted.
         stored_verdict = stored_verdict.replace("ENC-RETIRE ", "ENC-ROTATE valid\nENC-RETIRE ");
     }
     let stored_findings = facts::of_findings(&findings(&scene));
@@ -147,8 +148,8 @@ fn check_recording(name: &str) {
     }
 }
 
-/// Returns the facts of a verdict without its causes. The version that made the recordings grouped causes differently
-/// from findings.
+/// Returns the facts of a verdict without its `causes`. In the version that made the recordings, `causes` grouped
+/// violations differently than `keyquake findings` does.
 fn without_causes(verdict: &Value) -> String {
     let mut verdict = verdict.clone();
     verdict["causes"] = Value::Array(Vec::new());

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::json::{items, string};
 
-/// The limit on occurrences per anomaly. They repeat the same sentence with different numbers, and the facts already
-/// cover those numbers.
+/// The maximum number of occurrences to include per anomaly. Further ones repeat the same sentence with different
+/// numbers, which the `.facts.txt` snapshots already cover.
 const OCCURRENCES_PER_ANOMALY: usize = 3;
 
 /// Elements that do not start a new line.
@@ -63,7 +63,7 @@ pub fn of_page(path: &Path) -> String {
     let html =
         fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let mut emitter = DefaultEmitter::default();
-    // Otherwise `<` in a script would start a tag.
+    // Tokenize scripts as raw text. Otherwise `<` in a script would start a tag.
     emitter.naively_switch_states(true);
     let mut text = String::new();
     let mut is_hidden = false;

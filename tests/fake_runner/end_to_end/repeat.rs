@@ -8,7 +8,8 @@ use keyquake_test_support::run_dirs;
 
 use super::{Cli, assert_contains, string};
 
-/// Followers always drop writes, so the faults and the second workload are unnecessary.
+/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults and the second
+/// workload.
 pub const PLAN: &str = r#"
 format = 1
 seed = 1

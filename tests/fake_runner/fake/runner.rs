@@ -114,7 +114,8 @@ impl RunBackend for FakeRunner {
             self.pause(plan, options);
         }
         let started = self.clock.timestamp();
-        // Trials of one plan on different builds are not interchangeable.
+        // Include the binaries in the sort key, because trials of the same plan on different builds can have different
+        // outcomes.
         let key = format!(
             "{}{:?}",
             plan.to_toml().expect("a serializable plan"),

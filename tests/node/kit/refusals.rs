@@ -108,8 +108,8 @@ impl Lab {
         panic!("{what}: leadership was unstable in all attempts");
     }
 
-    /// Asserts twice that a stopped node refuses to start, logs the reason in one line, and leaves its sidecar
-    /// directory unchanged.
+    /// Tries twice to start a stopped node. Asserts each time that it refuses to start, logs the reason in one line,
+    /// and leaves its sidecar directory unchanged.
     pub async fn refuses_to_start(&mut self, node: usize, sentinel: &str, flag: &str) {
         let dir = self.sidecar_dir(node);
         let before = bytes_of(&dir);

@@ -42,7 +42,8 @@ async fn a_hash_field_is_resurrected_on_a_new_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_evaluates_conditions_on_stale_state() {
     shows("conditions-on-old-state", &[BARE; 3], async |lab| {
-        // On a busy host, the request may arrive too long after the election, so try several times.
+        // The bug is active only briefly after an election. On a busy host the request may arrive too late, so try
+        // several times.
         for round in 0..3 {
             let next = (lab.leader().await + 1) % 3;
             lab.lead(next).await;

@@ -58,8 +58,8 @@ async fn a_snapshot_hides_a_rotation() {
         lab.settle().await;
         let old = lab.keys_of(2).active.storage;
         lab.cluster.pause(2);
-        // Wait for the connection to the paused node to time out. Until then, it would buffer the entries for that
-        // node.
+        // Wait for the connection to the paused node to time out. Otherwise the node would receive the buffered entries
+        // when it resumes, and would not need a snapshot.
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         let rotate = lab.rotate_call(Purpose::Storage).await;
         lab.done(&rotate).await;

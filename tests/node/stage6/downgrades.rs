@@ -1,5 +1,5 @@
 //! Rollbacks in which a release without startup guards runs on a disk that has been through a cutover. Nothing prevents
-//! them, so the damage must be visible to readers.
+//! such a rollback, so it must cause missing keys or errors rather than wrong values.
 
 use crate::kit::{Lab, Setup, together};
 

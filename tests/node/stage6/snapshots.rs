@@ -127,8 +127,7 @@ async fn a_follower_misses_rotations_of_both_keys_in_phase_2() {
     lab.cluster.kill(2);
     lab.rotate(Purpose::Storage).await;
     lab.rotate(Purpose::Raft).await;
-    // The restart also advances the restarted node's epoch. The log then has entries encrypted with keys that n3 has
-    // never seen.
+    // Restart n2 to advance its epoch too. The log then has entries encrypted with keys that n3 has never seen.
     lab.restart(1);
     catch_up_by_snapshot(&mut lab, "missed").await;
     finish(&mut lab).await;
@@ -251,7 +250,7 @@ async fn a_joining_node_is_registered_before_it_becomes_a_member() {
     lab.rotate(Purpose::Storage).await;
     lab.settle().await;
     let id = lab.full_node_id(3);
-    // No node with this name is running.
+    // The new member has not been started, so the leader cannot check its capability.
     let absent = Refused::because_of(id);
     lab.refuses("add a member", &absent, async |lab, leader| {
         let added = lab.add(leader, 3, As::Learner).await;

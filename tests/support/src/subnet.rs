@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-/// The port whose listener reserves a subnet. Like the ports that tests use, it is below the ephemeral range.
+/// A test reserves a subnet by listening on this port. Like the ports that tests use, it is below the ephemeral range.
 const LOCK_PORT: u16 = 20_000;
 
 /// A `/24` network on loopback that no other test uses while this value exists.
