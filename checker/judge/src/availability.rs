@@ -1,12 +1,13 @@
 //! AVAIL: while no fault is active, operations succeed within the recovery bound.
 //!
-//! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if it
-//! ends before any operation succeeds and before the bound expires, because the next fault starts or the history ends.
-//! Availability is not checked during an outage by design (when a majority must not apply committed entries), and the
-//! verdict mentions such outages. For a workload that starts late, the bound is measured from the workload's start.
+//! Recovery is checked at the start of the run, and whenever the last active fault is healed. The next fault or the end
+//! of the history may cut a fault-free period short. Such a period is skipped if no operation has succeeded and the
+//! bound has not expired yet. Availability is not checked during an expected outage, in which a majority of the nodes
+//! must not apply committed entries. The verdict mentions these as outages "by design". For a workload that starts
+//! late, the bound is measured from the workload's start.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
-//! outage ([`crate::cause`]), which may be much earlier.
+//! outage ([`crate::cause`]), which may have occurred long before the outage was detected.
 
 use elle_rs::history::{Event, Kind, OutcomeEvent, words};
 use keyquake_invariants::{Anomaly, Invariant};
@@ -82,7 +83,7 @@ fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     }
 }
 
-/// The service that clients observed in a list of fault-free periods.
+/// Tracks whether clients' operations succeeded during a list of fault-free periods.
 struct ObservedService<'a> {
     fault_free: &'a [FaultFreePeriod],
     service: Service<'a>,
@@ -227,7 +228,7 @@ impl<'a> ObservedService<'a> {
                     None => "; without a probe, outages during operator steps were not checked",
                 };
                 let reason = format!(
-                    "Served in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
+                    "Available in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
                 );
                 valid(ID, reason)
             },
@@ -279,7 +280,7 @@ fn not_served_under_faults(
     (!findings.is_empty()).then(|| violated(ID, reason, findings))
 }
 
-/// Returns a violation if some type of operation in an object history was not served.
+/// Returns a violation if an object history shows an outage of some type of operation, such as writes on one node.
 pub(crate) fn not_served_in_objects(
     run: &Run<'_>,
     stops: &[ServiceStop],
@@ -323,8 +324,8 @@ fn is_rejected_by_design(stop: &ServiceStop, expectations: &Expectations) -> boo
     is_change_at_node && expectations.changes_at_leader_only
 }
 
-/// Returns whether an operator step affected the node after its last success, and left it not known to be serving.
-/// The node may have been removed, or may have halted as expected.
+/// Returns whether an operator step explains the outage of a node. This is the case if the last step to affect the node
+/// during the outage had an outcome other than `serves`, for example because it removed or halted the node.
 fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bool {
     let Some(node) = kind.node else { return false };
     let steps = |step: u32| {
@@ -367,8 +368,7 @@ fn by_design(events: &[Event]) -> String {
     }
 }
 
-/// Returns whether an operator step affected the node after the node's last success, and the node is not known to have
-/// been serving afterwards. For example, it may have been removed, or may have halted as expected.
+/// Whether a workload has recovered in one fault-free period.
 enum Recovery {
     /// No operation has succeeded yet. Holds the invocation indices of the attempts.
     Waiting(Vec<u64>),
@@ -504,8 +504,8 @@ fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectation
     finding
 }
 
-/// Returns the finding for a type of operation whose time without a success, summed over several fault-free periods,
-/// exceeds the bound.
+/// Returns the finding for a type of operation that kept failing for longer than the recovery bound, summed over
+/// several fault-free periods.
 fn not_served(
     run: &Run<'_>,
     stop: &ServiceStop,

@@ -61,7 +61,8 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     }
 }
 
-/// Describes how many parts of the history required a search, and why the first one did.
+/// Describes how many parts of the history had to be checked by searching for a linearization, and why the first of
+/// them did.
 fn describe_search(report: &linear::Report) -> String {
     let is_searched = |part: &&PartReport| part.method == Method::Search;
     let searched = || report.parts.iter().filter(is_searched);

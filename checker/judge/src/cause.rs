@@ -36,8 +36,8 @@ pub(crate) fn between(run: &Run<'_>, last_ns: u64, until_ns: u64) -> Option<Caus
     first_exit(run.timeline, &recent).or_else(|| active_fault(events, last_ns))
 }
 
-/// Returns the first exit or halt in the given period. A call that halts every node takes precedence, followed by a
-/// process exit, followed by the halt of an individual member.
+/// Returns the first exit or halt in the given period. If there are several, prefers an admin call that halts every
+/// node, then a process exit, and then the halt of an individual member.
 fn first_exit(timeline: &Timeline, period: &RangeInclusive<u64>) -> Option<Cause> {
     let halt = |is_call: bool| {
         let halt = timeline.outcomes.iter().find(|outcome| {

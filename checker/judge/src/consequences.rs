@@ -3,7 +3,7 @@
 //! This module finds no new anomalies. It correlates the findings of LIN, SSER, DUR, ERR and AVAIL with the steps
 //! that were in progress, and repeats them under a rollout invariant:
 //!
-//! - ROL-BARRIER covers operations that were in flight while phase 2 was enabled, and writes that never succeed
+//! - ROL-BARRIER covers operations that were in flight during the phase 2 cutover, and writes that never succeed
 //!   afterwards. An anomaly that also occurred before the barrier is not attributed to it.
 //! - ROL-HALT covers responses from a member that has halted.
 
@@ -122,11 +122,11 @@ fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findi
     }
 }
 
-/// The period in which phase 2 was being enabled.
+/// The period of the phase 2 cutover, during which a barrier blocks writes.
 struct Barrier {
-    /// The time just before the call was made.
+    /// The time just before the cutover request was sent.
     from_ns: u64,
-    /// The time at which the call's response arrived.
+    /// The time at which the response to the cutover request arrived.
     until_ns: u64,
 }
 

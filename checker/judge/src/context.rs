@@ -1,5 +1,5 @@
-//! State shared by the checks of both history formats: the timeline, and the periods in which the store must be
-//! available.
+//! State shared by the checks of the main history (`history.kqh`) and of the per-workload object histories. It consists
+//! of the timeline and the periods in which the store must be available.
 
 use elle_rs::history::Event;
 use keyquake_record::Timeline;

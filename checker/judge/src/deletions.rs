@@ -19,7 +19,7 @@ use crate::judgement::InvariantVerdict;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
 use crate::run::{inconclusive, valid, violated};
 
-/// The name of this model in workloads.
+/// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "deletion";
 
 /// The effect of an operation on the elements of its key.

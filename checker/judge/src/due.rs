@@ -1,4 +1,4 @@
-//! The periods of a run in which clients must be served.
+//! The periods of a run in which the store must be available.
 
 use crate::fault_free::FaultFreePeriod;
 use crate::halted::HaltedTimes;
@@ -14,7 +14,7 @@ pub(crate) struct DueTimes<'a> {
     pub halted: &'a HaltedTimes,
 }
 
-/// A period in which the store must be available, as seen at one point in time.
+/// The availability requirement at one point in time: when its period started, and which nodes must be available.
 #[derive(Clone, Copy)]
 pub(crate) struct DueTime<'a> {
     pub since_ns: u64,
@@ -27,7 +27,7 @@ pub(crate) struct DueTime<'a> {
 }
 
 impl DueTime<'_> {
-    /// Returns whether a node must serve its clients.
+    /// Returns whether this node must be available to clients.
     pub fn is_due_at(&self, node: u16) -> bool {
         let may_serve = self
             .majority

@@ -1,6 +1,6 @@
 //! Finds elements that occur several times in a collection even though each was added only once.
 //!
-//! The set model does not allow duplicates, so a size that includes a duplicate would be reported as a second
+//! The set model does not allow duplicates, so a size query that counts a duplicate would be reported as a second
 //! violation. The history is therefore checked again without the size queries on these collections, and any remaining
 //! violations are reported too.
 
@@ -26,7 +26,7 @@ pub(crate) struct Duplicates {
 }
 
 impl Duplicates {
-    /// Handles a client's annotation of a response. Returns `false` unless it reports a duplicate.
+    /// Records a finding if a client's note on a response reports a duplicate. Returns whether the note reports one.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
         let tagged = note.split_once(": ").and_then(|(class, what)| {
             let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;

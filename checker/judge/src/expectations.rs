@@ -16,8 +16,8 @@ pub struct Expectations {
     pub min_contended_per_workload: u64,
     /// How long the store may take to serve again after a fault is healed or the run starts, in nanoseconds.
     pub recovery_bound_ns: u64,
-    /// The store's maximum reconnect backoff, in nanoseconds. A node's backoff is added to the recovery bound, and
-    /// never exceeds the time for which its peer was unreachable.
+    /// The store's maximum reconnect backoff, in nanoseconds. The recovery bound is extended by the estimated backoff,
+    /// which is the shorter of this limit and the time for which the peer was unreachable.
     pub max_backoff_ns: u64,
     /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
     pub stall_recovery_ns: u64,
@@ -53,11 +53,11 @@ pub struct Expectations {
     pub members: Option<u16>,
     /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
-    /// The leaders, oldest first. Empty if they were not recorded.
+    /// The successive leaders of the cluster, oldest first. Empty if they were not recorded.
     pub leaders: Vec<Leadership>,
     /// The periods in which the Raft groups had different leaders, oldest first.
     pub leaders_apart: Vec<TimeApart>,
-    /// The structured data ("facts") stored for the history's events.
+    /// The structured details that were recorded alongside the history's events, such as the links that a fault cuts.
     pub facts: Facts,
     /// Whether followers reject writes by design.
     pub changes_at_leader_only: bool,
@@ -104,7 +104,7 @@ pub enum FaultEffect {
     /// The affected nodes are slow, return errors or are only intermittently reachable. One of them may still be the
     /// leader.
     DegradesNodes,
-    /// The fault cuts the links that are listed in its facts.
+    /// The fault cuts network links. The recorded details of the fault list them.
     CutsLinks,
     /// The affected nodes have skewed clocks, but otherwise run normally.
     SkewsClocks,

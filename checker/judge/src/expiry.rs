@@ -39,7 +39,8 @@ struct OperationLines {
 
 /// Returns the largest possible difference between two clocks in this period.
 pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64 {
-    // A store may enforce monotonic time. Its time then stays ahead after the fault, until real time catches up.
+    // A store may never let its clock go backward. After a forward skew, its clock then stays ahead until real time
+    // catches up.
     let overlaps = |clock: &&WrongClock| {
         clock.from_ns <= until_ns && from_ns <= clock.until_ns.saturating_add(clock.ahead_ns)
     };
@@ -49,7 +50,7 @@ pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64
     ahead_ns.saturating_add(behind_ns)
 }
 
-/// Returns whether clock skew makes both presence and absence a valid result of this operation.
+/// Returns whether, given the clock skew, this operation may validly find the element either present or absent.
 fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongClock]) -> bool {
     let skew_ns = skew_ns(clocks, lifetime.added_ns, operation.end_ns);
     skew_ns > 0
@@ -57,8 +58,9 @@ fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongC
         && operation.started_ns <= lifetime.must_go_ns.saturating_add(skew_ns)
 }
 
-/// Removes the operations for which clock skew makes either result valid. Returns the remaining history and the number
-/// of operations removed, or `None` if nothing was removed. Removed lines are left empty to preserve line numbers.
+/// Removes the operations that, given the clock skew, may validly find their element either present or absent. Returns
+/// the remaining history and the number of operations removed, or `None` if nothing was removed. Removed lines are left
+/// empty to preserve line numbers.
 pub(crate) fn without_skewed_expiry(
     history: &Path,
     clocks: &[WrongClock],
@@ -74,7 +76,8 @@ pub(crate) fn without_skewed_expiry(
     operations.retain(|operation| {
         let lifetime = lifetimes.get(&operation.element);
         let removal_ns = removed_from.get(&operation.element).copied();
-        // An operation without a result contradicts nothing, but may explain the results of others.
+        // Keep operations that did not complete `ok`. They can't violate the model, but may explain the results of
+        // other operations.
         let is_excluded = operation.is_ok
             && (lifetime.is_some_and(|lifetime| is_in_window(operation, *lifetime, clocks))
                 || removal_ns.is_some_and(|removal_ns| operation.end_ns >= removal_ns));

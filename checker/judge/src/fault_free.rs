@@ -1,5 +1,4 @@
-//! Finds the periods of a run that have neither a fault nor an outage by design. Operations must succeed in these
-//! periods.
+//! Finds the periods of a run with no active fault and no expected outage. Operations must succeed in these periods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,7 +18,7 @@ pub(crate) struct FaultFreePeriod {
     pub start_event: String,
     /// The fault whose healing started the period.
     pub fault: Option<u32>,
-    /// The time at which the next fault was armed.
+    /// The end of the period, which is when injection of the next fault began.
     pub until_ns: Option<u64>,
     /// The time of each workload's last success before the period.
     pub last_ns: [Option<u64>; Workload::ALL.len()],

@@ -45,7 +45,8 @@ pub struct Finding {
     /// code. It can also be part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
-    /// Absent from verdicts written by released versions, so access it through [`Finding::circumstances`].
+    /// The finding's structured details. Verdicts written by older versions of keyquake lack this field, so access it
+    /// through [`Finding::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<FindingFacts>,
 }
@@ -136,7 +137,8 @@ impl fmt::Display for Finding {
 }
 
 impl Finding {
-    /// Returns the finding's facts. They are reconstructed if the finding was written by a released version.
+    /// Returns the finding's structured details. If an older version of keyquake wrote the finding, they are
+    /// reconstructed from `about`.
     pub fn circumstances(&self) -> Option<FindingFacts> {
         let recovered = || legacy::finding(self.about.as_deref()?);
         self.facts.clone().or_else(recovered)
@@ -147,7 +149,7 @@ impl Finding {
         Anomaly::is_among(&self.anomaly, anomalies)
     }
 
-    /// Describes the first two locations on the disks, and the total number of locations.
+    /// Describes where on disk the anomaly occurs, by listing the first two locations and the total count.
     pub fn whereabouts(&self) -> String {
         let first = &self.location;
         match (self.places, self.also.first()) {

@@ -44,7 +44,8 @@ impl FaultTimes {
                 let time = self.times.entry(fault.fault);
                 let (from, until) = time.or_insert((fault.time_ns, u64::MAX));
                 if matches!(fault.step, FaultStep::Healed | FaultStep::HealFailed) {
-                    // TCP doubles its retransmission timeout, so a link can stay silent for as long as it was cut.
+                    // TCP backs off exponentially, so after a link is healed, a connection can stay stalled for as long
+                    // again as the link was cut.
                     let grace_ns = self.recovery_ns.max(fault.time_ns.saturating_sub(*from));
                     *until = fault.time_ns.saturating_add(grace_ns);
                 }
@@ -99,7 +100,7 @@ pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
     verdict.verdict == Verdict::Violated && verdict.findings.iter().all(is_order)
 }
 
-/// Adds a note to the verdict of the second check, which excluded the reads during faults.
+/// Appends a note to the verdict's reason, stating that reads during faults were excluded from the check.
 pub(crate) fn without_late_reads(again: InvariantVerdict) -> InvariantVerdict {
     InvariantVerdict {
         reason: format!("{}; {EXCLUDED_NOTE}", again.reason),

@@ -16,8 +16,9 @@ use crate::run::{inconclusive, valid};
 /// The anomalies that snapshot isolation forbids even though every transaction is observed atomically.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
-/// The indeterminate transactions that write to several groups. Such a transaction may have been partially applied even
-/// if no single read covers both groups. The per-group checks can't detect this case.
+/// The indeterminate transactions that write to several groups. Such a transaction may have taken effect in only some
+/// of its groups. This can cause an anomaly even if no single read spans the groups, and checking each group separately
+/// can't detect it.
 #[derive(Default)]
 pub(crate) struct OpenWrites {
     /// The invocation indices of the transactions.

@@ -60,9 +60,9 @@ impl Reads {
         Ok(reads)
     }
 
-    /// Returns two of a transaction's appends as evidence that it was partially applied. The first append persisted.
-    /// The second went to a group in which none of the transaction's appends was ever observed, even though their keys
-    /// were read later.
+    /// Returns two of a transaction's appends as evidence that it was partially applied. The first is present in the
+    /// final read of its key. The second belongs to a group that is missing all of the transaction's appends: no read
+    /// ever returned them, including reads made after the first append became visible.
     fn halves(&self, appends: &[(Key, Value)], groups: &KeyGroups) -> Option<[(Key, Value); 2]> {
         let has_stayed = |(key, value): &&(Key, Value)| {
             let last = self.last.get(key);

@@ -1,4 +1,4 @@
-//! The periods in which individual nodes are down by design, because an operator step halted them, they refused to
+//! The periods in which individual nodes are expected to be down, because an operator step halted them, they refused to
 //! start, or a fault damaged their files.
 
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ impl HaltedTimes {
         times
     }
 
-    /// Returns whether a node is down by design at this time.
+    /// Returns whether a node is expected to be down at this time.
     pub fn contain(&self, node: u16, time_ns: u64) -> bool {
         let of_node = self.by_node.get(&node);
         of_node.is_some_and(|times| times.iter().any(|time| time.contains(&time_ns)))

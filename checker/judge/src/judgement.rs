@@ -132,7 +132,7 @@ impl fmt::Display for InvariantVerdict {
 /// The most likely cause of one or more violations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCause {
-    /// The invariant of the cause's representative finding. The next two fields come from the same finding.
+    /// The invariant of the finding that represents this cause. `anomaly` and `explanation` come from the same finding.
     pub invariant: String,
     /// The anomaly's name.
     pub anomaly: String,
@@ -202,9 +202,9 @@ pub struct FaultStats {
     /// The faults in the plan, or `None` if the history has no plan.
     pub planned: Option<u32>,
     pub armed: u32,
-    /// The faults that were observed to be in effect until the end of their hold time.
+    /// The faults that were observed to be in effect for their entire scheduled duration.
     pub effective: u32,
-    /// The faults that had no observable effect, or whose effect ended before their hold time did.
+    /// The faults that had no observable effect, or whose effect ended earlier than scheduled.
     pub ineffective: u32,
     pub healed: u32,
     /// The faults that could not be healed.

@@ -1,15 +1,15 @@
 //! Reclassifies operations that were recorded as failed, but may have taken effect.
 //!
-//! A store may retry a request internally, and respond with the result of the last attempt. Stored histories may record
-//! some of these responses as `fail`, but the operation is in fact indeterminate, because an earlier attempt may have
-//! taken effect.
+//! A store may retry a request internally, and respond with the result of the last attempt. Histories written by older
+//! versions of keyquake may record some of these responses as `fail`, but the operation is in fact indeterminate,
+//! because an earlier attempt may have taken effect.
 
 use std::borrow::Cow;
 
 use elle_rs::history::{Event, Kind, Op};
 use keyquake_record::changes;
 
-/// The error classes of such responses.
+/// The error classes that only describe the store's last attempt at a request.
 const CLASSES: [&str; 10] = [
     "write-conflict",
     "txn-locked",
@@ -23,7 +23,7 @@ const CLASSES: [&str; 10] = [
     "wrong-type",
 ];
 
-/// The reason why verdicts on such a history have no certificate.
+/// The reason why a verdict has no certificate if any operation in the history was reclassified.
 pub(crate) const REOPENED: &str =
     "some operations that the history records as failed were treated as indeterminate";
 
@@ -38,7 +38,7 @@ pub(crate) fn reopened(event: &Event) -> Cow<'_, Event> {
     }
 }
 
-/// Returns whether an operation is a write that failed with one of these error classes.
+/// Returns whether an operation is a write that failed with one of the error classes in [`CLASSES`].
 fn is_last_attempt(op: &Op) -> bool {
     op.kind == Kind::Fail && changes(&op.action) && {
         let error = op.error.as_deref().unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
 
-/// The name of this model in workloads.
+/// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "late-reads";
 /// The maximum number of operations that a finding lists.
 const SHOWN: usize = 4;
@@ -215,8 +215,9 @@ impl Replacements {
         Replacements { earliest_acks }
     }
 
-    /// If the value returned by `read` had certainly been overwritten before the read, returns the time by which that
-    /// had happened. If the register can't have held the value, returns the anomaly as an error.
+    /// Returns the time by which the value that `read` returned had definitely been overwritten, or `None` if it may
+    /// still have been current when the read started. Returns the anomaly as an error if the register can't have held
+    /// the value.
     fn overwritten_since(&self, register: &Register, read: &Read) -> Result<Option<u64>, Anomaly> {
         let written_ns = match read.value.map(|value| register.writes.get(&value)) {
             None => None,

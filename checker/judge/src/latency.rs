@@ -1,9 +1,11 @@
 //! AVAIL: the store does not slow down, regardless of faults, operator steps or which node is the leader.
 //!
-//! The check makes three latency comparisons, all within fault-free periods: the end of the run against its start,
-//! after each fault or step against before it, and each leader against the other leaders. A busy host only causes
-//! temporary slowdowns, whereas a degraded store is slow all the time. The check therefore uses the fastest window of
-//! the slow period.
+//! The check compares latencies within fault-free periods, in three ways. It compares the end of the run with its
+//! start, the time after each fault or step with the time before it, and each node's time as leader with the rest of
+//! the run.
+//!
+//! A busy host only causes temporary slowdowns, whereas a degraded store is slow all the time. The check therefore
+//! represents a suspected slow period by its fastest time window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,17 +24,18 @@ const WINDOW_NS: u64 = 500_000_000;
 const SETTLED_NS: u64 = 1_000_000_000;
 /// The minimum number of responses in a window. A window with fewer is merged with the next one.
 const RESPONSES_MIN: u64 = 10;
-/// The minimum number of windows on each side of a comparison, and the maximum number taken from each end of a run.
+/// Limits on the number of time windows in a comparison. The first is the minimum that each compared period must have.
+/// The second is the maximum that is taken from the start or the end of the run.
 const COMPARED: (usize, usize) = (4, 10);
-/// A slowdown is certain if the latency has grown both by a factor of `TIMES` and by at least `LONGER_NS`. A busy host
-/// can cause smaller differences.
+/// A slowdown is reported as a violation if the latency has grown both by a factor of `TIMES` and by at least
+/// `LONGER_NS`. A busy host can cause smaller differences.
 const TIMES: u64 = 3;
 const LONGER_NS: u64 = 50_000_000;
 /// The thresholds for a smaller but suspicious increase in median latency, as a factor and an absolute increase in
 /// nanoseconds. Other users of the disk can also cause such an increase, so it only makes the run inconclusive.
 const SUSPICIOUS: (u64, u64) = (10, 5_000_000);
 
-/// The responses to clients in a window.
+/// The responses that clients received in one time window.
 #[derive(Clone, Copy, Default)]
 struct Responses {
     waited_ns: u64,
@@ -81,7 +84,7 @@ pub(crate) struct Slowdown {
     when: Compared,
     before: Speed,
     after: Speed,
-    /// Whether the increase is too large to be explained by the host.
+    /// Whether the latency increase is too large to be explained by host load.
     pub is_certain: bool,
 }
 
@@ -168,8 +171,8 @@ impl LatencyTracker {
             let last = |windows: &[(u64, Responses)]| {
                 windows[windows.len().saturating_sub(COMPARED.1)..].to_vec()
             };
-            // A slowdown must last until the end of the run. If that period is long, only its first and last windows
-            // are compared.
+            // Only a slowdown that lasts until the end of the run counts. If the rest of the run is long, sample only
+            // its first and last windows.
             let mut after = later[..later.len().min(COMPARED.1)].to_vec();
             after.extend(last(&later[after.len()..]));
             (Compared::Change, last(before), after)

@@ -10,8 +10,9 @@ use crate::judgement::Judgement;
 /// Substrings of the errors that a store returns while its Raft groups have different leaders.
 const REJECTIONS: [&str; 2] = ["not leader", "spans multiple shard leaders"];
 
-/// If the groups had different leaders for more than half of the recovery bound, replaces the outages that started with
-/// one of [`REJECTIONS`] with a single finding. Otherwise each node and workload would have its own finding.
+/// Merges the outages that were caused by the Raft groups having different leaders into a single finding, instead of
+/// one per node and workload. An outage qualifies if its operations failed with one of [`REJECTIONS`], and the leaders
+/// differed for more than half of the recovery bound after the outage started.
 pub(crate) fn merge_outages(
     result: &mut Judgement,
     run: &RecordedRun,

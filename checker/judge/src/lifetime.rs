@@ -61,8 +61,8 @@ impl Lifetime {
         }
         let from = self.added.end.min(first.end);
         let seen = self.added.start.max(last.start);
-        // Assume the earliest possible removal, because that explains the largest number of reads that did not find the
-        // element.
+        // Assume that the element was removed as early as possible, because any read after the removal may validly miss
+        // it.
         let removals = self.deletions.iter().filter(|one| one.end > seen);
         let until = removals
             .map(|one| one.start.max(seen))

@@ -139,7 +139,7 @@ fn certify(
         let register = stats.workloads.get(Workload::Register.name());
         if register.is_none_or(|seen| seen.ok_reads == 0 || seen.ok_writes == 0) {
             return Err(
-                "there was no successful read or no successful write, so a witness would prove nothing"
+                "a witness proves nothing without at least one successful read and one successful write"
                     .to_owned(),
             );
         }

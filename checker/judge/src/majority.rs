@@ -1,9 +1,9 @@
 //! The periods in which the store must be available because a majority of the voters is up, connected and not slowed
 //! down.
 //!
-//! A fault's kind determines its effect, and its facts list the links that it cuts. Only the probe records when
-//! operator steps take processes down, so the workload checks do not assume an intact majority while a step is in
-//! progress.
+//! The effect of a fault follows from its kind and from the recorded list of links that it cuts. Only the availability
+//! probe records when an operator step takes a process down. The checks of the workloads lack this information, so they
+//! do not require availability while a step is in progress.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,13 +15,13 @@ use crate::expectations::{Expectations, FaultEffect, MemberChange};
 use crate::outages::NodeOutages;
 use crate::run::Run;
 
-/// A period in which the set of members that must serve does not change.
+/// A period in which a fixed set of members must be available.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MajorityTime {
     pub since_ns: u64,
     pub until_ns: u64,
-    /// The members that form a connected majority, each mapped to the earliest time at which it had to be ready to
-    /// serve. That is the last time a fault hit the leader, the majority or the member itself.
+    /// The members that form a connected majority, each mapped to the time from which it must be available. This is the
+    /// last time that a fault affected the leader, the majority or the member itself.
     pub members: BTreeMap<u16, u64>,
     /// The number of voters in the cluster.
     voters: usize,
@@ -30,19 +30,20 @@ pub(crate) struct MajorityTime {
 }
 
 impl MajorityTime {
-    /// Returns the last time that a fault hit the leader or the majority.
+    /// Returns the last time that a fault affected the leader or the majority.
     pub fn hit_ns(&self) -> u64 {
         self.members.values().copied().min().unwrap_or_default()
     }
 
-    /// Returns the time by which a quorum of the members had to be ready.
+    /// Returns the time from which enough members for a quorum must be available.
     pub fn quorum_ready_ns(&self) -> u64 {
         let mut ready = Vec::from_iter(self.members.values().copied());
         ready.sort_unstable();
         ready.get(self.voters / 2).copied().unwrap_or(u64::MAX)
     }
 
-    /// Returns the part of the period after `time_ns`. Ready times earlier than `time_ns` are moved forward to it.
+    /// Returns the part of the period after `time_ns`. Any time in `members` that is earlier than `time_ns` becomes
+    /// `time_ns`.
     fn after(&self, time_ns: u64) -> MajorityTime {
         let members = self.members.iter();
         MajorityTime {
@@ -72,7 +73,7 @@ enum Disturbance {
     Step(Option<u16>),
 }
 
-/// A change that has no event in the history.
+/// A change in the state of nodes that the history does not record as an event.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Transition {
     Down(u16),
@@ -85,7 +86,8 @@ enum Transition {
 #[derive(Default)]
 pub(crate) struct Majorities {
     pub found: Vec<MajorityTime>,
-    /// Whether the periods are computed for the probe, in which case they also cover steps and fault-free periods.
+    /// Whether the periods are used to check the availability probe. If so, they also include operator steps and
+    /// fault-free periods.
     is_for_probe: bool,
     /// The steps that halted nodes or caused an outage by design. The history records these effects only after the
     /// fact.

@@ -100,7 +100,7 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
     let (effective, lost) = (FaultStep::Effective, FaultStep::Ineffective);
     let not_effective = |taken: &[FaultStep]| !taken.contains(&effective);
     blame(&not_effective, "had no observable effect");
-    // The fault took effect, but the effect ended or did not last long enough.
+    // The fault took effect, but was later found to be ineffective.
     let was_lost = |taken: &[FaultStep]| taken.contains(&effective) && taken.contains(&lost);
     blame(&was_lost, "did not stay in effect long enough");
     blame(&|taken| !taken.contains(&FaultStep::Healed), "did not heal");

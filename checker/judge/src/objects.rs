@@ -36,7 +36,7 @@ use crate::{availability, by_model, deletions, late_reads, nonempty, queues, reg
 
 const ID: Invariant = Invariant::Obj;
 
-/// The history of a workload that uses its own object type.
+/// The separate history of a workload on objects other than registers and lists.
 #[derive(Clone, Debug)]
 pub struct ObjectHistory {
     pub workload: &'static str,
@@ -53,8 +53,8 @@ impl Finding {
     pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
         let is_named = |one: &ObjectHistory| match &self.history {
             Some(name) => *name == one.name,
-            // Verdicts stored without this field identify the history by file name, or name its workload in the
-            // explanation.
+            // Older verdicts have no `history` field. They identify the history by file name, or name its workload in
+            // the explanation.
             None => {
                 self.location.file.as_ref() == Some(&one.name)
                     || legacy::names_workload(&self.explanation, one.workload)

@@ -21,7 +21,8 @@ use crate::{leaders_apart, lost_writes, operations, revisions};
 #[derive(Clone, Debug, Default)]
 pub struct DiskResults {
     pub invariants: Vec<InvariantVerdict>,
-    /// The values that are missing from every disk, but would be on disk if they had been written.
+    /// The values that appear in no row version on any disk. Empty unless the store retains old versions, which makes
+    /// their absence meaningful.
     pub never_stored: Vec<(Key, Value)>,
     pub written_twice: Vec<WrittenTwice>,
 }
@@ -105,8 +106,8 @@ fn histories<H: Recorded + ?Sized>(
     Ok(checked)
 }
 
-/// Merges additional verdicts into `result`. Once one source has reported an outage, reports from other sources would
-/// be duplicates.
+/// Merges additional verdicts into `result`. If `result` already reports an outage, verdicts that also report one are
+/// dropped as duplicates.
 fn add_verdicts(result: &mut Judgement, verdicts: impl IntoIterator<Item = InvariantVerdict>) {
     let is_reported = result.invariants.iter().any(is_outage);
     for verdict in verdicts {

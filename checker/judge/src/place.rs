@@ -7,9 +7,9 @@ use serde::{Serialize, Serializer};
 /// A kind of location on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
-    /// The tables of the state machine, including their journals if the engine reads both together.
+    /// The state machine's tables. This includes their write-ahead journals if tables and journals are read together.
     Tables,
-    /// The journals of the tables, if they are read separately.
+    /// The write-ahead journals of the state machine's tables, if they are read separately from the tables.
     TableLogs,
     Log,
     Snapshots,
@@ -26,7 +26,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// The kinds that a nonce registry can refer to.
+    /// The kinds of location that a campaign's record of encryption nonces can refer to.
     pub const ALL: [Place; 7] = [
         Place::Tables,
         Place::Log,

@@ -1,4 +1,5 @@
-//! AVAIL, according to the probe: an intact majority serves writes and reads within the recovery bound.
+//! AVAIL, as measured by the probe client, which writes and reads a dedicated key on every node: an intact majority
+//! serves writes and reads within the recovery bound.
 //!
 //! The [`Majorities`] model uses the recorded faults, steps and downtimes to determine when the store must be
 //! available. The bound is measured from the last success, or from the last disruption of the leader or the majority,
@@ -50,7 +51,7 @@ pub(crate) fn is_outage(verdict: &InvariantVerdict) -> bool {
     verdict.id == ID && verdict.verdict == Verdict::Violated
 }
 
-/// A period in which an operation was required to succeed but did not.
+/// A period in which the probe's writes or reads kept failing, although the store had to be available.
 struct Outage<'a> {
     /// `None` if the operation failed on all nodes of the majority.
     node: Option<u16>,
@@ -100,7 +101,7 @@ fn verdict(
         }
     }
     let unchecked = format!(
-        "{} without service not checked",
+        "{} of downtime not checked",
         seconds(unchecked_ns(log, due))
     );
     if reported.is_empty() {
@@ -184,8 +185,8 @@ fn common_gaps(
     common
 }
 
-/// Returns the total time without an acknowledged write on any node, outside the periods in which the store had to be
-/// available.
+/// Returns the total downtime that was not checked because the store did not have to be available. Downtime is time in
+/// which no node acknowledged a write.
 fn unchecked_ns(log: &ProbeLog, due: &[MajorityTime]) -> u64 {
     let nodes = BTreeSet::from_iter(0..log.nodes);
     let without_service = |period: Range<u64>| -> u64 {
@@ -214,7 +215,7 @@ fn finding(
     let is_other_operation = |other: &Outage<'_>| {
         other.node == *node && other.operation != *operation && other.overlaps(time)
     };
-    // This is part of the finding's ID.
+    // `about` is part of the finding's ID, so these strings must not change.
     let about = match operation {
         _ if all.iter().any(is_other_operation) => None,
         ProbeOperation::Write => Some("writes"),

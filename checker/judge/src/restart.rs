@@ -31,14 +31,14 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     let mut failures = Vec::from_iter(exits.into_iter().map(exited));
     for (number, fault) in &timeline.faults {
         let kind = fault.facts.kind.as_str();
-        // If a node is expected to halt or to be rejected after the fault, the fault counts as healed even though the
-        // node does not serve.
+        // A fault is also recorded as healed if its node halts or refuses to start as expected. Don't count that as a
+        // restart.
         let stays_down = |outcome: &StepOutcome| {
             outcome.event.fault == *number
                 && outcome.event.node.is_some()
                 && outcome.is_halt_or_rejection()
         };
-        // A fault on a damaged node also counts as healed if the node stays down.
+        // The same applies to a node with damaged files, which may stay down after the fault is healed.
         let is_damaged = |node: &u16| {
             let since_ns = expectations.damaged_nodes.get(node);
             since_ns.is_some_and(|since_ns| *since_ns <= fault.start_ns())
@@ -48,7 +48,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             && terminating_faults.always.contains(&kind)
             && !timeline.outcomes.iter().any(stays_down)
         {
-            // A power loss may stop all nodes.
+            // A fault that lists no nodes, such as a cluster-wide power loss, counts as one restart.
             restarts += fault.nodes.len().max(1);
         }
         let failed = fault
@@ -147,7 +147,7 @@ fn is_hidden_by_step(
     let is_reported = timeline.exits.iter().any(|(exit, _)| {
         exit.node == process.node && (process.started_ns..=end_ns).contains(&exit.time_ns)
     });
-    // After a call that halts replicas, any node may exit at any time.
+    // After an admin call that halts replicas, any node may exit at any time.
     let may_halt = timeline
         .outcomes
         .iter()

@@ -15,7 +15,7 @@ pub(crate) fn check(run: &Run<'_>) -> Vec<InvariantVerdict> {
     let mut ids: Vec<&str> = Vec::new();
     for outcome in &run.timeline.outcomes {
         let id = outcome.event.invariant.as_str();
-        // `restart` checks this invariant together with unexpected exits.
+        // Skip ROL-RESTART, which the `restart` module checks together with unexpected exits.
         if id != Invariant::RolRestart && !ids.contains(&id) {
             ids.push(id);
         }
@@ -117,7 +117,7 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
 }
 
 /// Formats the allowed outcomes of a step, starting with the intended one. The others are allowed only in special
-/// circumstances, and in a long list most of them are summarized as a count.
+/// circumstances, so a long list is shortened to its first two outcomes and a count.
 fn alternatives(expected: &[String]) -> String {
     match expected {
         [first, second, others @ ..] if others.len() > 1 => {

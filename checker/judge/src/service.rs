@@ -26,8 +26,9 @@ use crate::unserved_majority::UnservedMajority;
 struct FailedAttempts {
     /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
-    /// The time of the first failure since `since_ns`. The bound is measured from this time. After a pause of the whole
-    /// host, many requests fail together and the next ones succeed, and that must not count as an outage.
+    /// The time of the first failure since `since_ns`. The bound is measured from this time. Measuring from the last
+    /// success would mistake a pause of the whole host for an outage, because many requests fail together after such a
+    /// pause even though the next ones succeed.
     failed_ns: Option<u64>,
     tried: Tried,
     is_reported: bool,

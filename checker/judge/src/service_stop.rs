@@ -29,8 +29,8 @@ pub(crate) struct ServiceStop {
     pub tried: Tried,
     /// The affected command, if other commands of the same type were served.
     pub command: Option<String>,
-    /// The members that had to serve during a fault. Empty if no fault was active, in which case all members had to
-    /// serve.
+    /// The members that had to stay available during a fault. Empty if no fault was active, in which case all members
+    /// had to be available.
     pub majority: Vec<u16>,
 }
 

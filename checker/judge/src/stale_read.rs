@@ -71,8 +71,8 @@ pub(crate) fn find(
     found.collect()
 }
 
-/// Returns whether an update also observed the old value. Updates go through the log, so replica lag can't explain such
-/// a result.
+/// Returns whether a swap or compare-and-set also observed a finding's stale value. Updates go through the log, so
+/// replica lag can't explain such a result.
 fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     let named = operations
         .iter()

@@ -44,18 +44,18 @@ struct StallTracker {
     took: BTreeMap<u32, u64>,
     /// The time since which operations have been in flight without a success.
     waiting_ns: Option<u64>,
-    /// The time of the failure that left no operation in flight.
+    /// The time at which the last operation in flight failed, leaving none pending.
     failed_ns: Option<u64>,
     /// The start of the current period in which the store must be available.
     due_since_ns: Option<u64>,
-    /// The start of the last such period in which an operation succeeded, and the time of the first success in that
-    /// period.
+    /// The latest period of required availability in which an operation succeeded, as the period's start time and the
+    /// time of its first success.
     served: Option<(u64, u64)>,
 }
 
 impl StallTracker {
-    /// Returns the start of the period in which the store must be available, or `None` if the store has not yet settled
-    /// in that period.
+    /// Returns the start of the period in which the store must be available, or `None` until [`SETTLED_NS`] have passed
+    /// since the store recovered and its nodes reconnected.
     fn settled(&mut self, op: &Op, due: DueTime<'_>) -> Option<u64> {
         let DueTime {
             since_ns,

@@ -101,8 +101,8 @@ impl Survey {
 }
 
 impl Keys {
-    /// Adds an operation's size to the total for its key. A transaction is counted under its first key, because keys
-    /// that are in use at the same time are checked together.
+    /// Adds an operation's size to the total for its key. A transaction's size is added only to its first key. This is
+    /// accurate enough, because keys that are in use at the same time are checked in the same batch.
     fn add(&mut self, op: &Op, size: u64) {
         let mut first = None;
         for key in keys(&op.action) {

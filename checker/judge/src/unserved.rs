@@ -15,8 +15,8 @@ use crate::halted::HaltedTimes;
 use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 
-/// The maximum time that the gap between two failures can add to an outage. A longer gap means that no client was
-/// active.
+/// The longest gap between two failures that is counted in full toward an outage. Longer gaps are capped, because they
+/// mean that no client was sending requests.
 pub(crate) const GAP_MAX_NS: u64 = 1_500_000_000;
 
 /// An invocation or completion from any history.
@@ -141,7 +141,7 @@ impl<'a> UnservedTime<'a> {
 }
 
 impl Attempts {
-    /// Excludes the time since the last failure, because the node was down by design.
+    /// Excludes the time since the last failure, because the node was expected to be down.
     fn skip(&mut self, fault_free_ns: u64) {
         self.failed_at = self.failed_at.map(|_| fault_free_ns);
     }

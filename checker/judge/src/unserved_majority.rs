@@ -1,7 +1,7 @@
 //! AVAIL, during faults: an intact majority serves each type of operation.
 //!
-//! A fault may end before the recovery bound expires. The time without a success is therefore summed over several
-//! faults, and only a success during a fault resets it.
+//! A fault may end before the recovery bound expires. The time without a successful operation is therefore summed over
+//! several faults. Only a success during a fault resets the sum.
 
 use std::collections::BTreeMap;
 
@@ -101,8 +101,8 @@ impl<'a> UnservedMajority<'a> {
 }
 
 impl Attempts {
-    /// Processes an entry during a fault. `due_in` is the number of the period, or `None` if the cluster may still be
-    /// recovering.
+    /// Processes an entry during a fault. `due_in` is the index of the current period with an intact majority, or
+    /// `None` if the cluster may still be recovering.
     fn take(&mut self, entry: &ServiceEntry, due_in: Option<usize>) {
         match entry.kind {
             Kind::Ok => {

@@ -21,7 +21,7 @@ use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
 
-/// The name of this model in workloads.
+/// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "visibility-queue";
 /// The tolerance for deadlines. Stores keep them in milliseconds, and use their own clocks.
 const SLACK_NS: u64 = 50_000_000;
@@ -86,7 +86,7 @@ pub(crate) fn check(
     })
 }
 
-/// Returns the first send of a message that the store acknowledged.
+/// Returns the first successful send of a message.
 fn sent(message: &MessageHistory) -> Option<&QueueOperation> {
     let succeeded = message.sends.iter().filter(|send| send.kind == Kind::Ok);
     succeeded.min_by_key(|send| send.end_ns)
@@ -168,8 +168,8 @@ impl<'a> QueueCheck<'a> {
         for (at, (position, id)) in message.deliveries.iter().enumerate() {
             let earlier = message.deliveries[..at].iter().rev();
             let second = self.receive(*position);
-            // Two receives conflict if the timeout can't have expired between them, whichever of them took effect
-            // first.
+            // Two receives of a message conflict if its visibility timeout can't have expired between them, in either
+            // order.
             let first = earlier
                 .filter(|(_, other)| other == id)
                 .map(|(other, _)| self.receive(*other))

@@ -128,7 +128,8 @@ impl RevisionCheck {
     fn response(&mut self, response: &RevisionResponse, origin: Origin) {
         let is_latest = match response.kind {
             RequestKind::Write => true,
-            // Leader changes are recorded late, so it is unknown which reads the leader served.
+            // If followers may be stale, treat every read as possibly stale. Leader changes are recorded with a delay,
+            // so it is unknown which reads the leader served.
             RequestKind::Read => {
                 !self.has_stale_followers && !self.former_leaders.has(origin.time_ns)
             }

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::violations::{Origin, Violations, revision_name};
 
-/// The successive highest revisions, in chronological order.
+/// The running maximum of the reported revisions, with one entry for each increase, oldest first.
 #[derive(Default)]
 struct Maxima(Vec<(u64, Origin)>);
 
@@ -37,8 +37,8 @@ impl Order {
         let before =
             |all: &FxHashMap<String, Maxima>, of: &str| all.get(of)?.before(response.sent_ns);
         let is_write = response.kind == RequestKind::Write;
-        // A write that returns the current highest revision again is also reported here, because that revision may have
-        // come from a write that was never acknowledged.
+        // A write must return a revision above the highest one so far. Check for equality here too, because the highest
+        // revision may belong to an unacknowledged write, in which case the uniqueness check misses it.
         if let Some(revision) = response.revision
             && let Some((highest, earlier)) = before(&self.streams, &response.stream)
             && (revision < highest || is_write && revision == highest)
@@ -69,7 +69,7 @@ impl Order {
         }
     }
 
-    /// Adds the revisions of a response. Even a stale read only shows revisions that were committed.
+    /// Adds the revisions of a response. This includes stale reads, because they too return only committed revisions.
     pub fn add(&mut self, response: &RevisionResponse, origin: Origin) {
         let stream = self.streams.entry(response.stream.clone()).or_default();
         if let Some(revision) = response.revision {

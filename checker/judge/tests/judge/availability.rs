@@ -32,7 +32,7 @@ fn holds_when_operations_succeed_again() {
     assert_valid(&result, "AVAIL");
     let reason = &on(&result, "AVAIL").reason;
     assert!(
-        reason.starts_with("Served in 2 fault-free periods")
+        reason.starts_with("Available in 2 fault-free periods")
             && reason.contains("slowest recovery 0.1 s"),
         "{reason}"
     );

@@ -98,7 +98,7 @@ impl History {
         self
     }
 
-    /// Records the start or the end of an outage by design.
+    /// Records the start or the end of an expected outage.
     pub fn outage(&mut self, starts: bool) -> &mut Self {
         let (index, time_ns) = self.tick();
         self.events.push(Event::Outage(OutageEvent {

@@ -10,7 +10,7 @@ use crate::build::{
 const BARRIER: &str = "ROL-BARRIER";
 const HALT: &str = "ROL-HALT";
 
-/// Starts the call that enables phase 2. [`responded`] completes it.
+/// Starts the admin call that enables phase 2. [`responded`] completes it.
 fn armed(history: &mut History) {
     history.fault_of("admin", 3, FaultStep::Armed);
 }

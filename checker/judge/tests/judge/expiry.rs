@@ -95,8 +95,8 @@ fn unrelated_clock_skew_excuses_nothing() {
         verdict(&early, &[wrong((40, 45), 60, 0)]),
         Verdict::Violated
     );
-    // A store may enforce monotonic time. Its time then stays ahead after the fault, for a duration equal to the clock
-    // offset.
+    // A store may never let its clock go backward. After a forward skew, its clock then stays ahead for a duration
+    // equal to the offset.
     let late = [(36, true)];
     assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
     assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);

@@ -1,4 +1,5 @@
-//! Stored histories in which the failure of a request's last attempt was recorded as a definite failure.
+//! Histories from older versions of keyquake, which recorded a definite failure even if the error only described the
+//! store's last attempt at a request.
 
 use elle_rs::history::{Event, Kind};
 use keyquake_judge::Judgement;

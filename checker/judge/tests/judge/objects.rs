@@ -110,7 +110,7 @@ fn a_duplicate_element_explains_only_the_wrong_sizes() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("2.jsonl");
     let add = |element| ("add", element, "ok", r#""value":null"#);
-    // The first note uses the format written by released versions.
+    // The first note uses the format written by older versions of keyquake.
     let twice = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 2 times""#;
     let more = r#""value":[1,2],"error":"duplicate-elements 2: any message""#;
     let length = ("size", "null", "ok", r#""value":3"#);

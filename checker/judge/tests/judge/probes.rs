@@ -59,7 +59,7 @@ fn history(faults: &[Planned], during: impl Fn(&mut History)) -> History {
         let now_ms = history.events.last().unwrap().time_ns() / MILLISECOND;
         history.wait(ms - now_ms);
     };
-    // `History::outcome` refers to step 3.
+    // Number the faults from 3, because `History::outcome` always records its outcome for step 3.
     for (position, (kind, nodes, ms)) in (3..).zip(faults) {
         wait_until(&mut history, ms.start);
         for step in [Armed, Effective, Healed] {
@@ -132,7 +132,7 @@ fn states_how_long_an_outage_was_not_checked() {
         assert_valid(&result, "AVAIL");
         let reason = &on(&result, "AVAIL").reason;
         assert!(
-            reason.ends_with(", 1 s without service not checked"),
+            reason.ends_with(", 1 s of downtime not checked"),
             "{reason}"
         );
     }

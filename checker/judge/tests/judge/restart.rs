@@ -9,7 +9,7 @@ use crate::build::{
     History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
 };
 
-/// The text that released versions recorded for an exit without a status.
+/// The text that older versions of keyquake recorded for an exit without a status.
 const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 #[test]
@@ -59,7 +59,7 @@ fn violated_when_a_node_does_not_serve_after_a_terminating_fault() {
 fn only_faults_that_always_terminate_nodes_count_as_restarts() {
     let mut history = History::new();
     history.ok(write(1, 10));
-    // A title may have details after the fault's name.
+    // The title of a fault event may have details after the fault's name.
     let titles = ["kill", "restart like ext4, draw 8", "full-disk", "pause"];
     for (fault, name) in titles.into_iter().enumerate() {
         for step in [Armed, Effective, Healed] {
