@@ -123,8 +123,8 @@ struct ReadQueue {
 }
 
 struct State {
-    /// The progress of the first pass, which reads every key through its first node, then every key through its
-    /// second node, and so on.
+    /// The progress of the first pass, which reads every key through every node. It runs in rounds, each of which reads
+    /// every key once, through the next node for that key.
     walked: u64,
     again: VecDeque<(Key, u16)>,
     under_way: u64,

@@ -32,7 +32,7 @@ pub(crate) struct Lifetimes {
     workload: u16,
     /// Whether elements may outlive their TTL.
     late_expiry: bool,
-    /// The elements that still have markers to be recorded.
+    /// The elements for which synthetic operations ([`Marker`]) still have to be recorded.
     elements: Mutex<HashMap<Element, Lifetime>>,
 }
 
@@ -93,8 +93,8 @@ impl Lifetimes {
         });
     }
 
-    /// Records the markers that are due for an element, both before and after applying `change`. If `change` returns a
-    /// time, spawns a task that wakes at that time and records the markers that have become due.
+    /// Records the synthetic operations (markers) that are due for an element, both before and after applying `change`.
+    /// If `change` returns a time, spawns a task that wakes at that time and records the markers that have become due.
     fn update(
         self: &Arc<Self>,
         element: Element,
@@ -198,15 +198,15 @@ fn ttl_of(action: &ObjectAction) -> Option<Duration> {
     }
 }
 
-/// A synthetic operation.
+/// A synthetic operation that is added to the history to model an element's expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Marker {
-    /// A removal that never completes.
+    /// A removal that never completes, which allows the element to disappear at any later time.
     Removal,
     /// An addition that never completes. A store may accept a TTL change before the element's deadline and commit it
     /// afterwards, so an element that was absent may reappear.
     Revival,
-    /// A read that finds nothing.
+    /// A read that finds nothing, which asserts that the element has expired.
     Absence,
 }
 
@@ -218,7 +218,7 @@ struct Lifetime {
     request: Option<Request>,
     /// Whether a synthetic removal has been recorded in the history.
     has_removal: bool,
-    /// Whether a TTL change may still take effect and no revival has been recorded for it yet.
+    /// Whether a TTL change may still take effect, and no [`Marker::Revival`] has been recorded for it yet.
     may_revive: bool,
 }
 
@@ -242,8 +242,8 @@ impl Lifetime {
         may_expire
     }
 
-    /// Registers the outcome of the request, after which the element lives for at most `longest`. Returns the time at
-    /// which a marker may become due.
+    /// Registers the outcome of the request in flight. If the request succeeded, the element must expire within
+    /// `longest`. Returns the time at which a marker may become due.
     fn complete(&mut self, kind: Kind, longest: Option<Duration>, now: Instant) -> Option<Instant> {
         let earliest = self.earliest();
         let request = self.request.take()?;
@@ -263,7 +263,7 @@ impl Lifetime {
         self.must_expire
     }
 
-    /// Returns when the element may expire, whether or not the request in flight takes effect.
+    /// Returns the earliest time at which the element may expire, whether or not the request in flight takes effect.
     fn earliest(&self) -> Option<Instant> {
         let requested = self.request.and_then(|request| request.may_expire);
         [self.may_expire, requested].into_iter().flatten().min()
@@ -286,7 +286,7 @@ impl Lifetime {
         markers
     }
 
-    /// Returns whether no marker can become due any more.
+    /// Returns true if no further markers will be recorded for the element.
     fn is_over(&self) -> bool {
         self.request.is_none()
             && self.must_expire.is_none()

@@ -13,7 +13,8 @@ use crate::logical_client::LogicalClient;
 use crate::recorder::RecordError;
 use crate::workload::WorkloadOptions;
 
-/// The maximum number of replaced listeners that may be waiting, per client of the workload.
+/// The maximum number of listeners that may keep waiting for a response after another client has replaced them, per
+/// client of the workload.
 const WAITING_PER_CLIENT: u32 = 8;
 
 /// A client's operation in flight.
@@ -21,7 +22,7 @@ pub(crate) type PendingOperation = BoxFuture<'static, Progress>;
 
 pub(crate) enum Progress {
     Done(LogicalClient, Result<bool, RecordError>),
-    /// The operation of a replaced client has completed.
+    /// A listener's operation has completed after another client took the listener's place.
     Late(LogicalClient, Result<bool, RecordError>),
     /// The client with this index is still waiting for its response.
     Waits(u32, PendingOperation),
@@ -33,7 +34,7 @@ pub(crate) struct Listeners {
     /// The timeout of a listener, or `None` if there are no listeners.
     patience: Option<Duration>,
     nodes: u32,
-    /// The number of replaced clients with an operation in flight, limited by `waiting_max`.
+    /// The number of listeners that were replaced and are still waiting for a response. At most `waiting_max`.
     waiting: u32,
     waiting_max: u32,
 }

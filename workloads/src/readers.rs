@@ -1,7 +1,7 @@
 //! Readers are read-only clients with a long timeout, each bound to one node.
 //!
-//! A regular client blocks when it writes to a partitioned leader, and times out before a late response arrives. As a
-//! result, only readers observe how such a node responds to reads.
+//! Regular clients of a partitioned leader get stuck on their writes, and time out before a slow response arrives. Only
+//! readers can therefore observe how such a node responds to reads.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;

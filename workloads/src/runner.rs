@@ -219,7 +219,8 @@ impl Driver {
             (self.arrivals.start, self.end),
             &stop,
         );
-        // Dropping this handle at the end of the workload disconnects any remaining quitters.
+        // Dropping this handle at the end of the workload closes any connections that the quitter clients still have
+        // open.
         let _quitters = quitters::start(
             &self.options,
             &context,
@@ -309,7 +310,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns a client to the idle pool after its operation, or replaces a listener that is still waiting.
+    /// Returns a client to the idle pool after its operation, or adds a new client in place of a listener (a client
+    /// with a long timeout) that is still waiting for its response.
     fn take_back(&mut self, progress: Progress) -> Result<(), RunError> {
         let (mut client, result, is_replaced) = match progress {
             Progress::Done(client, result) => (client, result, false),

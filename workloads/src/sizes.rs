@@ -1,18 +1,20 @@
 //! The sizes of written values.
 //!
 //! Most values are a few characters long, some are empty, and some have the largest size that a store must support. A
-//! value's number determines its size, so that every byte can be verified when the value is read back.
+//! history records each value as a number. That number determines the value's size, so that every byte can be verified
+//! when the value is read back.
 
 use elle_rs::history::Value;
 
-/// The width of each range of value numbers. The first range has the default size, and each later range has its own
-/// size.
+/// Value numbers are divided into ranges of this width. Values in the first range have the default size, and each later
+/// range stands for one other size.
 const RANGE: Value = 1_000_000_000;
 /// The default limit on the size of a value.
 pub(crate) const LENGTH_USUAL_MAX: u64 = 12 << 20;
 /// The highest limit on the size of a value that a plan may set.
 pub const LENGTH_MAX: u64 = 20 << 20;
-/// The ranges after the first, each with its value size in bytes. The range of [`EMPTY_VALUE`] is omitted.
+/// The index of each range of value numbers, with the size of its values in bytes. The first range has the default size
+/// and is not listed. The range of [`EMPTY_VALUE`] is omitted.
 const LENGTHS: [(Value, u64); 5] = [
     (1, 1 << 10),
     (2, 64 << 10),
@@ -52,8 +54,8 @@ fn value_length(value: Value) -> Option<usize> {
     Some(*length as usize)
 }
 
-/// Returns the value for the write with this `number`. At intervals that depend on `rate`, the result is a large value
-/// of at most `longest` bytes.
+/// Returns the value for the write with this sequence `number`. Usually this is `number` itself. Periodically, at
+/// intervals that depend on `rate`, it is a number that stands for a large value of at most `longest` bytes.
 pub(crate) fn with_length(number: Value, rate: f64, longest: u64) -> Value {
     let is_turn = |every_s: &f64| {
         let every = ((rate * WRITES * every_s) as Value).max(3);

@@ -1,7 +1,7 @@
 //! Workloads on collections.
 //!
 //! Some collections only grow and are read in full. The others are queried one element at a time. The checker can
-//! verify both kinds without a search.
+//! verify both kinds without an expensive search for a linearization.
 
 use std::ops::Range;
 

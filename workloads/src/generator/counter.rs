@@ -1,7 +1,7 @@
 //! The `counter` workload: reads, and increments that return the new value.
 //!
-//! Most operations go to counters that last for the entire run. The others go to a series of short-lived counters, for
-//! which a client can choose an initial value of any magnitude.
+//! Most operations go to counters that last for the entire run. The others go to a series of short-lived counters,
+//! which a store's client may initialize to any value, for example to test integer boundaries.
 
 use std::ops::Range;
 

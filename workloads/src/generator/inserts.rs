@@ -1,9 +1,9 @@
-//! The `inserts` workload: each new key is inserted once in a wide transaction, and all nodes read the keys in
-//! groups.
+//! The `inserts` workload: each new key is inserted once in a transaction that compares many other keys. The inserted
+//! keys are read back in groups through all nodes.
 //!
 //! If a node loses a write to a register, the next write hides the loss. If a key is written only once, the loss on
-//! that node is permanent. Stores persist both their applied index and the data, and a transaction that compares many
-//! keys takes long enough for a crash to occur between those two writes.
+//! that node is permanent. A store may persist its applied index and its data separately. Comparing many keys slows the
+//! transaction down, which widens the window for a crash between those two writes.
 
 use std::ops::Range;
 

@@ -1,7 +1,8 @@
 //! Generates the clients' operations as a sequence that depends only on the seed and the options.
 //!
-//! No workload writes the same value twice in a run, which keeps histories decidable. Random numbers are derived
-//! directly from ChaCha8 in this module, so that a seed produces the same sequence with any version of any library.
+//! No workload writes the same value twice in a run, which keeps checking the histories tractable. Random numbers are
+//! derived directly from ChaCha8 in this module, so that a seed produces the same sequence with any version of any
+//! library.
 
 use elle_rs::history::Key;
 use rand_chacha::ChaCha8Rng;

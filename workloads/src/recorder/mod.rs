@@ -98,7 +98,7 @@ pub enum RecordError {
 
 struct Shared {
     queue: Mutex<EventQueue>,
-    /// Signaled when the writer should not wait for its next periodic flush.
+    /// Signaled to wake the writer thread before its next periodic flush.
     work: Condvar,
     /// Signaled when the writer has taken the waiting events.
     has_capacity: Condvar,
@@ -114,7 +114,7 @@ struct Shared {
 /// The writer's input.
 enum Entry {
     Event(Event),
-    /// Boxed, because it is rare and large.
+    /// An event with its structured details. It is boxed, because it is rare and large.
     WithFacts(Box<(Event, EventFacts)>),
     /// An entry for a workload's own history.
     Object(ObjectEntry),
@@ -166,7 +166,8 @@ impl Recorder {
         Self::start(file, Some(path.to_owned()), start)
     }
 
-    /// Starts a history in an open file. Without a path, neither object histories nor facts can be recorded.
+    /// Starts a history in an open file. Object histories and event details (facts) go to separate files, so they can't
+    /// be recorded without a path.
     pub fn to_file(file: File, start: Instant) -> io::Result<Self> {
         Self::start(file, None, start)
     }
@@ -319,7 +320,8 @@ impl Recorder {
         RevisionLog::new(self.shared.clone())
     }
 
-    /// Records a fault, an outcome or an exit with its facts. `event` receives the index and the time.
+    /// Records a fault, a step's outcome or a process exit, along with its structured details (`facts`). `event` builds
+    /// the event from its index and timestamp.
     pub fn record_with_facts(
         &self,
         facts: EventFacts,

@@ -13,7 +13,7 @@ use super::objects::ObjectFiles;
 use super::{Entry, RecordError, Shared, lock};
 
 /// The flush interval. An event reaches the kernel within this interval plus one write, which is well under the
-/// promised 100 ms.
+/// recorder's guarantee of 100 ms.
 const FLUSH_EVERY: Duration = Duration::from_millis(50);
 
 /// Writes until the recorder is closed or the disk fails. Returns the size of the file.
@@ -55,8 +55,8 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                     Entry::WithFacts(entry) => {
                         let (event, facts) = *entry;
                         let missing = || io::Error::other("this history has no file for facts");
-                        // Write the facts first, without buffering, so that every recorded event has its facts even if
-                        // the run is killed.
+                        // Write an event's details (facts) before the event, without buffering, so that no recorded
+                        // event lacks them if the run is killed.
                         let file = facts_file.as_mut().ok_or_else(missing)?;
                         file.write_all(facts_line(event.index(), facts)?.as_bytes())?;
                         writer.append(&event)?;
