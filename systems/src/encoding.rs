@@ -37,8 +37,8 @@ fn value_of(canary: &Canary, key: Key, bytes: &[u8]) -> Option<Value> {
 
 /// Decodes values that were read, and records bytes that are not a valid value.
 ///
-/// Bytes that the suite never writes to that key are decoded as [`CORRUPT_VALUE`], which no workload writes. The
-/// checker then sees a value that was never written, and the operation's note shows the actual bytes.
+/// Bytes that keyquake never writes to that key are decoded as [`CORRUPT_VALUE`], which no workload writes. The checker
+/// then sees a value that was never written, and the operation's note shows the actual bytes.
 pub(super) struct ValueReader<'a> {
     canary: &'a Canary,
     corrupt: Vec<String>,

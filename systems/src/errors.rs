@@ -111,7 +111,7 @@ pub const TABLE: &[ErrorRow] = &[
         "exec read fence spans multiple shard leaders",
         "split-leaders",
     ),
-    // If the request was forwarded, it may be the leader's pool that is exhausted.
+    // This is indeterminate too, because for a forwarded request the overloaded node may be the leader.
     open("busy server overloaded", "overloaded"),
     // Timeouts and connection errors.
     open("deadline exceeded", "deadline"),
@@ -232,8 +232,8 @@ pub(super) fn of_status<A>(status: &Status, effect: Effect) -> Completion<A> {
     if let Some(source) = status.source() {
         let _ = write!(text, ": {}", chain(source));
     }
-    // The transport produces status codes too, before or after the proposal, so only the store's message can make
-    // an error definite.
+    // The status code is ambiguous, because the transport also produces status codes, even after the entry was
+    // proposed. Only the store's message can prove that a write had no effect.
     let row = classify(status.message());
     let kind = status_kind(status, row.map(|row| row.class));
     by_row(row, kind.with(text), effect)

@@ -14,8 +14,8 @@ pub(super) fn client(connect_timeout: Duration) -> Client {
         .pool_max_idle_per_host(1)
         .no_proxy()
         .redirect(redirect::Policy::none())
-        // If the node closed the idle connection before any of the request was written, the request is still sent
-        // over a new one.
+        // Even without retries, the client switches to a new connection if the node closed the idle one before any part
+        // of the request was written.
         .retry(retry::never())
         .build()
         .expect("only TLS can fail to initialize, and this build has none")

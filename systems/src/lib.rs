@@ -1,6 +1,6 @@
 //! The stores under test, with one module each for launch, readiness, clients and error classification.
 //!
-//! The rest of the suite uses a [`System`], which defines how a store is started, when it is ready, which node is the
+//! The rest of keyquake uses a [`System`], which defines how a store is started, when it is ready, which node is the
 //! leader and how clients connect. Code that several stores share, such as addresses, the Redis client and error
 //! classification, has its own modules.
 

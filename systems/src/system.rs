@@ -1,4 +1,4 @@
-//! The interface between the suite and a store.
+//! The interface between keyquake and a store.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -38,7 +38,7 @@ pub struct SystemOptions {
     pub encryption: bool,
     /// The KMS that holds the KEK. By default, the KEK is a file.
     pub kms: Option<keyquake_cluster::KmsKind>,
-    /// The first port on loopback. By default, the suite searches for free ports.
+    /// The first port on loopback. By default, keyquake searches for free ports.
     pub first_port: Option<u16>,
     /// The number of log entries between snapshots. Defaults to the store's own setting.
     pub snapshot_every: Option<u64>,
@@ -77,8 +77,8 @@ pub(crate) fn absolute(dir: &Path) -> Result<PathBuf, SystemError> {
     })
 }
 
-/// Returns the capabilities of a store with a single protocol. Workloads request that protocol as [`Protocol::Resp`],
-/// whatever it actually is.
+/// Returns the capabilities of a store with a single protocol. [`Protocol::Resp`] stands for that protocol, even if it
+/// is not the Redis protocol.
 pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilities {
     match protocol {
         Protocol::Resp => all,

@@ -1,5 +1,5 @@
-//! The canary in every value that the suite writes: random-looking bytes that a disk scan can recognize. A value is,
-//! for example, `v17.` followed by 32 letters and digits.
+//! The canary in every value that keyquake writes: random-looking bytes that a disk scan can recognize. A value is, for
+//! example, `v17.` followed by 32 letters and digits.
 //!
 //! Canaries are derived with ChaCha8 from the run's seed, the key and the value. As a result, every canary can be
 //! recomputed from the seed and the history, no two writes of a run share one, and no compressor can shrink one below

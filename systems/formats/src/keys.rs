@@ -146,14 +146,16 @@ impl Kek {
         Ok(Kek::from_bytes(&bytes))
     }
 
-    /// Adds the record of a run's KMS, so that the keys which the KMS wrapped can be unwrapped without its server.
+    /// Loads the file in which a run's KMS recorded the keys that it wrapped, so that they can be unwrapped without the
+    /// KMS server.
     pub fn with_kms_record(mut self, path: &Path) -> Result<Kek, KeyError> {
         let text = fs::read_to_string(path).map_err(|source| KeyError::Read {
             path: path.to_owned(),
             source,
         })?;
         let text = Zeroizing::new(text);
-        // A killed run may leave an incomplete last line. No node has received that key.
+        // A killed run may leave an incomplete last line. It is safe to skip, because no node has received the key on
+        // that line.
         for (line, json) in (1..).zip(
             text.split_inclusive('\n')
                 .filter(|json| json.ends_with('\n')),

@@ -1,4 +1,4 @@
-//! The formats that the suite both writes and reads: canaries, key files, wrapped keys, sidecars and node IDs.
+//! The formats that keyquake both writes and reads: canaries, key files, wrapped keys, sidecars and node IDs.
 //!
 //! This is a separate crate, without clients or async code, because it is needed by two crates that must not depend on
 //! each other. `systems` writes values and generates keys, and the auditor scans for the values and unwraps the keys.

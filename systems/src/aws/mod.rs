@@ -33,8 +33,8 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// Maps this service's protocol to the default protocol. A store that has only this service offers it under both
-    /// names.
+    /// Maps this service's protocol to [`Protocol::Resp`], which stands for a store's default protocol. For a store
+    /// that offers only this service, a workload may select it by either name.
     pub(crate) fn as_own(self, protocol: Protocol) -> Protocol {
         match (self, protocol) {
             (Service::DynamoDb, Protocol::Dynamo)

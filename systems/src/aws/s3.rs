@@ -22,8 +22,8 @@ use crate::errors::Effect;
 pub(crate) const BUCKETS: Key = 8;
 /// The minimum size of every part except the last. Longer values use a multipart upload.
 const PART_BYTES: usize = 5 << 20;
-/// One in this many of the values that fit in a single part still uses a multipart upload, so that such uploads often
-/// overlap with faults.
+/// Every Nth value uses a multipart upload even if it fits in a single part, so that such uploads often overlap with
+/// faults.
 const IN_PARTS_EVERY: Value = 8;
 /// The number of ETags cached for each key.
 const ETAGS_PER_KEY: usize = 1_024;
@@ -106,7 +106,8 @@ impl S3Client {
                 value,
                 swapped,
             } => {
-                // A value with no known ETag was either never seen or replaced long ago.
+                // If the ETag is unknown, the expected value was either never seen or replaced long ago. Send an ETag
+                // that matches no object.
                 let etag = self
                     .etags
                     .of(*key, *expected)

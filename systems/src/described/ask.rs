@@ -48,7 +48,8 @@ pub(super) async fn ask_notifying(
             .iter()
             .map(|arg| filled(arg, names))
             .collect::<Result<Vec<_>, _>>()?;
-        // The process starts before this function first yields.
+        // Signal now that the query was sent. This is safe, because the process starts before this function first
+        // yields.
         drop(sending);
         let output = command::run(&argv, file.working_dir(), within.max(COMMAND_TIMEOUT_MIN))
             .await
@@ -124,7 +125,8 @@ async fn over_redis(
 ) -> Result<Json, ClientError> {
     let command = args.iter().fold(Command::default(), Command::arg);
     let mut connection = Connection::open(address).await?;
-    // The command is written during this same poll, so the receiver cannot run before it is sent.
+    // It is safe to signal before sending. The command is written during this same poll, so the task that waits for the
+    // signal cannot run first.
     drop(sending);
     json(&connection.command(command).await?)
 }
@@ -140,7 +142,7 @@ fn json(reply: &BytesFrame) -> Result<Json, ClientError> {
     })
 }
 
-/// Returns true if both sides of every pair are equal.
+/// Returns true if all equality conditions in a store file's table hold for the response.
 pub(super) fn all_same(pairs: &Pairs, response: &Json, names: &Names) -> bool {
     let mut pairs = pairs.iter();
     pairs.all(|(left, right)| {
@@ -149,7 +151,7 @@ pub(super) fn all_same(pairs: &Pairs, response: &Json, names: &Names) -> bool {
     })
 }
 
-/// Evaluates one side of a pair.
+/// Evaluates one side of an equality condition. A side is either a JSON pointer into the response or a template.
 fn side(text: &str, response: &Json, names: &Names) -> Option<String> {
     if text.starts_with('/') {
         part(response, text)

@@ -38,7 +38,7 @@ pub struct StoreFile {
     )]
     pub stall_recovery: Duration,
     pub start: Start,
-    /// Placeholders that expand to one string per node, joined together.
+    /// Placeholders that expand a template once per node and join the results.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all: BTreeMap<String, Joined>,
     /// Placeholders with a fixed value, which a variant can override.
@@ -199,7 +199,7 @@ pub type Pairs = BTreeMap<String, String>;
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Ready {
     pub ask: NodeQuery,
-    /// The node is ready if, in at least one group, both sides of every pair are equal.
+    /// Alternative sets of equality conditions. The node is ready if all conditions in at least one set hold.
     pub any: Vec<Pairs>,
 }
 
@@ -219,7 +219,8 @@ pub struct LeaderQuery {
     /// The queried node is the leader if all pairs are equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itself: Option<Pairs>,
-    /// For responses that identify the leader. The leader is the node whose placeholder values make all pairs equal.
+    /// The conditions for a response that identifies the leader. The leader is the node for which all pairs are equal
+    /// once its placeholders are filled in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Pairs>,
     /// A JSON pointer to a number that increases with each election. The highest number wins.

@@ -100,7 +100,8 @@ impl FileMaintenance {
         Ok(found.collect())
     }
 
-    /// Runs a task and returns its response. `flight` tracks the request or command, but not the lookup.
+    /// Runs a task and returns its response. `flight` reports the task's request or command as in flight, but not the
+    /// lookup that precedes it.
     pub async fn run_task(
         &self,
         task: &Task,
@@ -134,7 +135,8 @@ impl FileMaintenance {
             .map(|arg| fill(arg, &names))
             .collect();
         let argv = argv.map_err(unknown)?;
-        // The first poll starts the process, so there is no later write to wait for.
+        // The command is in flight as soon as the first poll starts its process, so pass a future that is ready
+        // immediately.
         flight
             .track(
                 command::run(&argv, self.file.working_dir(), TASK_TIMEOUT),

@@ -351,7 +351,7 @@ impl System for DescribedSystem {
         // reports.
         let leader = self.file().leader.as_ref();
         let Some(leader) = leader.filter(|_| nodes.len() > 1) else {
-            // If there is no leader to look for, any node that is serving will do.
+            // With a single node or without a `[leader]` section, return the first node that serves a read.
             let ready = join_all(nodes.iter().map(|node| self.read(node))).await;
             let first = ready.iter().position(Result::is_ok)?;
             return Some(nodes[first].index);
@@ -447,8 +447,8 @@ impl System for DescribedSystem {
         };
         let promised = match file.promises.reads {
             Reads::Latest | Reads::LatestAtLeader | Reads::LateAtFormerLeader => all,
-            // Only late reads are supported. Any other workload with reads would be checked against a guarantee that
-            // the store does not make.
+            // Only the `late-reads` workload, which tolerates stale values, is supported. Any other workload with reads
+            // would be checked against a guarantee that the store does not make.
             Reads::Late => Capabilities {
                 late_reads: true,
                 ..Capabilities::NONE

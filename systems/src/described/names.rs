@@ -53,7 +53,7 @@ impl NodeText {
         }
     }
 
-    /// Returns the public placeholders with a prefix, such as `{n1.ip}`.
+    /// Returns the placeholders that other nodes may refer to, with `prefix` added to their names, as in `{n1.ip}`.
     pub fn names_as(&self, prefix: &str) -> Names {
         let names = self.public().into_iter();
         names

@@ -74,8 +74,8 @@ pub(super) fn changed(
 ) -> Result<NodeSpec, SystemError> {
     let files = key_files(node);
     let mut setup = setup::given(node, &files).map_err(SystemError::Flags)?;
-    // Every release accepts the sidecar path flag. If a node has only that flag because its release accepts no others,
-    // add the other flags as soon as it runs a release that accepts them.
+    // Early releases accept the sidecar path but no other encryption flag. If such a node has a sidecar path, enable
+    // encryption and the KEK, so that it gets those flags once it is upgraded to a release that accepts them.
     let had_all = takes(name, &node.release, EncryptionFlag::Enabled);
     if !had_all && setup.sidecar != SidecarPath::Off {
         (setup.enabled, setup.kek) = (true, KekFile::Own);
@@ -182,9 +182,9 @@ fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     }
 }
 
-/// Checks that a node's report matches the change. The reference store includes its release in its build name. For the
-/// encryption capability, only its absence is an error here. If a node claims to be capable without having all flags,
-/// the cutovers detect that.
+/// Checks that a node's report matches the change. The reference store includes its release in its build name. It is an
+/// error if a fully configured node does not report the encryption capability. The opposite case, a node that reports
+/// the capability without having all flags, is detected by the cutover steps.
 fn check_report(
     name: SystemName,
     report: &NodeReport,

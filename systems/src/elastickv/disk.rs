@@ -1,9 +1,9 @@
 //! Saves, restores and tampers with the files of a stopped node.
 //!
 //! Copies are stored in `saved/<id>` in the run directory. `kept` holds the files that a plan saved, and `before` holds
-//! the originals of the files that were last tampered with. Other files are never restored, because the log would lose
-//! entries that the node has acknowledged since. A node's directories are never recreated, because they may be mounted
-//! in a container. Only their contents are replaced.
+//! the originals of the files that were last tampered with. Undoing restores only the tampered files, because restoring
+//! the others would drop log entries that the node has acknowledged in the meantime. A node's directories are never
+//! recreated, because they may be mounted in a container. Only their contents are replaced.
 
 mod raft_files;
 
@@ -30,7 +30,8 @@ const DATA: &str = "data";
 const KEYS: &str = "keys";
 /// The file that summarizes the state of the log right after tampering. It is stored next to the data copy in `before`.
 const LOG: &str = "log";
-/// With this epoch, a node can start exactly once more.
+/// The second highest 16-bit epoch. Each start increments the epoch, so a node with this epoch can start exactly once
+/// more.
 const EPOCH_NEAR: u64 = 0xFFFE;
 const EPOCH_LAST: u64 = 0xFFFF;
 

@@ -26,7 +26,7 @@ const SENTENCES: [(&str, &str); 17] = [
         "does not support durable directory sync",
         "ErrUnsupportedFilesystem",
     ),
-    // The message of the same file system probe when it cannot even create its test file.
+    // The store's check for fsync support logs this instead if it cannot create its test file.
     ("for fsync support", "ErrUnsupportedFilesystem"),
     (
         "requested index is unavailable due to compaction",
@@ -97,10 +97,10 @@ const CRASHES: [&str; 8] = [
     "engine stopped: ",
 ];
 
-/// The marker that precedes the exit code in the log. The suite writes it when a process exits on its own.
+/// The marker that precedes the exit code in the log. keyquake writes it when a process exits on its own.
 const EXITED: &str = " --- exited with code ";
 
-/// The marker after the timestamp in every line that the suite itself writes.
+/// The marker after the timestamp in every line that keyquake itself writes.
 const SUITE: &str = " --- ";
 
 /// The separator between an elastickv error and its stack trace, as escaped by its logger.
@@ -211,8 +211,8 @@ fn is_snapshot(text: &str, index: u64) -> bool {
     snapshots.any(|line| line.split_whitespace().any(|token| token == wanted))
 }
 
-/// Strips the suite's prefix (the time and the stream) from a line, and the stack trace that elastickv appends to
-/// errors on the same line.
+/// Strips keyquake's prefix (the time and the stream) from a line, and the stack trace that elastickv appends to errors
+/// on the same line.
 fn message(line: &str) -> String {
     let (line, _) = line.split_once(TRACE).unwrap_or((line, ""));
     let mut fields = line.trim_start().splitn(3, ' ');

@@ -25,9 +25,9 @@ fn entry(node: &NodeSpec) -> String {
     format!("{}={}", raft_id(node), addresses::of(node, GRPC))
 }
 
-/// Returns the node's spec with a command line for joining `members` by means of `change`. `members` must include the
-/// leader, because a joining node queries the leader for the epochs that its own ID has already used. The node's
-/// listeners stay closed until the node is part of the Raft configuration.
+/// Returns the node's spec with a command line for joining the cluster of `members`. `change` is the membership change
+/// that adds the node. `members` must include the leader, because a joining node queries the leader for the epochs that
+/// its own ID has already used. The node's listeners stay closed until the node is part of the Raft configuration.
 pub(super) fn joining(
     name: SystemName,
     node: &NodeSpec,
@@ -36,8 +36,8 @@ pub(super) fn joining(
 ) -> Result<NodeSpec, String> {
     let can_join = takes_join(name, &node.release);
     if change == MemberChange::Replace && !can_join {
-        // Without the flag, a node is started with the full member list. It would create its own log and then stall at
-        // the entry that removed it.
+        // Without a join flag, the node would be started with the full member list. It would bootstrap its own log, and
+        // then stall at the entry that removed it from the cluster.
         return Err(format!(
             "cannot replace {}: elastickv release {} does not have the flag {}",
             node.id,
@@ -61,7 +61,7 @@ pub(super) fn joining(
 }
 
 /// Returns true if this change adds the node as a learner first. elastickv's documentation prescribes this for every
-/// joining node, and its HEAD has a flag for it.
+/// joining node, and elastickv at HEAD has a flag for it.
 pub(super) fn joins_as_learner(name: SystemName, node: &NodeSpec, change: MemberChange) -> bool {
     match change {
         MemberChange::AddLearner | MemberChange::Replace => true,

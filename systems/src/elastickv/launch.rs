@@ -18,7 +18,7 @@ use crate::{Sharding, SystemName};
 /// The default release of the reference store.
 const NEWEST_REFERENCE: &str = "6f";
 
-/// The default release name of elastickv. The binary may be of any release.
+/// The release name used for elastickv if none is given. It implies nothing about the binary's actual release.
 const UNNAMED: &str = "head";
 
 /// The services of a node, in the order of its ports.

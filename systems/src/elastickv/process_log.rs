@@ -7,7 +7,7 @@ use std::path::Path;
 /// The maximum number of bytes to read from the end of a log.
 const READ_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// The suite's log marker for the start of a new process.
+/// The marker that keyquake writes to the log when it starts a new process.
 const STARTED: &str = " --- started ";
 
 /// The startup message of both stores' Raft libraries. It includes the log index of the restored state.

@@ -1,4 +1,4 @@
-//! Converts between a setup and the encryption flags on a node's command line.
+//! Converts between a node's encryption configuration (`Setup`) and the encryption flags on a node's command line.
 
 use std::path::{Path, PathBuf};
 

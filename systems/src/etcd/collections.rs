@@ -221,8 +221,8 @@ fn read_elements(reader: &mut ValueReader<'_>, of: Collection, pairs: &[KeyValue
         if pair.key == key(of, element) {
             element
         } else {
-            // The value belongs to another element. Pass the key to the reader instead: it is never a valid value, so
-            // the reader records corruption.
+            // The value belongs to another element. To record this as corruption, make `reader` decode the etcd key
+            // instead, which is never a valid value.
             reader.value(of.key, &pair.key)
         }
     };

@@ -12,14 +12,14 @@ use super::collections::put_element;
 use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, exist, put};
 
-/// The number of other keys. etcd allows 128 steps per transaction.
+/// The number of other keys that each insert compares. etcd allows 128 steps per transaction.
 const OTHERS: u64 = 100;
 /// How many times each insert compares all other keys. Killing a node during the comparisons reveals whether it
-/// persists an entry's index before the entry itself. More comparisons widen that window, but each takes 0.16 ms of CPU
-/// time away from the other clients.
+/// persists its applied index before the entry's data. More comparisons widen that window, but each takes 0.16 ms of
+/// CPU time away from the other clients.
 const COMPARISONS: usize = 5;
 
-/// Returns the range of the other keys. `.` is the character after `-`.
+/// Returns the range of the keys that each insert compares. `.` is the character after `-`.
 fn others() -> KeyRange {
     KeyRange {
         first: "kq-o-".into(),

@@ -1,9 +1,9 @@
 //! JetStream requests. A stream's leader stores the stream's messages and serves all reads in this module.
 //!
 //! Only two kinds of rejection prove that nothing was stored. If there are no responders, the message was not
-//! delivered. If a leader's last message on the subject is newer than the expected one, no other leader could have
-//! accepted the publish either. Any other rejection may come from a former leader even though the message also reached
-//! the new leader.
+//! delivered. If a conditional publish is rejected because the subject's last sequence number is higher than expected,
+//! no other leader could have accepted it either. Any other rejection may come from a former leader even though the
+//! message also reached the new leader.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -265,9 +265,9 @@ pub(super) async fn last(
     get(connection, BUCKET, &json!({"last_by_subj": subject})).await
 }
 
-/// Returns all messages on a list's subject. Messages are only ever appended, so the messages that exist at the time of
-/// the last request form a valid state of the list. The server's message count is not used, because any replica may
-/// serve that request.
+/// Returns all messages on a list's subject. They are fetched one by one until none is left. Messages are only ever
+/// appended, so the result is the state of the list at the time of the last request. The server's message count is not
+/// used, because it may come from a stale replica.
 pub(super) async fn all(
     connection: &mut Connection,
     subject: &str,
@@ -363,7 +363,7 @@ mod refusal_tests {
         };
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(7)));
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(0)));
-        // A former leader's last message is older than the expected one.
+        // A last sequence number below the expected one may come from a former leader.
         assert!(!is_definite(10_071, "wrong last sequence: 6", Some(7)));
         assert!(!is_definite(10_071, "wrong last sequence: 0", Some(7)));
         // Another message is in flight and may never be stored.

@@ -158,7 +158,8 @@ impl<'a> Operations<'a> {
         let sent_ns = self.log.sending(&[]);
         let all = jetstream::all(self.connection, subject).await;
         let all = self.streams.found(all)?;
-        // Every message except the last represents an earlier state of the subject.
+        // Record this as a read of past state, because every message except the last is an earlier revision of the
+        // subject.
         let recorded = response(sent_ns, RequestKind::PastRead, subject, &all);
         self.log.received(recorded);
         let elements = all.iter().map(|one| self.reader.value(key, &one.bytes));

@@ -14,7 +14,8 @@ const BITS: [u32; 9] = [7, 8, 15, 16, 23, 24, 31, 32, 53];
 /// Returns a counter's initial value.
 ///
 /// Of a workload's first three counters, two start at 0 and one starts near `i64::MAX`, which no increment may exceed.
-/// All other counters start 2 to 8 below a power of two or ten, or below its negative. The seed selects the power.
+/// All other counters start 2 to 8 below a boundary, which is a power of two or ten with either sign. The seed selects
+/// the boundary.
 pub(super) fn counter_start(canary: &Canary, key: Key) -> i64 {
     if key % KEYS_PER_WORKLOAD < FIXED {
         return match key % FIXED {

@@ -220,7 +220,7 @@ impl<'a> Replies<'a> {
             (CollectionKind::Strings, BytesFrame::SimpleString(kind)) => kind != "none",
             (CollectionKind::List, BytesFrame::Integer(_)) => true,
             (_, BytesFrame::Integer(count @ (0 | 1))) => *count == 1,
-            // HMGET and ZRANGEBYSCORE.
+            // HMGET and ZRANGEBYSCORE reply with an array.
             (_, BytesFrame::Array(items)) => match items.as_slice() {
                 [] => false,
                 [item] => self.contains(of, element, item)?,

@@ -10,17 +10,17 @@ use serde_json::{Value as Json, json};
 use crate::encoding::{self, ValueReader};
 use crate::slots::{SLOTS, slot_of};
 
-/// No table name is a prefix of another. Otherwise, elastickv would delete writes to the table with the shorter name,
-/// which would mask all other findings.
+/// The table of each key slot. No table name is a prefix of another. Otherwise, elastickv would delete writes to the
+/// table with the shorter name, which would mask all other findings.
 pub(crate) const TABLES: [&str; SLOTS] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
-/// The table with a sort key.
+/// The table for listings, which is the only one with a sort key.
 pub(super) const LISTINGS: &str = "keyquake-listings";
 
 pub(super) const KEY: &str = "k";
 pub(super) const SORT_KEY: &str = "s";
-/// The value of a register, as a string.
+/// The attribute that holds the value of a register as a string.
 pub(super) const REGISTER: &str = "v";
-/// A second encoding of the same value, as one of DynamoDB's ten types.
+/// The attribute that holds a second encoding of the register's value, in one of DynamoDB's ten attribute types.
 pub(super) const TYPED: &str = "t";
 
 /// Builds a request for the item `name` in the table of `key`.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
-/// The subdirectories of a data directory, each with the extension of its files.
+/// The subdirectories of a data directory that are fingerprinted, each with the extension of its files.
 const KEPT: [(&str, &str); 3] = [("wal", "wal"), ("snap", "snap"), ("fsm-snap", "fsm")];
 /// The size of the length prefix of each record in a segment.
 const HEAD_BYTES: usize = 8;

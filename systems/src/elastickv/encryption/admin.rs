@@ -34,7 +34,7 @@ pub struct AdminClient {
 pub(super) struct CallOptions {
     /// Whether the call is mutating. If it is, a call without a response is indeterminate.
     pub(super) changes: bool,
-    /// Whether the call is reported while it is in flight.
+    /// Whether the call is reported as in flight, so that a `during` trigger can inject a fault at that time.
     pub(super) watched: bool,
     /// The response timeout, measured from when the request is sent. Defaults to the client's timeout, which includes
     /// connecting.
@@ -85,7 +85,7 @@ impl AdminClient {
         Sidecar::read(self.sidecar.as_ref()?).ok()
     }
 
-    /// Returns a copy of the client that reports mutating calls while they are in flight.
+    /// Returns a copy of the client that reports mutating calls as in flight, so that `during` triggers can fire.
     pub fn watched(&self, flight: InFlight) -> Self {
         Self {
             flight: Some(flight),

@@ -75,7 +75,7 @@ impl Caller {
 
     /// Makes a call, either exactly once on the node `at` or on the leader. A call on the leader is retried only if it
     /// definitely had no effect for one of these reasons: there was no leader, the leader was busy or had just changed,
-    /// or a member was about to register. Any other rejection is final.
+    /// or a member had not yet registered its epoch. Any other rejection is final.
     pub async fn call(
         &self,
         order: &CallRequest,
@@ -137,7 +137,7 @@ impl Caller {
         node.queries.sidecar_state().await.ok()
     }
 
-    /// Returns the log index up to which a node's keys are current. If the release doesn't track this, returns the
+    /// Returns the log index up to which a node has applied key changes. If the release doesn't track this, returns the
     /// node's applied index, which never advances to an entry that halts the node.
     async fn applied_index(&self, node: u16) -> Option<u64> {
         let state = self.state(node).await?;
@@ -148,8 +148,8 @@ impl Caller {
         Some(node.queries.raft_view().await.ok()?.applied_index)
     }
 
-    /// Waits until the nodes in `of` have keys that are current up to `index`, or until `deadline`. Returns the nodes
-    /// that have caught up.
+    /// Waits until the nodes in `of` have applied all key changes up to log index `index`, or until `deadline`. Returns
+    /// the nodes that have caught up.
     pub async fn caught_up(&self, index: u64, of: &[u16], deadline: Instant) -> Vec<u16> {
         loop {
             let indexes = join_all(of.iter().map(|&node| self.applied_index(node))).await;
@@ -262,7 +262,7 @@ impl CallAttempts<'_> {
             | Refusal::WritesNotDrained
             | Refusal::RewriteRunning
             | Refusal::RotationPending => true,
-            // A node that has just started re-registers its epoch.
+            // These errors are transient while a node that has just started re-registers its epoch.
             Refusal::EpochBehindRegistry
             | Refusal::EpochNotRegistered
             | Refusal::WriterNotRegistered

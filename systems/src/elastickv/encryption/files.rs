@@ -14,7 +14,8 @@ use crate::system::NODES;
 
 const KEK: &str = "kek";
 
-/// The environment variable in which a node's launch keeps the URI of the KEK, even while its flags omit the KEK.
+/// The environment variable that holds the KEK's URI in a node's launch configuration. It preserves the URI while the
+/// node runs without a KEK flag.
 pub(in crate::elastickv) const KEK_URI_VARIABLE: &str = "KEYQUAKE_KEK_URI";
 /// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first file in the list is never
 /// created.

@@ -1,4 +1,4 @@
-//! The suite's side of encryption: keys, node IDs, sidecars, and admin calls with their errors.
+//! keyquake's client-side support for encryption: keys, node IDs, sidecars, and admin calls with their errors.
 //!
 //! No code is shared with the reference store. The store's output is read by code that relies only on the documented
 //! formats.

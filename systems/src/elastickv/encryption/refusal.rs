@@ -131,8 +131,8 @@ const fn refused(codes: &'static [Code], text: &'static str, refusal: Refusal) -
     row(codes, text, Class::Refused(refusal))
 }
 
-/// The store's error responses. The first matching row wins. The store wraps its errors, so rows for "committed" must
-/// come before rows for "refused".
+/// The store's error responses. The first matching row wins. The store wraps its errors, so a message can match several
+/// rows. Rows for entries that may have been committed must therefore come before rows for definite rejections.
 #[rustfmt::skip]
 pub const ROWS: &[RefusalRow] = &[
     row(ANY, "FSM-requested apply halt", Class::Halts),

@@ -26,7 +26,7 @@ struct StoreDiskState {
     rest: StoreFiles,
 }
 
-/// All files except the sidecar.
+/// The state of all of a node's files except the sidecar.
 enum StoreFiles {
     Contents(Contents),
     /// The raw bytes of the log and snapshots. The store's SSTables are not read.
