@@ -24,7 +24,7 @@ pub(crate) struct Planted {
     pub(crate) clear_allowed: ClearAllowed,
     /// The history index of the invocation that wrote the value, if known.
     pub(crate) op: Option<u64>,
-    /// Whether a final read returned the value, in which case it must be on disk in some form.
+    /// Whether a read at the end of the run returned the value, in which case it must be on disk in some form.
     pub(crate) living: bool,
 }
 

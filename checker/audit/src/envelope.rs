@@ -61,7 +61,7 @@ pub(crate) struct Envelope {
 }
 
 impl Envelope {
-    /// Returns the first bytes of every envelope under a key.
+    /// Returns the header that starts every envelope encrypted with this key.
     pub(crate) fn header(key_id: u32) -> Vec<u8> {
         [&[VERSION, FLAG][..], &key_id.to_be_bytes()].concat()
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location};
 
-/// The maximum number of findings to keep for each kind. The rest are only counted.
+/// The maximum number of findings to keep for each invariant and anomaly. The rest are only counted.
 const KEPT_MAX: usize = 20;
 /// The maximum number of additional locations to keep for each cause. The rest are only counted.
 const MAX_KEPT_LOCATIONS: usize = 4;

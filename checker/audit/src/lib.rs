@@ -6,10 +6,10 @@
 //! stores and never modifies their files.
 //!
 //! - `disk` parses the file formats.
-//! - `look` decrypts their contents into disk snapshots. A disk snapshot is the view of one node's files at one time,
-//!   and is unrelated to Raft snapshots.
+//! - `inspect` decrypts the parsed files into disk snapshots. A disk snapshot is the view of one node's files at one
+//!   time, and is unrelated to Raft snapshots.
 //! - `scan` searches the raw bytes.
-//! - `judge` checks the invariants, one per file.
+//! - `checks` contains the invariant checkers, one per file.
 //! - `nonces` tracks nonces across audits.
 
 #![allow(

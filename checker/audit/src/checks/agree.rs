@@ -70,8 +70,8 @@ impl InvariantChecker for Agreement {
     }
 }
 
-/// Returns the reason for the verdict. `compared` is the number of `sidecars` that were compared. `lagging` lists the
-/// nodes whose active keys differ, each with a description.
+/// Returns the reason for the verdict. `sidecars` is the total number of sidecars, and `compared` is the number that
+/// were compared. `lagging` lists the nodes whose active keys differ, each with a description.
 fn summarize(
     known: &Known<'_>,
     compared: usize,
@@ -79,7 +79,7 @@ fn summarize(
     lagging: Vec<(String, String)>,
 ) -> Result<String, String> {
     let mut reason = format!(
-        "Compared {}: the keys match, and so do the contents at equal applied indexes",
+        "Compared {}: all have the same keys, and those at the same applied index have the same contents",
         counted(compared, "sidecar")
     );
     if compared < sidecars {
@@ -108,7 +108,7 @@ fn same_at_same_index<'a>(
     findings: &mut Findings,
 ) {
     let mut first_at: BTreeMap<u64, (Location, Agreed)> = BTreeMap::new();
-    // Some releases leave the index at 0.
+    // Skip sidecars with an applied index of 0, because some releases never update that field.
     for (location, sidecar) in sidecars.filter(|(_, one)| one.raft_applied_index != 0) {
         let (index, agreed) = (sidecar.raft_applied_index, Agreed::of(sidecar));
         let first = first_at.entry(index);

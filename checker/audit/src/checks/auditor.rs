@@ -20,7 +20,8 @@ use crate::keyring::Keyring;
 use crate::report::Audit;
 use crate::subject::NodePaths;
 
-/// The memory budget for caching logs between the two passes. Logs that do not fit are read twice.
+/// The memory budget for caching Raft logs between the first pass, which reads only the logs, and the second, which
+/// checks the disks. Logs that do not fit are read twice.
 const KEPT_BYTES_MAX: usize = 256 << 20;
 /// The number of copies that are read concurrently. Each is held in memory until it has been checked.
 const READ_AHEAD: usize = 3;
@@ -40,7 +41,7 @@ enum FirstPass {
 /// An audit in progress.
 pub(super) struct Auditor<'a> {
     reader: Reader<'a>,
-    /// In the order of [`INVARIANTS`].
+    /// The invariant checkers, in the order of [`INVARIANTS`].
     judges: Vec<Box<dyn InvariantChecker>>,
     facts: Facts,
     versions: Versions,

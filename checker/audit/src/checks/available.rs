@@ -1,4 +1,4 @@
-//! Checks AVAIL: after all faults have healed, every member serves its own clients.
+//! Checks AVAIL: after all faults have healed, every member responds to the clients that connect to it.
 
 use std::path::Path;
 
@@ -26,8 +26,8 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
 
 /// Adds a finding for each member that is not serving requests.
 ///
-/// If the host was `starved`, members that are still running are returned as inconclusive instead. A member that
-/// exited is always a finding.
+/// If the host was `starved` of CPU, a member that is still running is not a finding. The function instead returns a
+/// message for it, which makes the verdict inconclusive. A member that exited is always a finding.
 fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) -> Vec<String> {
     let mut unknown = Vec::new();
     let waited_s = replicas.waited_ns / 1_000_000_000;

@@ -103,7 +103,7 @@ impl InvariantChecker for Boundary {
             let nothing = "No log entry or snapshot after the cutover remains to be checked";
             some(log.envelopes + self.headers, nothing, || {
                 format!(
-                    "Cutover at index {}: {} after it, {} up to it, recorded in {}",
+                    "Cutover at index {}: checked {} after it, {} at or before it, and the header of {}",
                     grouped(cutover),
                     counted(log.envelopes, "encrypted entry"),
                     counted(log.clear_by_right, "plaintext entry"),

@@ -1,6 +1,6 @@
 //! The part of CONV that checks that every serving replica catches up after the last write.
 //!
-//! Progress is taken from the nodes' own responses. Their data is compared separately, on their disks.
+//! It uses the applied index that each node reports. The data on the nodes' disks is compared separately.
 
 use std::path::Path;
 
@@ -11,11 +11,11 @@ use super::CONVERGED as ID;
 use crate::evidence::CatchUp;
 use crate::finding::Findings;
 
-/// Adds a finding for each lagging replica that made no progress, unless the host was `starved`.
+/// Adds a finding for each lagging replica that made no progress, unless the host was `starved` of CPU.
 ///
 /// # Errors
-/// Describes the replicas that were still advancing, did not respond, or were starved of CPU. They might have caught
-/// up later.
+/// Returns a description of the replicas that were still advancing, did not respond, or were starved of CPU. They
+/// might have caught up later.
 pub(super) fn check_progress(
     replicas: &CatchUp,
     starved: Option<&str>,

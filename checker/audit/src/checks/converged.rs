@@ -98,9 +98,9 @@ impl Convergence {
         }
         let rows = self.rollbacks.rows;
         if let Some(reason) = compared.as_mut().ok().filter(|_| rows > 0) {
-            *reason += &format!("; no rollback in {}", counted(rows, "row check"));
+            *reason += &format!("; {} found no rollback", counted(rows, "row check"));
         }
-        // Spare nodes and removed members have directories too, but nothing to compare with a single member.
+        // A group with one member has no replicas to compare, even if spares or removed members have data directories.
         let members = evidence.and_then(|evidence| evidence.index.catch_up(group));
         let has_one_member = members.is_some_and(|members| members.nodes.len() == 1);
         let applies = self.replicas.several() && !has_one_member || all.tally.missing.nodes() > 0;

@@ -14,7 +14,8 @@ use crate::finding::{Findings, finding};
 use crate::inspect::{Clock, shown_user};
 use crate::wording::list;
 
-/// The minimum number of missing entries that counts as a range of the log. Fewer could be adjacent by chance.
+/// The minimum number of adjacent missing entries that is reported as a lost range of the log. Fewer entries could be
+/// adjacent by chance.
 const STRETCH: usize = 10;
 
 /// How a node differs from another.
@@ -36,7 +37,7 @@ pub(super) struct ReplicaRow<'a> {
     pub(super) applied: u64,
     /// The index of the replica's newest snapshot, or 0 if it has none.
     pub(super) snapshot: u64,
-    /// The stamp of the row, or `None` if the replica does not have the row.
+    /// The row's stamp (the log index or timestamp of its write), or `None` if the replica does not have the row.
     pub(super) has: Option<u64>,
 }
 
@@ -90,7 +91,8 @@ impl Differences {
         }
     }
 
-    /// Classifies a node's missing entries, based on the rows that it does have in the same range.
+    /// Determines whether a node lost a contiguous range of the log or individual entries, by checking whether it has
+    /// any rows that were written between the first and the last missing entry.
     ///
     /// The returned strings are part of finding IDs and must not change.
     fn mechanism(
@@ -140,8 +142,8 @@ impl Differences {
                     written.describe()
                 ),
                 DifferenceKind::Alone => format!(
-                    "{node} is missing {counted} present on {others} at the same applied index {applied}, \
-                     committed {} (lost on this node, or never deleted on the others)",
+                    "{node} is missing {counted} present on {others} at the same applied index {applied}; the data \
+                     was committed {}, and was either lost on this node or never deleted on the others",
                     written.describe()
                 ),
             };

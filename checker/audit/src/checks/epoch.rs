@@ -28,7 +28,7 @@ struct Epochs {
     log_end: u64,
     /// Maps each node to the progress that its exited processes had made.
     ended: BTreeMap<String, ExitedProcessState>,
-    /// The writers, keyed by node ID, key ID and epoch.
+    /// The processes that encrypted data, keyed by node ID, key ID and epoch.
     writers: BTreeMap<(u16, u32, u16), Writer>,
 }
 
@@ -56,7 +56,7 @@ impl InvariantChecker for Epochs {
             return;
         }
         let node = disk.node.name;
-        // For each key, epoch and place, find the node's own envelope with the highest index.
+        // For each key, epoch and kind of file, find the envelope with the highest log index that this node encrypted.
         let mut latest: BTreeMap<(u32, u16, Place), (u64, &Item<'_>)> = BTreeMap::new();
         for item in &disk.items {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
@@ -92,8 +92,9 @@ impl InvariantChecker for Epochs {
                 let last = before.epochs.get(key_id).filter(|last| epoch <= *last);
                 if let Some(last) = last.filter(|_| *index > end_index && !may_be_of_it) {
                     let text = format!(
-                        "{node} encrypted index {index} with epoch {epoch} of key {key_id}, but an earlier process \
-                         of the node, which exited at index {end_index}, had already used epoch {last}"
+                        "{node} encrypted the data at index {index} with epoch {epoch} of key {key_id}, but an \
+                         earlier process of the node, which exited at index {end_index}, had already used epoch \
+                         {last}"
                     );
                     let (cause, location) = (format!("{key_id} {epoch}"), disk.location(item));
                     findings.add_by_cause(ID, Anomaly::EpochUsedAgain, cause, location, text);
@@ -149,7 +150,7 @@ impl InvariantChecker for Epochs {
         let writers = all.facts.sealed.len();
         (writers > 0 || all.may_have_missed_sidecars()).then(|| {
             Ok(format!(
-                "No unregistered or reused epoch: checked {} (node, key, epoch) in {}",
+                "No unregistered or reused epoch: checked {} (one per node, key and epoch) in {}",
                 counted(writers, "writer"),
                 counted(all.tally.evidence.copies, "disk copy")
             ))

@@ -29,7 +29,7 @@ impl InvariantChecker for KeysSecret {
                 "the {name} is exposed {} (encoding: {})",
                 found.whereabouts, secret.spelling
             );
-            // One leak usually writes a key to many locations, so merge them.
+            // One leak usually writes a key to many locations, so report them as a single finding.
             let cause = format!("{name}, {}", found.place);
             findings.add_by_cause(ID, Anomaly::KeyInTheClear, cause, location, text);
         }

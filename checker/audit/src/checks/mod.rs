@@ -84,7 +84,7 @@ const INVARIANTS: &[DiskInvariant] = &[
     nonempty::INVARIANT,
 ];
 
-/// The ID of [`converged`], whose checks are spread over several files.
+/// The invariant that [`converged`] checks. Its checks are spread over several files, which share this constant.
 const CONVERGED: Invariant = Invariant::Conv;
 
 /// An invariant and the constructor of its checker.
@@ -133,7 +133,7 @@ struct AuditState<'a> {
 ///
 /// # Errors
 /// Returns [`AuditError`] if the audit cannot run at all. An individual unreadable file is not an error, and is
-/// recorded as a gap.
+/// listed in [`Audit::gaps`].
 pub fn audit(subject: &Subject) -> Result<Audit, AuditError> {
     audit_with_nonces(subject, &mut NonceSet::default())
 }
@@ -245,14 +245,14 @@ impl AuditState<'_> {
         let living = self.tally.canary_counts(self.known).living;
         let (needed, bytes) = (living * CANARY_BYTES as u64, self.tally.data_bytes);
         let text = format!(
-            "the encrypted files hold {} for {}",
+            "the encrypted files total {} and must hold {}",
             counted(bytes, "byte"),
             counted(living, "expected value")
         );
         match living {
             0 => Err("No value is known to be on disk, so the scan proves nothing".to_owned()),
             _ if bytes < needed => Err(format!(
-                "The files are too small, so the values must be stored elsewhere: {text}"
+                "The scanned files are too small, so the store keeps its values elsewhere: {text}"
             )),
             _ => Ok(text),
         }

@@ -11,7 +11,7 @@ const SEEN_PERCENT_MIN: u64 = 99;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: Invariant::SelfNonempty,
-    // This check covers only the disks that are present.
+    // No input is required, because this check covers only the disks that are present.
     needs: &[],
     new_checker: |_, _| Box::new(verdict),
 };

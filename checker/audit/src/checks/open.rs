@@ -105,7 +105,7 @@ fn damaged(disk: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Finding
             _ => Anomaly::TableDamaged,
         };
         let location = disk.file(*place, path).offset(Some(*offset));
-        // All copies of a file have the same corruption, so merge them by file name.
+        // All copies of a file have the same corruption, so report one finding per file name.
         let file = path.file_name().unwrap_or_default().display();
         findings.add_by_cause(ID, anomaly, file, location, what);
     }

@@ -73,7 +73,7 @@ impl InvariantChecker for Plain {
             }
             let by_right: u64 = totals.iter().map(|counts| counts.clear_by_right).sum();
             Ok(format!(
-                "No plaintext leak: scanned for {}; {} from before the cutover",
+                "No plaintext leak: scanned for {}; ignored {} from before the cutover",
                 counted(all.known.planted().len(), "canary"),
                 counted(by_right, "plaintext value")
             ))

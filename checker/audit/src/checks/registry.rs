@@ -54,8 +54,8 @@ impl InvariantChecker for Registry {
                 );
                 add(Anomaly::TwoWriters, text);
             }
-            // A killed node can restart from an older state, so the last epoch may decrease, but only if the state has
-            // gone back too.
+            // A killed node can restart from an older state, so the last epoch may decrease. That is a violation only
+            // if the state has again reached the log index at which the higher epoch was seen.
             let slot = (disk.node.name.to_owned(), row.key_id, row.node_id);
             let (last, by) = self.last_seen.entry(slot).or_insert((row.last_seen, end));
             if row.last_seen > *last {

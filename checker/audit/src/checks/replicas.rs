@@ -203,7 +203,7 @@ fn describe_match(reference: &Replica, matching: &[(&Replica, u64)], skipped: &[
     text
 }
 
-/// Two replicas, of which `furthest` has applied at least as much as `behind`.
+/// Two replicas to compare. The applied index of `furthest` is at least that of `lagging`.
 struct Pair<'a> {
     lagging: &'a Replica,
     furthest: &'a Replica,
@@ -214,7 +214,8 @@ impl Pair<'_> {
     fn compare(&self, differences: &mut Differences) -> u64 {
         let mut compared = 0;
         let (lagging, furthest) = (&self.lagging.rows, &self.furthest.rows);
-        // If a row was written after the lagging node's index, its earlier version is unknown.
+        // A row written after the lagging node's applied index cannot be compared, because its version at that index is
+        // unknown.
         let is_later = |version: &Version| {
             self.lagging.stamps == Stamps::Indexes && version.index > self.lagging.applied
         };
@@ -254,7 +255,8 @@ impl Pair<'_> {
             for (key, here) in lagging.iter().filter(is_alone) {
                 let how = match self.lagging.stamps {
                     Stamps::Indexes => DifferenceKind::Alone,
-                    // In this store a deletion would have left a tombstone, so the other node must have missed a write.
+                    // In a store with timestamped rows, a deletion would have left a tombstone, so the other node must
+                    // have missed a write.
                     Stamps::Clock => DifferenceKind::Outdated,
                 };
                 let (with, without) = (self.lagging.side(Some(here)), self.furthest.side(None));

@@ -37,7 +37,8 @@ fn retired_count(known: &Known<'_>) -> Option<String> {
     (count > 0).then(|| counted(count, "retired key"))
 }
 
-/// Returns whether a retirement applies to a node. The store has no control over the disks of former members.
+/// Returns whether a node's disk must be free of data encrypted with retired keys. Former members and nodes with
+/// tampered files are exempt, because the store has no control over their disks.
 fn is_covered(known: &Known<'_>, node: &str) -> bool {
     known
         .evidence()
@@ -51,7 +52,8 @@ fn under_retired_keys<'d>(disk: &'d DiskSnapshot<'_>) -> impl Iterator<Item = (u
     items.filter_map(|item| Some((item.key_id.filter(|id| disk.known.is_retired(*id))?, item)))
 }
 
-/// Finds envelopes under retired keys, first in the parsed files and then in the raw bytes of all files.
+/// Finds envelopes that are encrypted with retired keys, first in the parsed files and then in the raw bytes of all
+/// files.
 #[derive(Default)]
 struct Leftovers {
     /// The nodes and keys for which a parsed envelope was reported.
@@ -66,8 +68,9 @@ fn report(findings: &mut Findings, key_id: u32, location: Location) {
 }
 
 impl Leftovers {
-    /// Searches a node's files for the header of an envelope under a retired key, followed by the node ID that starts
-    /// the nonce. This also covers files that no reader parses. Returns the number of files.
+    /// Searches the raw bytes of a node's files for envelopes that are encrypted with a retired key, and returns the
+    /// number of files searched. An envelope is recognized by its header and the node ID at the start of its nonce, so
+    /// this also works for files in formats that the audit does not parse.
     fn scan(
         &self,
         known: &Known<'_>,
@@ -118,9 +121,9 @@ impl InvariantChecker for Leftovers {
             .filter(|node| is_covered(known, &node.name));
         let scanned = Vec::from_iter(nodes.map(|node| self.scan(known, node, &mut all.findings)));
         Some(match scanned.into_iter().sum::<Result<usize, _>>() {
-            Ok(0) => Err("No member has a disk that only the store has written".to_owned()),
+            Ok(0) => Err("No member has an untampered disk to scan".to_owned()),
             Ok(files) => Ok(format!(
-                "No data under {keys}: scanned {}",
+                "No data is encrypted with the {keys}: scanned {}",
                 counted(files, "file")
             )),
             Err(error) => Err(error.to_string()),
@@ -189,7 +192,7 @@ fn permanent(all: &mut AuditState<'_>) -> Basis {
         }
     }
     Some(Ok(format!(
-        "No retired key returned: checked {keys} in {}",
+        "No retired key reappeared: checked {keys} in {}",
         counted(states.count(), "sidecar state")
     )))
 }

@@ -19,7 +19,7 @@ pub(super) const SAME: DiskInvariant = DiskInvariant {
     ..NEW
 };
 
-/// A rewrap as one node's sidecar shows it.
+/// An accepted rewrap request and its result in one node's sidecar.
 struct Rewrap<'a> {
     call: &'a KeyCall,
     index: u64,
@@ -63,7 +63,8 @@ fn basis(summary: &str, rewraps: &[Rewrap<'_>]) -> Basis {
     ))
 }
 
-/// Checks the keys that existed when the request was sent. A key that is created concurrently may keep its wrap.
+/// Checks that every key that existed when the request was sent has been rewrapped. A key that is created concurrently
+/// with the request need not be rewrapped.
 fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
     let known = all.known;
     let rewraps = rewraps(known)?;
@@ -79,7 +80,8 @@ fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
                     .clone()
                     .filter_map(|state| state.sidecar.keys.get(&id)),
             );
-            // A later entry may be a delayed rewrap that used an older version.
+            // Check the KEK version only if the sidecar is exactly at the rewrap's index, because a later entry may be
+            // a delayed rewrap that used an older version of the KEK.
             let is_exact = after.sidecar.raft_applied_index == *index && !before.is_empty();
             let version = known.kek.and_then(|kek| kek.kms_version(&key.wrapped));
             let problem = match version.filter(|version| is_exact && *version < current) {
@@ -101,11 +103,11 @@ fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
             );
         }
     }
-    basis("Every key was wrapped again", &rewraps)
+    basis("Every key was rewrapped", &rewraps)
 }
 
-/// Compares each sidecar after a rewrap with the last one that any node had before it, so that a node cannot hide an
-/// entry that it has missed.
+/// Checks that a rewrap neither lost nor changed a key. The baseline is the newest sidecar that any node had before the
+/// rewrap, because a node's own earlier sidecar may already have been missing a key.
 fn same_keys(all: &mut AuditState<'_>) -> Basis {
     let known = all.known;
     let rewraps = rewraps(known)?;

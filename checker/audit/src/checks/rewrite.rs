@@ -35,13 +35,13 @@ struct Rewrites {
     was_requested: bool,
     /// The first observation of each version of a row, by Raft group and row key.
     first: FxHashMap<(u64, Vec<u8>), RowContent>,
-    /// The number of rows that were seen again under a different key.
+    /// The number of rows that were observed again after being encrypted with a different key.
     compared: u64,
 }
 
 #[derive(Clone, Copy)]
 struct RowContent {
-    /// `None` for a plaintext row.
+    /// The ID of the encryption key, or `None` for a plaintext row.
     key_id: Option<u32>,
     /// The value header without its flags.
     expiry: [u8; VALUE_HEADER_BYTES - 1],
@@ -65,7 +65,8 @@ impl RowContent {
 }
 
 impl Rewrites {
-    /// Compares a row with its first observation. Returns what has changed other than its key, if anything.
+    /// Compares a row with its first observation. If the row has since been encrypted with a different key, returns the
+    /// name of any other part that changed (`value` or `expiry`).
     fn change(&mut self, group: u64, item: &Item<'_>, row: &Row) -> Option<&'static str> {
         let now = RowContent::of(item, row)?;
         let first = *self.first.entry((group, row.key.clone())).or_insert(now);
@@ -106,14 +107,15 @@ impl InvariantChecker for Rewrites {
                     text,
                 );
             }
-            // A store that stamps its rows with log indexes deletes a version when it writes the next one.
+            // A store that stamps its rows with log indexes keeps only one version of each key, so a second version
+            // must be a deleted one that was restored.
             let user_key = &row.key[..row.key.len().saturating_sub(STAMP_BYTES)];
             if disk.found.stamps == Stamps::Indexes
                 && disk.is_in_state(item)
                 && !user_keys.insert(user_key)
             {
                 let text = format!(
-                    "a deleted version of {} is in the state again",
+                    "a deleted version of {} reappeared in the state",
                     shown(&row.key)
                 );
                 findings.add_by_cause(

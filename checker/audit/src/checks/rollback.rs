@@ -237,8 +237,8 @@ fn check_state_not_rolled_back(
     }
 }
 
-/// Checks that no row is older than in an earlier observation, and returns the number of rows checked. `now` must
-/// have applied at least as much as `before`.
+/// Checks that no row is older than in an earlier observation, and returns the number of rows checked. The applied
+/// index of `now` must be at least that of `before`.
 fn check_rows_not_rolled_back(
     at: &DiskSnapshot<'_>,
     path: &Path,
@@ -277,7 +277,7 @@ fn check_rows_not_rolled_back(
         }
     }
     if at.found.stamps == Stamps::Clock {
-        // This store always keeps the newest version of a key, even if it is a tombstone.
+        // A store with timestamped rows always keeps the newest version of a key, even if it is a tombstone.
         for (key, &had) in before
             .rows
             .iter()

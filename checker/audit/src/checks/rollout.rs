@@ -46,7 +46,7 @@ pub(super) struct Committed {
     pub(super) index: u64,
 }
 
-/// Committed rotations whose index appears in no response.
+/// Committed key rotations whose log index appears in no response to an admin request.
 struct Unexplained<'a> {
     rotations: Vec<&'a Committed>,
     /// The number of these rotations that may have been caused by indeterminate requests.
@@ -67,7 +67,7 @@ fn impossible(all: &mut AuditState<'_>, id: Invariant, anomaly: Anomaly) {
 fn gate(all: &mut AuditState<'_>) -> Basis {
     let evidence = all.known.evidence()?;
     if !evidence.could_change_keys() {
-        // If every node runs an inert release, ROL-6A-INERT reports the entries instead.
+        // If every node runs release 6a or earlier, ROL-6A-INERT reports the committed key changes instead.
         let mut loads = evidence.index.loads.iter();
         if loads.any(|load| !load.is_of_inert_release()) {
             impossible(all, GATE.id, Anomaly::EntryPastClosedGates);

@@ -38,15 +38,15 @@ fn grace_entries(purpose: Purpose) -> u64 {
 
 #[derive(Default)]
 struct Rotations {
-    /// Maps each purpose and writer to its last use of the key.
+    /// The last envelope that each process encrypted with each key, by key purpose and writer.
     last: BTreeMap<(Purpose, KeyWriter), LastUse>,
-    /// Maps (key ID, node ID) to the lowest log index by which the row is known to have existed in a registry.
+    /// Maps (key ID, node ID) to the lowest log index by which the node is known to have been registered for that key.
     registered_by: BTreeMap<(u32, u16), u64>,
     /// Like `registered_by`, but for the epochs that a node registered after its first one.
     reregistered_by: BTreeMap<KeyWriter, u64>,
 }
 
-/// One process's use of a key.
+/// Identifies a process, by its node ID and epoch, and a key that it encrypted with.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyWriter {
     node_id: u16,
@@ -81,10 +81,12 @@ impl Rotations {
         }
     }
 
-    /// Returns the log index from which `writer` must use a newer key that an earlier process of the same node
-    /// registered for.
+    /// Returns an upper bound on the log index at which a restarted process registered its epoch, or 0 if there is no
+    /// such registration. Before that index, the process may use an old key even if an earlier process of the same node
+    /// registered for a newer one.
     ///
-    /// A node that has lost its disk replays the log, and keeps using the old key until it has registered again.
+    /// This happens when a node has lost its disk: it replays the log, and keeps using the old key until it has
+    /// registered again.
     fn bound_since(&self, writer: KeyWriter) -> u64 {
         let last_epoch = KeyWriter {
             epoch: u16::MAX,
@@ -136,8 +138,8 @@ impl InvariantChecker for Rotations {
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         all.known.evidence()?;
         let mut keys = Keys::default();
-        // Include entries seen on only a minority of nodes. Such an entry may also have been committed, in which case
-        // its key is not the first key.
+        // Determine the order of the keys from all entries, including those seen on only a minority of nodes. Such an
+        // entry may still have been committed, in which case the key that it created has replaced an older one.
         for ((index, _), (entry, _)) in &all.facts.key_entries {
             keys.make(*index, *entry);
         }

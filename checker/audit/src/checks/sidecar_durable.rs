@@ -63,8 +63,8 @@ fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
     losses
 }
 
-/// Checks that each accepted key change reached a sidecar before the response. Returns the number of changes whose
-/// write time is known.
+/// Checks that each accepted key change reached a sidecar before the response. Returns the number of changes that could
+/// be checked.
 fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findings) -> u64 {
     let applied = |state: &SidecarState| state.sidecar.raft_applied_index;
     let mut compared = 0;

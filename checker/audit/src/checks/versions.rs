@@ -112,8 +112,8 @@ mod tests {
             let stamp = !(time_ms << 16);
             versions.add(&[row.as_bytes(), &stamp.to_be_bytes()].concat(), canary);
         };
-        // Add everything three times, because all replicas have the same versions. A transaction also stores its values
-        // before it commits.
+        // Add everything three times, because all replicas have the same versions. The `!txn|` row is the copy of a
+        // value that a transaction stores before it commits, and is not a duplicate write.
         for _ in 0..3 {
             see("!txn|int|k", 5, Some(0));
             see("k", 10, Some(0));

@@ -46,7 +46,7 @@ enum Part {
     Rest,
 }
 
-/// Reads only the Raft log of a node. Unreadable files are recorded as gaps.
+/// Reads only the Raft log of a node. Errors for unreadable files are collected in `gaps`.
 pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
     let mut found = DiskContents {
         stamps: Stamps::Clock,
@@ -67,7 +67,7 @@ impl DiskContents {
     fn folder(&mut self, data_dir: &Path, part: Part) {
         let paths = match entries(data_dir) {
             Ok(paths) => paths,
-            // The second pass reports this error.
+            // `read_rest` lists the same directory, and reports this error.
             Err(_) if part == Part::Logs => return,
             Err(error) => return self.gaps.push(error),
         };

@@ -190,7 +190,7 @@ pub(crate) struct DiskContents {
 }
 
 impl DiskContents {
-    /// Returns the sorted paths in a directory. If it is unreadable, records a gap and returns no paths.
+    /// Returns the sorted paths in a directory. If it is unreadable, adds the error to `gaps` and returns no paths.
     fn paths_in(&mut self, dir: &Path) -> Vec<PathBuf> {
         entries(dir).unwrap_or_else(|error| {
             self.gaps.push(error);
@@ -198,7 +198,7 @@ impl DiskContents {
         })
     }
 
-    /// Returns the contents of a file. If it is unreadable, records a gap and returns `None`.
+    /// Returns the contents of a file. If it is unreadable, adds the error to `gaps` and returns `None`.
     fn file(&mut self, path: &Path) -> Option<Vec<u8>> {
         read_file(path).map_err(|error| self.gaps.push(error)).ok()
     }

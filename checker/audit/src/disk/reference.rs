@@ -21,13 +21,13 @@ struct SnapshotMetadata {
     index: u64,
 }
 
-/// Reads all of a node's files. Unreadable files are recorded as gaps.
+/// Reads all of a node's files. Errors for unreadable files are collected in `gaps`.
 pub(super) fn read(data_dir: &Path) -> DiskContents {
     let mut found = DiskContents::default();
     for path in found.paths_in(data_dir) {
         let name = path.file_name().and_then(|name| name.to_str());
         match name.unwrap_or_default() {
-            // This also matches databases that were set aside or only partly removed.
+            // This also matches `fsm.db-aside`, a database that the store has renamed and may have partly removed.
             name if name.starts_with("fsm.db") && path.is_dir() => found.database(&path),
             "wal" => found.generations(&path),
             "fsm-snap" => found.snapshots(&path),
@@ -52,7 +52,7 @@ impl DiskContents {
                         seq: 0,
                     })
                     .collect(),
-                // A database that was set aside is not part of the state.
+                // Only `fsm.db` itself is part of the state. A renamed database is obsolete.
                 ..Table::at(path, path.ends_with("fsm.db"))
             }),
             Err(error) => self.gap(path, error),
@@ -71,8 +71,8 @@ impl DiskContents {
         }
     }
 
-    /// Records a gap, unless the database is temporary or was set aside. A killed node may leave such a database
-    /// incomplete. Its bytes are still scanned.
+    /// Adds a read error to `gaps`, unless the database is temporary (`.tmp`) or obsolete (`-aside`). A killed node may
+    /// leave such a database incomplete. Its bytes are still scanned.
     fn gap(&mut self, path: &Path, error: DiskError) {
         let name = path.to_string_lossy();
         if !name.ends_with(".tmp") && !name.ends_with("-aside") {

@@ -103,12 +103,12 @@ pub struct ReplicaProgress {
     pub moved: bool,
     /// Why the replica is exempt from catching up, if it is.
     pub excused: Option<String>,
-    /// Whether the member served its own clients, or `None` if no read was sent to it.
+    /// Whether the member responded to reads sent directly to it, or `None` if no read was sent to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<MemberService>,
 }
 
-/// Whether a member served its own clients after all faults had healed.
+/// Whether a member responded to reads sent directly to it after all faults had healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberService {
     pub ended: Option<String>,
@@ -126,7 +126,7 @@ pub struct Collection {
     /// What triggered the collection, such as `after fault 3 (kill)`, `n2 went down` or `finding`.
     pub why: String,
     pub time_ns: u64,
-    /// The number of operations that had completed by then.
+    /// The number of client operations that had completed at the time of the collection.
     pub operations: u64,
     /// The nodes whose files were copied.
     pub nodes: Vec<NodeCopy>,
@@ -178,7 +178,7 @@ pub struct SidecarCopy {
     pub not_yet_ns: u64,
     /// The path of the copy, or `None` if there was no sidecar.
     pub file: Option<String>,
-    /// The PID of the node's process at that time, if it was running.
+    /// The PID of the node's process when this state was observed, if it was running.
     pub pid: Option<u32>,
     /// The IDs of the active storage and raft keys, or 0 for none. Used for charts.
     pub active: (u32, u32),

@@ -33,7 +33,7 @@ pub struct RunEvidence {
     /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
     /// were discarded.
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,
-    /// The times at which the KMS had created a new version of the KEK.
+    /// For each KEK rotation, a time by which the KMS had created the new version.
     pub kek_rotations: Vec<u64>,
 }
 
@@ -61,7 +61,8 @@ pub struct KeyCall {
     /// When the response arrived, or 0 for a request made before the workloads started.
     pub time_ns: u64,
     pub accepted: bool,
-    /// Whether acceptance implies a change. A repeated or redundant request may be accepted without effect.
+    /// Whether the request must have changed the keys if it was accepted. A repeated or redundant request may be
+    /// accepted without effect.
     pub must_change: bool,
     /// The maximum number of log entries that the request may have created, whether or not it was accepted.
     pub entries_max: u32,
@@ -83,7 +84,7 @@ impl RunEvidence {
             .any(|call| call.kind == CallKind::Retire { key_id } && call.entries_max > 0)
     }
 
-    /// Returns whether a node is a member at the end of the run, with files that only the store has written.
+    /// Returns whether a node is a member at the end of the run, and the plan never tampered with its files.
     pub(crate) fn is_intact_member(&self, node: &str) -> bool {
         let is_listed = |catch_up: &CatchUp| catch_up.nodes.iter().any(|one| one.node == node);
         !self.is_tampered(node, u64::MAX) && self.index.settled.as_ref().is_none_or(is_listed)

@@ -35,7 +35,7 @@ impl Diagnosis {
     }
 }
 
-/// A location that holds envelopes and determines their associated data.
+/// A location that holds envelopes, such as a row or a log entry. It determines their associated data for AES-GCM.
 pub(super) trait Binding {
     /// The key purpose that this location requires.
     const PURPOSE: Purpose;

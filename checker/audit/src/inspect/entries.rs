@@ -34,8 +34,8 @@ impl Reader<'_> {
         } else {
             self.see_clear(&mut item, payload, false);
             item.content = Content::Clear { is_late };
-            // An entry after the cutover may never have been committed, so it is counted only after all logs are
-            // read.
+            // Count only the allowed plaintext entries here. A plaintext entry after the cutover is legal if it was
+            // never committed, which can be decided only after all logs are read.
             self.tally.counts(node, Place::Log).clear_by_right += u64::from(!is_late);
         }
         item

@@ -128,7 +128,8 @@ impl<'a> Known<'a> {
 
     /// Adds fallback keys to the keyrings of nodes whose sidecar is missing or was tampered with.
     fn complete_rings(&mut self, missing: &mut Missing) {
-        // If no sidecars were collected during the run, a node without a sidecar may have lost one.
+        // Without sidecar copies from the run, it is unknown whether a node with no final sidecar had one earlier, so
+        // assume that it did.
         let may_have_had = self
             .evidence()
             .is_none_or(|one| one.index.sidecars.is_empty() && !one.index.lost.is_empty());
@@ -152,7 +153,8 @@ impl<'a> Known<'a> {
                 for keys in had.chain(others) {
                     self.rings[at].add(keys, kek);
                 }
-                // Data under a retired key violates RET-GONE, and need not be reported as undecryptable too.
+                // Add the retired keys too. Data encrypted with them already violates RET-GONE, and should not also be
+                // reported as undecryptable.
                 for (_, sidecar) in self.states.all() {
                     self.rings[at].add_if(sidecar, kek, |id| self.states.retired.contains_key(&id));
                 }

@@ -60,7 +60,7 @@ pub(crate) struct Node<'a> {
     pub(crate) never_had_sidecar: bool,
     /// When the files were copied, or [`AT_THE_END`] for the final disks.
     pub(crate) time_ns: u64,
-    /// Whether the process that wrote the files had exited by then.
+    /// Whether the process that wrote the files had exited when they were copied.
     pub(crate) is_down: bool,
 }
 
@@ -125,7 +125,8 @@ pub(crate) enum Content {
     Nothing,
     /// A plaintext value or proposal.
     Clear {
-        /// Whether it was written after the cutover that applies to its location.
+        /// Whether the item was written after encryption was enabled for its location (phase 1 for rows, phase 2 for
+        /// log entries).
         is_late: bool,
     },
     Opened(Opened),

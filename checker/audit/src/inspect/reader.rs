@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
         let cuts = found.cuts.iter().map(|cut| format!("{}: {cut}", node.name));
         self.tally.of(node).cuts.extend(cuts);
         let mut items = Vec::new();
-        // A value may have been moved from any table of the state.
+        // To diagnose an envelope that was moved from another row, the rows of all tables of the state are needed.
         let all: Vec<&Table> = found.tables.iter().chain(&found.table_logs).collect();
         for located_table in found.tables_with_places() {
             self.rows(node, located_table, &all, found.stamps, &mut items);

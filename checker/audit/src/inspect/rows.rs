@@ -30,7 +30,8 @@ impl Row {
 }
 
 impl Reader<'_> {
-    /// Reads the rows of a table. `among` lists the tables from which a value may have been moved.
+    /// Reads the rows of a table. If a value fails to decrypt, the tables in `among` are searched for a row that it was
+    /// moved from.
     pub(super) fn rows<'l>(
         &mut self,
         node: &Node<'_>,
@@ -124,8 +125,9 @@ impl Reader<'_> {
 
     /// Returns whether a row was written after the phase 1 cutover.
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
-        // The cutover has no index in the logs of the other groups. If it happened while clients were writing, only
-        // canaries can reveal a leak.
+        // The cutover is an index in the default group's log, so it cannot be compared with rows of other groups. If it
+        // happened before the workloads started, every row was written after it. Otherwise, only the canary scan can
+        // reveal a leak.
         if !node.is_default_group() {
             return self.known.subject.reported_cutovers.storage.is_some();
         }

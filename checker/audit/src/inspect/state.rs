@@ -9,7 +9,8 @@ use crate::disk::{DiskContents, Row, Stamps, Table};
 use super::clock::Clock;
 use super::rows::{BOOKKEEPING, STAMP_BYTES};
 
-/// The directory of the state that a node serves. Directories with longer names were set aside or are unfinished.
+/// The directory of the state that a node serves. Directories that add a suffix to this name hold obsolete or
+/// unfinished databases.
 const STATE_NAME: &str = "fsm.db";
 /// The key of the row that holds the applied index.
 const APPLIED: &[u8] = b"_meta_applied_index";

@@ -98,14 +98,14 @@ impl Tally {
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
             let all = counted(lost.len(), "gap");
             return Some(format!(
-                "The evidence collected during the run has {all}, starting with: {first}"
+                "The evidence collected during the run has {all}; the first is: {first}"
             ));
         }
         let gaps = [self.missing.of(needs), self.end.gaps.iter().collect()].concat();
         let first = gaps.first()?;
         Some(match gaps.len() {
             1 => (*first).clone(),
-            all => format!("{all} inputs could not be inspected, starting with: {first}"),
+            all => format!("{all} inputs could not be inspected; the first is: {first}"),
         })
     }
 

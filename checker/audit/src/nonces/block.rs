@@ -12,7 +12,7 @@ const LOW_BITS: u32 = 5;
 /// The size of a row key, which holds the key number, node, epoch and high bits of the counter.
 pub(super) const ROW_BYTES: usize = 16;
 const ENTRY_BYTES: usize = 1 + TAG_BYTES + 4;
-/// The maximum number of tags that are kept per pair. Two are enough to prove a reuse.
+/// The maximum number of tags that are kept per pair. Two different tags are enough to prove that a nonce was reused.
 pub(super) const KEPT_MAX: usize = 8;
 
 /// A tag that was produced with a (key, nonce) pair.

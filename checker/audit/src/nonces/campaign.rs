@@ -28,8 +28,8 @@ impl Audit {
         Ok(added)
     }
 
-    /// Adds findings for `reuses`, which are the registry's reuses for the keys in `set`. Skips reuses within `set`,
-    /// which are already findings.
+    /// Adds a finding for each nonce reuse that the registry found for the keys in `set`. Skips the reuses that occur
+    /// within `set` itself, because the audit has already reported them.
     fn add_reuse_findings(&mut self, set: &NonceSet, reuses: &[Reuse]) {
         let mut findings = Findings::default();
         for reuse in reuses.iter().filter(|reuse| !set.knows_reuse(&reuse.pair)) {
@@ -42,7 +42,7 @@ impl Audit {
         };
         if broken.findings == 0 {
             if verdict.verdict == Verdict::Valid {
-                verdict.reason += "; no reuse across earlier runs";
+                verdict.reason += "; no nonce from an earlier run was reused";
             }
             return;
         }
@@ -51,7 +51,7 @@ impl Audit {
         verdict.findings.extend(broken.kept);
         verdict.verdict = Verdict::Violated;
         verdict.reason = format!(
-            "{}, {} of them across several audits",
+            "{}, including {} found by comparing with earlier audits",
             counted(*total, "finding"),
             broken.findings
         );

@@ -155,7 +155,7 @@ impl NonceRegistry {
 
     fn try_add(&self, run: &str, set: &NonceSet) -> Result<Added, RegistryFailure> {
         let mut writing = self.database.begin_write()?;
-        // Quick repair lets even a large registry reopen immediately after a crash.
+        // redb's quick-repair mode lets even a large registry reopen immediately after a crash.
         writing.set_quick_repair(true);
         let incoming = incoming(&writing, run, set)?;
         let mut added = Added::default();

@@ -1,4 +1,5 @@
-//! A single-hash Bloom filter for 8-byte pieces. It is fast, has no false negatives, and has few false positives.
+//! A single-hash Bloom filter for 8-byte substrings ("pieces") of the search patterns. It is fast, has no false
+//! negatives, and has few false positives.
 
 /// Knuth's odd golden-ratio multiplier, which mixes the input into the high bits.
 const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;

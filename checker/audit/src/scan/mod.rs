@@ -49,7 +49,7 @@ impl Needles {
     /// Prepares a search for all canaries of a run and for the given key encodings.
     pub fn new(canaries: Option<&Canaries>, secrets: Vec<Secret>) -> Needles {
         let canaries = canaries.into_iter().flat_map(Canaries::needles).collect();
-        // This drops nothing in practice, because no encoding of a 32-byte key is shorter than the key.
+        // The length filter removes nothing in practice, because no encoding of a 32-byte key is shorter than the key.
         let long = |secret: &Secret| secret.bytes.len() >= SHORTEST_BYTES;
         let secrets: Vec<Secret> = secrets.into_iter().filter(long).collect();
         Needles {

@@ -9,7 +9,7 @@ use super::STRIDE_BYTES;
 use super::bloom_filter::BloomFilter;
 use super::shape::WINDOW_BYTES;
 
-/// An index of every piece of the patterns that a sampled window may contain.
+/// An index of every 8-byte substring ("piece") of the patterns that a sampled window may contain.
 pub(super) struct Patterns {
     filter: BloomFilter,
     /// Maps each piece to the patterns that contain it, with its offset in each, highest offset first.

@@ -119,7 +119,7 @@ impl PlantedCanaries {
         }
     }
 
-    /// Tries each alignment of a canary around the piece at the start of `frame`.
+    /// Tries each offset at which a canary could start so that it contains the decoded window at the start of `frame`.
     fn around(
         &self,
         frame: &Frame<'_>,
@@ -139,7 +139,7 @@ impl PlantedCanaries {
             let Some(start) = frame.first_character(before) else {
                 break;
             };
-            // Skip an occurrence that a different window is responsible for reporting.
+            // Report an occurrence only from the window that starts in its first 24 bytes, so that it is reported once.
             if start > at || at - start >= STRIDE_BYTES {
                 continue;
             }

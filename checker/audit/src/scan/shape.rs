@@ -58,7 +58,7 @@ pub(super) struct Guess {
     pub(super) phase: usize,
 }
 
-/// All possible guesses, in the order of their bits.
+/// All possible guesses. The guess at index `i` corresponds to bit `i` of a guess set.
 const GUESSES: [Guess; 13] = {
     let spellings = [
         Spelling::Raw,

@@ -128,7 +128,7 @@ fn missing_inputs_are_inconclusive() {
     assert_eq!(open.verdict, Verdict::Inconclusive, "{shut}");
     assert!(open.reason.contains("no KEK"), "{}", open.reason);
 
-    // A database that the engine cannot open is a gap, which prevents a valid verdict.
+    // A database that the engine cannot open is recorded as unreadable, which prevents a valid verdict.
     let manifest = disks.data_dir("n2").join("fsm.db");
     for (path, _) in bytes_below(&manifest) {
         fs::write(path, "not what it was").unwrap();

@@ -15,7 +15,7 @@ use crate::fixture::{
     VALUES, log_key, nonce, row_key,
 };
 
-/// Returns a process that can change keys.
+/// Returns the record of a node process whose release and flags allow key changes.
 pub fn load() -> ProcessLoad {
     ProcessLoad {
         release: "6f".to_owned(),

@@ -34,7 +34,7 @@ fn audit_call(disks: &Disks, call: KeyCall, states: &[Value]) -> Audit {
     audited(disks, evidence)
 }
 
-/// Returns sidecars before and after the retirement of a key under which nothing is encrypted.
+/// Returns sidecars before and after the retirement of a key that encrypts no data.
 fn with_unused_key(disks: &Disks, key_id: u32) -> [Value; 2] {
     let mut before = sidecar(disks);
     before["keys"][key_id.to_string()] = before["keys"][OLD_KEY.to_string()].clone();

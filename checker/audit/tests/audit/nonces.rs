@@ -73,7 +73,8 @@ fn detects_reuse_across_runs() {
     assert_eq!(registry.pairs().unwrap(), 240);
     drop(registry);
 
-    // The reuse persists under its own key only, and adding the same set again changes nothing.
+    // After reopening, the registry reports the reuse only for the affected key, and adding the same set again changes
+    // nothing.
     let mut registry = reopened(&path);
     assert_eq!(registry.reuses_under([ours]).unwrap(), third.reuses);
     assert_eq!(registry.reuses_under([other, key(3)]).unwrap(), []);

@@ -123,7 +123,7 @@ fn detects_row_rollback_even_after_restart() {
                 .as_deref(),
             Some("n2")
         );
-        // The reverse order is legal.
+        // The same two versions in the reverse order (older, then newer) are legal.
         set(before);
         let mut forth = evidence.clone();
         put(

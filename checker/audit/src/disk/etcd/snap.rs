@@ -9,7 +9,7 @@ const POINTER_BYTES: usize = 17;
 const MAGIC: &[u8; 4] = b"EKVT";
 const VERSION: u8 = 1;
 
-/// `snappb.snapshot`.
+/// etcd's `snappb.snapshot` message, which wraps a snapshot and its checksum.
 #[derive(Clone, PartialEq, Message)]
 struct Sealed {
     #[prost(uint32, tag = "1")]

@@ -152,7 +152,7 @@ impl Segments {
             self.crc = Some([record.crc; 2]);
             return Some(end);
         }
-        // After corruption the chain is lost, so trust the record's stored checksum.
+        // After a corrupt record the running checksum is unknown, so restart it from this record's stored checksum.
         let counted = self.crc.map_or([record.crc; 2], |before| {
             before.map(|crc| crc32c::crc32c_append(crc, &data))
         });

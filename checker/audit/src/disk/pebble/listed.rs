@@ -1,7 +1,7 @@
 //! Compares a table file with its description in the manifest.
 //!
-//! The engine never modifies a table, so an intact file that does not match the manifest was put there by something
-//! else.
+//! The engine never modifies a table, so an intact file that does not match the manifest must have been replaced from
+//! outside the engine.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

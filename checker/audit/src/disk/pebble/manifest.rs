@@ -21,14 +21,14 @@ const NEW_BACKING: u64 = 105;
 const REMOVED_BACKING: u64 = 106;
 const NEW_BLOB_FILE: u64 = 107;
 const DELETED_BLOB_FILE: u64 = 108;
-/// The encodings of a new table, in order: without sequence numbers, with an unused field, with tags, and with tags
-/// and range keys.
+/// The four record types with which a version edit adds a table. In order, they are: without sequence numbers, with an
+/// unused field, with tags, and with tags and range keys.
 const PLAIN: u64 = 7;
 const WITH_PATH: u64 = 102;
 const TAGGED: u64 = 103;
 const RANGED: u64 = 104;
 const HAS_POINTS: u8 = 1;
-/// The tags that follow a new table.
+/// The tags of the optional fields that follow the description of a new table.
 const END: u64 = 1;
 const CREATED: u64 = 6;
 const VIRTUAL: u64 = 66;

@@ -17,7 +17,7 @@ const RECYCLABLE_BYTES: usize = LEGACY_BYTES + 4;
 /// The recyclable header plus the offset up to which the log was synced (LE64).
 const SYNCED_BYTES: usize = RECYCLABLE_BYTES + 8;
 
-/// The ways in which a log can end normally.
+/// Descriptions of the ways in which a log can end without being corrupt.
 const NOTHING: &str = "the log has an unwritten range";
 const ENDS_HERE: &str = "the log has an end marker";
 const OLDER: &str = "the log has records from an older log";

@@ -27,7 +27,7 @@ const SINGLE_DELETE: u8 = 7;
 const SET_OVER_DELETED: u8 = 18;
 const SIZED_DELETE: u8 = 23;
 
-/// The bits of a value's prefix byte.
+/// The bits of a value's prefix byte that specify where the value is stored.
 const VALUE_KIND_MASK: u8 = 0xc0;
 const VALUE_HERE: u8 = 0x00;
 const VALUE_IN_BLOCK: u8 = 0x80;
