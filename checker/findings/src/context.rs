@@ -19,7 +19,7 @@ const MEMBER_STEP: &str = "member";
 pub struct FindingContext {
     pub timeline: Timeline,
     pub(crate) leaders: Vec<Leadership>,
-    /// The positions of the nodes that ran without a sidecar while the cluster had keys.
+    /// The indexes of the nodes that ran without a sidecar while the cluster had keys.
     pub(crate) without_keys: Vec<u16>,
     /// The faults, sorted by start time.
     pub(crate) faults: Vec<ActiveFault>,
@@ -32,12 +32,12 @@ pub struct FindingContext {
 pub(crate) struct ActiveFault {
     pub kind: String,
     pub from_ns: u64,
-    /// `u64::MAX` if it was not healed.
+    /// When the fault was healed, or `u64::MAX` if it never was.
     pub until_ns: u64,
 }
 
 impl FindingContext {
-    /// Returns `None` if the history can't be read. It may have been deleted.
+    /// Reads the context of a run. Returns `None` if its history can't be read, for example because it was deleted.
     pub fn read(history: &Path, judgement: &Judgement) -> Option<FindingContext> {
         let findings = judgement.invariants.iter().flat_map(|one| &one.findings);
         Self::of(&RecordedRun::read_timeline(history).ok()?, findings)
@@ -93,7 +93,7 @@ impl FindingContext {
     /// Describes the allowed outcomes of the step that a finding refers to.
     pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
         let step = &self.violated_step(finding.time_ns?)?.event;
-        // List only the first outcomes, which are the purpose of the step. The rest depend on timing.
+        // Shorten a long list to its first outcomes, which are the intended ones. The others depend on timing.
         let outcomes = match &step.expected[..] {
             [first, second, others @ ..] if others.len() > 1 => {
                 format!("{first}, {second} or one of {} others", others.len())
@@ -108,8 +108,8 @@ impl FindingContext {
         outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())
     }
 
-    /// Returns the time of the first membership step on a node. If the node has findings after that time, the step must
-    /// have added it.
+    /// Returns the time of the first membership change that targets a node. For a node that has later findings, this is
+    /// the time at which it joined, because a removed node produces no findings.
     pub(crate) fn joined_at(&self, node: u16) -> Option<u64> {
         let steps = self.timeline.faults.values();
         let steps =
@@ -143,8 +143,8 @@ impl FindingContext {
 }
 
 impl ActiveFault {
-    /// Returns `None` for an operator step or a fault with options. Released versions skipped such faults, and finding
-    /// IDs depend on that.
+    /// Converts a timeline entry. Returns `None` for an operator step or a fault with options, because released
+    /// versions of keyquake ignored these, and including them would change finding IDs.
     fn of(fault: &FaultInterval) -> Option<ActiveFault> {
         let is_fault = FAULTS.iter().any(|kind| kind.name == fault.facts.kind);
         (is_fault && !fault.facts.has_options).then(|| ActiveFault {

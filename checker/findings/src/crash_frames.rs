@@ -96,7 +96,8 @@ fn rust_frame(line: &str) -> Option<String> {
     Some(format!("{}.rs", &file[start..]))
 }
 
-/// Each frame takes two lines: the function with its arguments, and then the source file.
+/// Returns the store's first frame in a Go stack trace. Each frame takes two lines: the function with its arguments,
+/// and then the source file.
 fn go_frame(trace: &[&str]) -> Option<String> {
     let mut frames = trace
         .windows(2)

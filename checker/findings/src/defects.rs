@@ -54,13 +54,13 @@ enum Kind {
     Service,
 }
 
-/// A finding, together with the name of the defect that it reveals.
+/// A finding, together with the name (signature) of the bug that it reveals.
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
     kind: Kind,
     name: String,
-    /// The defect's name in the earlier release, which neither identified crashes by their full error nor merged the
-    /// findings of broken nodes.
+    /// The name that the previous keyquake release gave to this defect. That release did not identify crashes by their
+    /// full error message, and did not merge a node's findings as `broken_nodes` does.
     released_name: String,
     /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
@@ -116,8 +116,8 @@ impl<'a> Defect<'a> {
         Severity::of(self.invariant, &self.finding.anomaly)
     }
 
-    /// Whether the defect is an incorrect response. Such defects are not explained by the state of whichever node the
-    /// client happened to contact.
+    /// Whether the defect is an incorrect response to a client. Such a defect is not attributed to the state of its
+    /// node, because that is only the node that the client happened to contact.
     fn is_of_clients(&self) -> bool {
         matches!(
             self.kind,
@@ -173,7 +173,7 @@ impl Group<'_> {
     }
 
     fn follows_from(&self, other: &Group<'_>) -> bool {
-        // Data loss and exposed secrets are reported as separate findings, unless the other group has the same
+        // Data loss and exposed secrets are too severe to be listed as a consequence, unless the cause has the same
         // severity.
         let severity = self.first.severity();
         if severity.is_critical() && severity != other.first.severity() {
@@ -192,8 +192,8 @@ impl Group<'_> {
         former.dedup();
         let mut renamed: Vec<Signature> = Vec::new();
         if self.all().any(|one| one.released_name != one.name) {
-            // List the cause first, even if its name is unchanged. Accepting one of its effects must not accept the
-            // cause too.
+            // Always list the cause's previous name first, even if it is unchanged. Otherwise, a user who accepted one
+            // of the effects would implicitly accept the cause too.
             for name in self.all().map(|one| Signature::new(&*one.released_name)) {
                 if !renamed.contains(&name) {
                     renamed.push(name);

@@ -39,16 +39,18 @@ pub struct FindingOccurrence {
     /// cause's signature comes first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
-    /// Empty in records written by earlier versions, so read it through [`FindingOccurrence::title`].
+    /// The one-line title. It is empty in records written by earlier versions, so read it through
+    /// [`FindingOccurrence::title`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// `None` in records written by earlier versions, so read it through [`FindingOccurrence::severity`].
+    /// The severity. It is `None` in records written by earlier versions, so read it through
+    /// [`FindingOccurrence::severity`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
     /// The allowed outcomes, if the defect concerns an operator step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
-    /// Empty in records written by earlier versions.
+    /// The defect's findings, aggregated by kind and circumstances. Empty in records written by earlier versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<Violation>,
     pub invariant: String,
@@ -60,8 +62,8 @@ pub struct FindingOccurrence {
     /// The line in the store's log that explains the defect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// The consequences of this defect. If the defect is accepted and a consequence is not, the consequence counts as
-    /// a separate finding.
+    /// The consequences of this defect. If the defect is accepted and a consequence is not, the consequence is reported
+    /// as a separate finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub behind: Vec<FindingOccurrence>,
 }

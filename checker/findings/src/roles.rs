@@ -23,7 +23,8 @@ pub enum Role {
 pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role> {
     if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
         return Some(match role {
-            // Replica lag indicates a connected follower, because an isolated node would keep falling further behind.
+            // If the read is within normal replication lag, the follower was connected even if a fault was active. An
+            // isolated node would have kept falling further behind.
             ReaderRole::Follower if finding.mechanism.as_deref() == Some(REPLICA_LAG) => {
                 Role::Follower
             }
@@ -40,7 +41,8 @@ pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role>
     };
     match last(false) {
         Some(read) => role_at(context, read),
-        // Writes go through the log, regardless of which node received the request.
+        // A finding that has only writes is attributed to the leader, because writes go through its log regardless of
+        // which node received the request.
         None => last(true)
             .and(context.leaders.first())
             .map(|_| Role::Leader),

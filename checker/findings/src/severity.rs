@@ -76,7 +76,7 @@ impl Severity {
                 | I::Conv
                 | I::RwtSame,
             ) => Severity::Consistency,
-            // These invariants repeat findings that clients observed.
+            // Except for unexpected step outcomes, these invariants report consistency anomalies that clients observed.
             Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {
                 Severity::Consistency
             }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Circumstance {
-    /// The node had no sidecar, was missing keys, or got past a startup guard. For findings about Raft log entries, it
-    /// is enough that this is true of any node.
+    /// The node had no sidecar, was missing keys, or started although a startup guard should have stopped it. For
+    /// findings about Raft log entries, the condition may hold for any node of the cluster.
     NodeWithoutKeys,
     /// The node was added or replaced during the run, and had its keys.
     NodeJoined,

@@ -162,7 +162,7 @@ impl Invariant {
                  error and changes nothing"
             }
             Self::RolInert => {
-                "a cluster of 6a nodes never commits a key change, regardless of its flags"
+                "a cluster that runs release 6a never commits a key change, regardless of its flags"
             }
             Self::RolHalt => {
                 "a node that cannot apply a key change halts at that log index, and halts again on every restart \
@@ -253,15 +253,15 @@ impl Invariant {
             Self::RetRefuse => {
                 "retiring an active or unknown key is rejected, and so is any retirement while a member is unreachable"
             }
-            Self::RetId => "a retired key never returns to a sidecar",
-            Self::RwrNew => "a rewrap wraps every key again, with the current version of the KEK",
+            Self::RetId => "a retired key never reappears in a sidecar",
+            Self::RwrNew => "a rewrap re-encrypts every key with the current version of the KEK",
             Self::RwrSame => "a rewrap loses no key and changes no key",
             Self::RwrReplay => {
                 "every node restarts after the old versions of the KEK are destroyed"
             }
             Self::RwtSame => "the rewrite job changes no value, version or expiry",
             Self::KmsStart => {
-                "a node that cannot use the KMS at startup does not serve, reports the KMS, and changes nothing"
+                "a node that cannot use the KMS at startup refuses to start with a KMS error, and changes nothing"
             }
             Self::KmsRun => "a running node survives a KMS outage",
             Self::SelfHistory => "the history that keyquake recorded is complete and well-formed",

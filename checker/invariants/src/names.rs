@@ -18,7 +18,7 @@ macro_rules! named_enum {
                 }
             }
 
-            /// Returns `None` for a name that this version does not define.
+            /// Returns the variant with this name, or `None` if this version does not define it.
             pub fn parse(name: &str) -> Option<Self> {
                 match name {
                     $($name => Some(Self::$variant),)*

@@ -34,7 +34,7 @@ pub enum ReaderRole {
 }
 
 impl FindingFacts {
-    /// Returns the `about` field of the finding. Released finding IDs depend on it, so never reword it.
+    /// Returns the text for the finding's `about` field. Finding IDs are derived from this text, so never reword it.
     pub fn key(&self) -> String {
         match self {
             Self::Step { subject, observed } => format!("{}: {observed}", subject.key),

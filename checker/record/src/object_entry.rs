@@ -1,4 +1,5 @@
-//! Reads the object histories that a run records, which have one JSON object per line.
+//! Reads object histories. These are the separate histories of workloads such as counters and queues, stored with one
+//! JSON object per line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -9,8 +10,8 @@ use elle_rs::history::{Key, Kind};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// How early an element may expire when clocks are correct. This allows for a busy host being late to record the
-/// expiry. The workloads and the checker must use the same value.
+/// How long before its recorded expiry time an element may expire when clocks are correct. The tolerance is needed
+/// because a busy host can record the expiry late. The workloads and the checker must use the same value.
 pub const EARLY_EXPIRY: Duration = Duration::from_millis(500);
 
 /// An invocation or a completion in an object history.

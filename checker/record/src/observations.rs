@@ -16,7 +16,8 @@ pub struct Observations {
     pub leaders_apart: Vec<TimeApart>,
     /// The indexes of the nodes that ran without a sidecar while the cluster had keys, and never wrote one.
     pub without_keys: Vec<u16>,
-    /// The processes that exited with an error code. Only stores with a rollout record them.
+    /// The processes that exited with an error code. They are recorded only for stores that implement the encryption
+    /// rollout.
     pub failed_processes: Vec<FailedProcess>,
     /// The periods in which the host had almost no CPU time for the store.
     pub starved: Vec<StarvedTime>,
@@ -73,9 +74,9 @@ struct Stored {
 #[serde(default)]
 struct StoredSidecar {
     node: String,
-    /// `None` if the node had no sidecar.
+    /// The path of the sidecar's copy, or `None` if the node had no sidecar.
     file: Option<String>,
-    /// The PID of the node's process at that time.
+    /// The PID of the node's process when this state was observed.
     pid: Option<u32>,
 }
 

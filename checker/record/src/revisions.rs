@@ -36,7 +36,7 @@ impl RevisionLine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RevisionEntry {
-    /// A client is about to request these changes. Each attempt can explain one revision of a value.
+    /// A client is about to request these changes. Each attempt accounts for at most one revision of each value.
     Attempt(Vec<KeyChange>),
     Response(RevisionResponse),
     Watch {

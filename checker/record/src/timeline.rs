@@ -35,7 +35,7 @@ pub struct FaultInterval {
     pub position: u32,
     /// The kind and options, for display.
     pub title: String,
-    /// The merged facts of all its events.
+    /// The structured details of the fault, merged from all of its events.
     pub facts: FaultFacts,
     /// The indexes of the target nodes.
     pub nodes: Vec<u16>,

@@ -188,7 +188,8 @@ fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
     calls
 }
 
-/// `key_id` is the key that a request to retire a key has named.
+/// Returns the audit's classification of a call, or `None` if the audit ignores the call. For a retirement, `key_id` is
+/// the key to retire.
 fn kind(call: Call, key_id: Option<u32>) -> Option<CallKind> {
     Some(match call {
         Call::Bootstrap => CallKind::Bootstrap,

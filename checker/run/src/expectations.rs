@@ -64,8 +64,8 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
     let observed = run.observations.clone();
     let system = keyquake_systems::system(plan.cluster.configured_system());
     let mut general = general_expectations();
-    // A node that waits for the KMS stops applying entries only if it restarts or its keys change. Otherwise, the store
-    // must serve as if there were no fault.
+    // A node needs the KMS only when it restarts or its keys change. If no KMS fault overlaps another fault or an
+    // operator step, the store must therefore stay available as if there were no fault.
     if !needs_kms_during_fault(&run.timeline) {
         general.fault_effects.extend(
             FAULTS

@@ -1,4 +1,5 @@
-//! When a node is in a broken state, merges its subsequent findings into the finding that describes that state.
+//! Merges the findings of a broken node into the finding that explains why it is broken. For example, a node is broken
+//! if it joined without keys, or if it started although a startup guard should have stopped it.
 
 use keyquake_record::{FindingFacts, SubjectKind, node_position};
 use keyquake_rollout::Outcome;
@@ -10,8 +11,8 @@ use crate::context::FindingContext;
 /// The signature of a node that was added or replaced, and never received the cluster's keys.
 pub const JOINED_WITHOUT_KEYS: &str = "nodes: a node that joined has no keys";
 
-/// Renames the defects of each broken node after that node's broken state. Data loss and exposed secrets keep their own
-/// names.
+/// Gives the subsequent defects of each broken node the name of the defect that broke the node. Data loss and exposed
+/// secrets keep their own names.
 pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
     let mut nodes = Vec::from_iter(
         defects
@@ -47,11 +48,15 @@ pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
     }
 }
 
-/// Describes the expected behavior for a node that joined without keys, because its findings may show only the effects.
+/// Returns the expected behavior to report for a node that joined without keys. The node's findings cannot provide it,
+/// because they may show only the effects of the missing keys.
 pub fn expectation(defect: &Defect<'_>) -> Option<String> {
     let node = defect.node().unwrap_or("the node");
     (defect.name == JOINED_WITHOUT_KEYS).then(|| {
-        format!("{node} receives the cluster's keys when it joins. It never wrote a sidecar, which explains the observation")
+        format!(
+            "{node} receives the cluster's keys when it joins. The observed failure occurred because it never wrote \
+             a sidecar"
+        )
     })
 }
 
@@ -99,7 +104,7 @@ fn breaks_node(defect: &Defect<'_>, node: u16, context: &FindingContext) -> bool
     }
 }
 
-/// Whether a node ran even though a startup guard should have rejected its keys.
+/// Whether a node started even though a startup guard should have stopped it.
 pub fn missed_guard(defect: &Defect<'_>, context: &FindingContext) -> bool {
     matches!(
         observed(defect),

@@ -7,7 +7,8 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::roles::{Role, role};
 
-/// Rollout invariants that repeat a client finding when it also breaks a rollout rule, each with its signature suffix.
+/// The rollout invariants under which a client-visible anomaly is reported a second time if it also breaks a rollout
+/// rule. Each is paired with the suffix that it adds to the signature.
 const RULES: [(Invariant, &str); 2] = [
     (Invariant::RolBarrier, "at the raft cutover"),
     (Invariant::RolHalt, "by a halted node"),
@@ -78,8 +79,8 @@ pub fn name(
         let is_service = finding.anomaly == Anomaly::Unavailable;
         let what = match symptom {
             _ if is_service => "no service",
-            // All in-flight writes pass through the barrier, so a write that is missing from a response was lost
-            // there.
+            // The Raft cutover blocks all in-flight writes, so a write that a later response does not reflect is
+            // classified as lost at the cutover.
             Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.description(),
             _ => symptom.description(),
         };
@@ -109,7 +110,7 @@ pub fn name(
     if invariant == Invariant::Obj {
         let workload = finding.about.as_deref().unwrap_or("objects");
         let name = match workload {
-            // A lost increment makes all later responses incorrect.
+            // All counter anomalies share a signature, because one lost increment makes all later responses incorrect.
             "counter" => "clients: counter: wrong counts".to_owned(),
             _ => format!("clients: {workload}: {}", symptom.description()),
         };
@@ -179,8 +180,9 @@ fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     format!("clients: no {what} succeed {location}")
 }
 
-/// Gives all stale responses of a run the same name, because one bug can appear under several roles. A follower that
-/// responds from its local state also does so while it is isolated, and that state is a copy of the leader's.
+/// Gives all stale reads of a run the same name, because one bug can cause them on nodes in several roles. The most
+/// general role determines the name. A bug that affects connected followers also affects isolated nodes, and a bug in
+/// the leader's state also affects the followers that replicate it.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let order = [
         None,

@@ -32,7 +32,7 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     let anomaly = finding.anomaly.as_str();
     let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
         _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
-        // The node has reverted to older keys.
+        // A decreased epoch means that the node has reverted to an older state of its keys.
         (_, Some(Anomaly::EpochRegressed)) => Kind::Keys,
         (Some(Invariant::Avail), _) | (_, Some(Anomaly::ReplicaBehind)) => Kind::Service,
         (Some(Invariant::Conv), _) => Kind::Replicas,

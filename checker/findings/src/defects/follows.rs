@@ -1,7 +1,7 @@
 //! Decides whether a defect is the consequence of another one.
 //!
-//! Accepting a cause also accepts its consequences, so a plausible order of events is not enough. The two defects must
-//! also share a [`Link`].
+//! When a user accepts a cause as a known finding, its consequences are accepted too, so a wrong match could hide a
+//! bug. A plausible order of events is therefore not enough, and the two defects must also share a node or a [`Link`].
 
 use std::collections::BTreeSet;
 
@@ -89,8 +89,8 @@ const DISKS: [(Anomaly, &[Anomaly]); 12] = [
     (Anomaly::BindingIncomplete, &[Anomaly::Undiagnosed]),
     (Anomaly::SealedUnderAnotherKey, &[Anomaly::Undiagnosed]),
 ];
-/// Anomalies in which a node changes its sidecar after its last start. They do not depend on what the sidecar contained
-/// before.
+/// Anomalies in which a node changes its sidecar after its last start. They do not depend on the sidecar's earlier
+/// contents, so they are never a consequence of missing keys.
 const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
 const DIFFERENCES: [Anomaly; 3] = [
     Anomaly::SidecarsDiffer,
@@ -198,13 +198,13 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         (Kind::Process, Kind::Process) => is_same_node && cause.time_ns() <= one.time_ns(),
         // A node halts at an entry that it can't decode.
         (Kind::Disk, Kind::Process) => is_linked && cause.name == PLAINTEXT_ENTRIES,
-        // A snapshot is a copy of the database.
+        // A snapshot is a copy of the database, so plaintext in the database also appears in the snapshot.
         (Kind::Disk, Kind::Disk) if (&*cause.name, &*one.name) == PLAINTEXT_COPY => is_same_node,
         (Kind::Disk, Kind::Disk) => {
             let effects = DISKS
                 .iter()
                 .find(|(known, _)| cause.finding.anomaly == *known);
-            // A difference between nodes is reported on only one of them.
+            // A difference between nodes is reported on only one of them, so its cause may be on another node.
             let is_related = is_same_node
                 || is_linked
                 || cause.node().is_none()
@@ -231,7 +231,8 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
                     && time.abs_diff(one.time_ns()) <= SAME_STALENESS_NS
             })
         }
-        // Watches are checked against the revisions that all nodes report.
+        // Watches are checked against the revisions that all nodes report, so a node with wrong revisions also fails
+        // the watch checks.
         (Kind::Revisions, Kind::Watches) => is_same_node && is_later,
         (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,

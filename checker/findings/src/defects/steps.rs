@@ -18,7 +18,7 @@ const SAME_FAILURE_NS: u64 = 2_000_000_000;
 /// The log levels that are stripped from a log line.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
-/// Returns the name that released versions give to a finding. [`rename`] derives the current name from it.
+/// Returns the name that released versions of keyquake give to a finding. [`rename`] derives the current name from it.
 pub fn name(
     invariant: &str,
     finding: &Finding,
@@ -54,7 +54,8 @@ pub fn name(
         )
     };
     Some(match expected {
-        // Use the expected rejection as the name, because a missed rejection can have many different outcomes.
+        // Name the defect after the expected outcome rather than the observed one, because a step that should have been
+        // rejected can go on to fail in many different ways.
         Some(Outcome::Refused(error)) => missed("refused", error),
         Some(Outcome::Halts(error)) => missed("halted", error),
         _ if subject.kind == SubjectKind::Start && observed != Outcome::Serves => {
@@ -69,8 +70,8 @@ pub fn name(
     })
 }
 
-/// Renames a defect so that a crash or halt is identified by the store's error alone, and a call by its name regardless
-/// of how it was sent.
+/// Updates a defect to its current name. A crash or halt is named only after the store's error message. An admin call
+/// is named after the call, regardless of whether it was sent once, twice or concurrently.
 pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
     let finding = defect.finding;
     let step = match finding.circumstances() {
@@ -107,7 +108,7 @@ pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
             1,
         );
     } else if defect.kind == Kind::Step {
-        // Voters and learners pass through the same admission check.
+        // Voters and learners pass through the same admission check, so both get the same name.
         defect.name =
             defect
                 .name
@@ -115,7 +116,7 @@ pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
     }
 }
 
-/// If a failed restart quotes no log line, names it after the exit that caused it.
+/// Gives a failed restart whose finding has no log line the same name as the process exit that caused it.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let is_unexplained = |one: &Defect<'_>| one.kind == Kind::Process && one.finding.said.is_none();
     for position in 0..defects.len() {

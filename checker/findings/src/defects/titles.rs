@@ -252,7 +252,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::RetiredKeyOnDisk | A::RowUnderRetiredKey) => {
             "Data is still encrypted with a retired key"
         }
-        Some(A::RetiredKeyReturned) => "A retired key returns to a sidecar",
+        Some(A::RetiredKeyReturned) => "A retired key reappears in a sidecar",
         Some(A::KeyNotRewrapped) => "A rewrap omits a key",
         Some(A::RewrapLostKey | A::RewrapChangedKey) => "A rewrap loses or changes a key",
         Some(A::RewriteChangedRow) => "The rewrite job changes a value or its expiry",
@@ -284,7 +284,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::RepeatedEvent) => "A watch delivers an event twice",
         Some(A::EventOutOfOrder) => "A watch delivers events out of order",
         Some(A::UnwrittenEvent) => "A watch delivers a change that no client requested",
-        Some(A::EarlyProgress) => "A progress notification overtakes events",
+        Some(A::EarlyProgress) => "A watch reports progress past undelivered events",
         Some(A::FalseCompaction) => "A watch is canceled although its revision is not compacted",
         Some(A::Stalls) => "The cluster stalls repeatedly",
         Some(A::Slower) => "The cluster stays slow after a fault",

@@ -1,4 +1,4 @@
-//! Derives the kind, the circumstances and the extent of findings.
+//! Summarizes findings as [`Violation`]s, which record their kind, their circumstances and how much data they affect.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, node_position};
@@ -27,7 +27,7 @@ pub fn circumstances(
         return found;
     };
     let located = context.zip(node_position(node));
-    // Any node can propose entries, and they end up in the log of every node.
+    // For plaintext log entries, the state of every node is relevant, because any node may have proposed them.
     let is_relevant =
         |other: Option<u16>| defect.name == PLAINTEXT_ENTRIES || other == node_position(node);
     let shows_missing_keys = |one: &Defect<'_>| {
