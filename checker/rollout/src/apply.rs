@@ -78,7 +78,8 @@ fn first_release(change: Change) -> Release {
 fn take(files: &mut Files, entry: Entry, registered: Registered) {
     files.applied += 1;
     if entry.change == Change::Bootstrap && files.sidecar.is_none() {
-        // On a fresh disk, a node whose ID is already registered starts above its registered epoch.
+        // If a node with an empty disk has an ID that is already registered, its first epoch is above the registered
+        // one.
         let used = registered.possible;
         files.sidecar = Some(Sidecar {
             covers: 0,
@@ -127,8 +128,8 @@ pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
         if let Some(halt) = advance(world, node, &setup) {
             may.push(halt.outcome());
         }
-        // Registrations are proposed without an operator step, and a downgraded process may replay an entry that the
-        // node has already applied.
+        // A process that can't apply every entry may halt even though no step adds one. Nodes propose registrations on
+        // their own, and a downgraded process may replay an entry that the node applied earlier.
         if world.bootstrapped() && !applies_everything(world, &setup) {
             may.push(halt_past_entry(&setup).outcome());
         }
@@ -228,7 +229,7 @@ pub(crate) fn take_epoch(world: &mut World, node: u16) {
     let loads = sidecar.loads;
     sidecar.epoch = match sidecar.epoch {
         Epoch::Near | Epoch::Last => Epoch::Last,
-        // If a node in the `Carried` state starts, its epoch can't have been 0xFFFF.
+        // `Carried` means that the epoch is either 0xFFFF or was reset. The node started, so it must have been reset.
         Epoch::Carried | Epoch::Usual => Epoch::Usual,
     };
     if let Some(row) = world.registered.get_mut(usize::from(node)) {

@@ -1,4 +1,4 @@
-//! The allowed outcomes of a step in a single world.
+//! The allowed outcomes of a step in a single world, that is, in one possible state of the cluster.
 
 use keyquake_invariants::Invariant;
 

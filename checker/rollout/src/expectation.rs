@@ -1,4 +1,4 @@
-//! The allowed outcomes of a step across all possible worlds.
+//! The allowed outcomes of a step across all worlds, which are the possible states of the cluster.
 
 use keyquake_invariants::Invariant;
 

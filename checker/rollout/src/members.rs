@@ -106,13 +106,15 @@ impl MemberStep {
         let (next, members) = self.joined(world, role);
         prediction.case(Outcome::Accepted, next.clone(), members.clone(), false);
         if members.contains_key(&self.node) {
-            // The operator waits for the joining node to serve, so it observes the halt.
+            // The operator waits for the joining node to become ready, so a halt of that node can also be the outcome
+            // of the step itself.
             prediction.may(Outcome::Halts(None), next.clone());
         }
         if self.disturbed {
             prediction.case(Outcome::Indeterminate, next, members, false);
         }
-        // The store can't query a joining node's KEK, so it may also accept the node, which must then halt.
+        // A node with another cluster's KEK may be rejected. This is not required, because the store can't query a
+        // joining node's KEK. If the node is accepted, it must halt.
         if self.setup.kek == KekFile::Foreign {
             prediction.nothing(Outcome::Refused(None), world);
         }

@@ -1,4 +1,4 @@
-//! The model, which tracks all possible worlds and combines their predictions for a step.
+//! The model, which tracks all possible states of the cluster (worlds) and combines their predictions for a step.
 
 use std::collections::BTreeMap;
 
@@ -56,8 +56,8 @@ impl Model {
         Expectation::merge(self.worlds.iter().map(|world| self.predict(world, step)))
     }
 
-    /// Records the first expected outcome of a step, which is the one that a plan may rely on. If the step allows every
-    /// outcome, prefers a named rejection.
+    /// Advances the model as if a step had its first expected outcome, which is the one that a plan may rely on. If the
+    /// step allows every outcome, assumes a rejection with a known error name if the step has one.
     pub fn assume(&mut self, step: &Step) {
         let expected = self.expect(step);
         let has_name = |outcome: &&Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -165,7 +165,7 @@ impl Model {
             Step::Transfer { .. } => any_outcome_allowed(
                 &world,
                 Invariant::RolStartupRotate,
-                "leadership may move at any time, and a leader rotates at most once if it is configured to",
+                "leadership may move at any time, and a leader with rotate-on-startup rotates the key at most once",
             ),
         };
         if let Step::Start { node, .. } | Step::Save { node } | Step::Down { node } = step {

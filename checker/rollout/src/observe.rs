@@ -1,4 +1,4 @@
-//! Updates the model with observed outcomes, which rule out worlds.
+//! Updates the model with observed outcomes, and drops the possible cluster states (worlds) that they rule out.
 
 use crate::apply::{self, Members};
 use crate::case::{Case, Prediction};
@@ -82,14 +82,14 @@ impl Model {
         self.worlds = kept;
     }
 
-    /// Records the log index from the response to the last observed call. If that call added an entry, that entry is
-    /// the newest one.
+    /// Assigns the log index in the last call's response to the entry that the call committed, if any.
     pub fn committed_at(&mut self, index: u64) {
         for world in self.worlds.iter_mut().filter(|world| world.fresh) {
             let unplaced = world.log.iter_mut().rev();
             for entry in unplaced.take_while(|entry| entry.index.is_none()) {
                 entry.index = Some(index);
-                // A leader may have run its startup rotation after the call, so skip past uncertain entries.
+                // A leader may have run its startup rotation after the call, so continue backward until an entry that
+                // is known to be in the log.
                 if entry.certain {
                     break;
                 }

@@ -163,8 +163,8 @@ impl Start<'_> {
             ),
             Some(State::Refused) => (
                 Invariant::RolRestart,
-                "no startup guard applied to the refused start or applies now, so the node starts, catches up and \
-                 serves, no matter when it exited",
+                "the previous start failed although no startup guard applied, and none applies now, so the node \
+                 starts, catches up and serves regardless of when the previous process exited",
             ),
             _ if !self.was_serving => (
                 Invariant::RolRecover,

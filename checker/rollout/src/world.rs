@@ -74,7 +74,7 @@ pub(crate) struct Sidecar {
     pub loads: u32,
     pub epoch: Epoch,
     pub corrupt: bool,
-    /// Whether the cutover index was decremented.
+    /// Whether the plan tampered with the sidecar by decrementing its cutover index.
     pub cutover_off: bool,
 }
 
@@ -98,7 +98,7 @@ pub(crate) struct Disk {
     pub before: Option<Files>,
 }
 
-/// The lower and upper bound on the number of a node's registered starts.
+/// The lower and upper bound on a node's registered epoch, which increases by one with each start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Registered {
     pub certain: u32,
@@ -117,7 +117,7 @@ pub(crate) struct World {
     pub members: BTreeMap<u16, Role>,
     /// The disks, by node index.
     pub disks: Vec<Disk>,
-    /// The registered starts, by node index.
+    /// The bounds on the registered epochs, by node index.
     pub registered: Vec<Registered>,
     /// The members that have the same 16-bit ID as another member.
     pub colliding: Vec<u16>,
@@ -182,7 +182,7 @@ impl World {
     }
 
     /// Rewinds a node's state to log index `applied`, so that its process replays later entries. An entry with an
-    /// unknown index counts as applied.
+    /// unknown index is assumed to have been applied.
     pub fn resume(&mut self, node: u16, applied: u64) {
         let is_above = |entry: &Entry| entry.index.is_some_and(|index| index > applied);
         let above = self.log.iter().position(is_above);

@@ -61,7 +61,7 @@ pub(super) fn epoch(
     }
     let known = !nodes.is_tainted(step.at) && !nodes.started;
     let row = world.registered(step.at);
-    // The model counts a node's starts only for the storage key.
+    // The model tracks a node's epoch only for the storage key, not for the Raft key.
     let of_storage = !matches!(step.call, Call::RotateRaft | Call::EnableRaftEnvelope);
     let is_active = match step.call {
         Call::EnableStorageEnvelope => world.storage_phase(),

@@ -110,8 +110,8 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
         let certain = matches!(setup.kek, KekFile::Own | KekFile::Absent)
             || !setup.enabled
             || setup.sidecar != SidecarPath::On;
-        // With an undurable sidecar path, the encryption flag, the KEK and the sidecar path are still all set, so the
-        // store may accept the call.
+        // If the sidecar's directory merely can't be synced, all the required flags are still set, so the store may
+        // accept the call.
         let certain = certain && setup.sidecar != SidecarPath::Undurable;
         add(found, gate, PROPOSER, certain, text);
         let holds_foreign = setup.kek == KekFile::Foreign;
@@ -187,8 +187,8 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 "no keys exist yet",
             );
         }
-        // According to the specification, enabling phase 1 bootstraps the keys first, but this request does not include
-        // any keys.
+        // According to the specification, enabling phase 1 bootstraps the keys first. This request does not include any
+        // keys, however, so the store may also reject it.
         Call::EnableStorageEnvelope if !bootstrapped => {
             add(
                 found,
@@ -207,7 +207,8 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 "no keys exist yet",
             );
         }
-        // The model does not know the contents of the disks. The audit checks them if the key is retired.
+        // A rejection is always allowed, because the model does not know whether any data still needs the key. If the
+        // store retires the key, the disk audit checks that none does.
         Call::RetireDek | Call::RetireRaftDek => add(
             found,
             Invariant::RetRefuse,
@@ -220,7 +221,7 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
             Invariant::RolGate,
             NOT_REWRITTEN,
             false,
-            "the job may not have finished",
+            "the rewrite job may not have finished",
         ),
         Call::RegisterWriter if step.epoch.is_none() => {
             let text = "the epoch is already registered";

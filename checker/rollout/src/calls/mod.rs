@@ -122,7 +122,7 @@ impl CallStep {
             Call::RotateStorage => return self.rotations(nodes, Change::RotateStorage),
             Call::RotateRaft => return self.rotations(nodes, Change::RotateRaft),
             Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => {
-                // A repeated rewrap commits another entry, and a repeated retirement may not.
+                // A replayed request may or may not commit another entry: a rewrap does, but a retirement need not.
                 let entry = if self.send.is_earlier() {
                     Entry::possible
                 } else {
@@ -172,7 +172,7 @@ impl CallStep {
         let rotated = world.has(Change::RotateStorage);
         if let Some(row) = world.registered.get_mut(usize::from(self.at)) {
             row.possible = row.possible.max(epoch);
-            // A rotation may reset the epochs, so they match the number of starts only until the first rotation.
+            // A key rotation may reset the epochs, so this epoch is a lower bound only if there has been no rotation.
             if !rotated {
                 row.certain = row.certain.max(epoch);
             }
@@ -224,7 +224,7 @@ impl CallStep {
             ),
             Call::EnableRaftEnvelope => (
                 Invariant::RolBarrier,
-                "every member is encryption-capable, so phase 2 is enabled and its barrier is lifted".to_owned(),
+                "every member is encryption-capable, so phase 2 is enabled and blocked writes resume".to_owned(),
             ),
             call => (Invariant::RolGate, format!("{all}, so {call} is accepted")),
         }

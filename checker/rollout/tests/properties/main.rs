@@ -226,7 +226,8 @@ proptest! {
             observe_expected(&mut model, step, 0);
         }
         let call = |call| Step::call(call, 0);
-        // Make two read-only calls first, so that recently started nodes have settled.
+        // Make two read-only calls first, so that the model no longer allows for pending registrations of recently
+        // started nodes.
         for _ in 0..2 {
             observe_expected(&mut model, &call(Call::Resync), 0);
         }

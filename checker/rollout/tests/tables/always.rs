@@ -184,7 +184,7 @@ fn reported_keys_resolve_an_indeterminate_call() {
     assert!(!run.0.storage_cutover());
     run.0.observe_keys(true, true, false);
     assert!(run.0.storage_cutover());
-    // Reported keys that exist in no world are ignored.
+    // A report that contradicts every possible cluster state is ignored.
     run.0.observe_keys(true, true, true);
     assert!(!run.0.raft_cutover() && run.0.storage_cutover());
 }
