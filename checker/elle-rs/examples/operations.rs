@@ -201,7 +201,7 @@ fn draw(params: &Parameters, rng: &mut SplitMix64, object: &Object, number: u64)
         ModelName::FifoQueue if is_read => Act::Dequeue(None),
         ModelName::FifoQueue => Act::Enqueue(number),
         ModelName::PriorityQueue | ModelName::UnorderedQueue if is_read => Act::Dequeue(None),
-        // Multiplying by an odd number yields unique values in scrambled order.
+        // Multiplying a counter by an odd number keeps the values unique but scrambles their order.
         ModelName::PriorityQueue | ModelName::UnorderedQueue => {
             Act::Enqueue(number.wrapping_mul(0x9e37_79b1) & 0xffff_ffff)
         }

@@ -105,7 +105,7 @@ pub(crate) fn check_with_evidence(
     let ruled = match &decision {
         Decision::Violated { findings } => {
             let anomalies = findings.iter().map(|finding| finding.anomaly.as_str());
-            // Summing balances cannot show that any level holds, so none is listed in `may_hold`.
+            // Correct totals don't prove that any isolation level holds, so no level is listed in `may_hold`.
             Ruled::among(anomalies, |_| false)
         }
         _ => Ruled::default(),

@@ -1,4 +1,5 @@
-//! Implements [`Verdict`] for reports, so that a verdict that depends on the order of the entries becomes inconclusive.
+//! Implements [`Verdict`] for the checkers' reports, so that a result can be downgraded to inconclusive if it depends
+//! on the order of the history's entries.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -19,7 +20,7 @@ fn is_wrong_anyway(model: linear::ModelName, pattern: &str) -> bool {
     }
 }
 
-/// A key is violated only if it is violated in both orders.
+/// A key is reported as violated only if it is violated under both of the entry orders that are compared.
 impl Verdict for linear::Report {
     fn is_violated(&self) -> bool {
         let mut parts = self.parts.iter();
@@ -39,8 +40,9 @@ impl Verdict for linear::Report {
         self
     }
 
-    /// Treats any violation of a set or queue as a possible read of an unwritten value. Findings for these models name
-    /// the missing element, not the unknown element that was read in its place.
+    /// Returns whether a violation may be due to a read of a value that was never written. This is assumed for every
+    /// violation of a set or queue, because their findings name the missing element rather than the unknown element
+    /// that was read instead.
     fn has_unwritten_read(&self) -> bool {
         use linear::ModelName::{FifoQueue, Set, UnorderedQueue};
         let is_bag = matches!(self.model, Set | FifoQueue | UnorderedQueue);

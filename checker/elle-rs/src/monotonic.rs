@@ -29,7 +29,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     rw_register::check_within(store, level, budget, true)
 }
 
-/// The anomaly names for data dependencies alone, with process order, and with real-time order.
+/// The anomaly names for a cycle of data dependencies alone, for one that needs process order, and for one that needs
+/// real-time order.
 const ORDERS: [&str; 3] = [
     "non-monotonic",
     "non-monotonic-process",
@@ -132,7 +133,8 @@ impl ReadOrder {
         for mut readers in by_key {
             readers.sort_unstable();
             for (nth, same) in readers.chunk_by(|a, b| a.0 == b.0).enumerate() {
-                // The next node, whose index is `nodes`, represents the time at which the counter exceeds this value.
+                // Add a node, with index `nodes`, for the moment at which the counter grows past the value that these
+                // transactions read.
                 for &(_, id) in same {
                     edges.push((id, nodes));
                     edges.extend((nth > 0).then(|| (nodes - 1, id)));

@@ -9,7 +9,7 @@ use crate::linear::{
     Found, Method, Model, NEVER, Operation, Outcome, PartReport, Question, search_with_states,
 };
 
-/// The maximum number of operations that a finding lists in addition to the impossible one.
+/// The maximum number of operations that a finding lists in addition to the one with the impossible result.
 const OTHERS_SHOWN: usize = 4;
 /// The maximum number of possible states that an explanation lists.
 const STATES_SHOWN: usize = 3;
@@ -66,7 +66,8 @@ pub fn decide<M: Model>(
     }
 }
 
-/// Returns the impossible operation, followed by the last few operations that started before it completed.
+/// Returns the operation with the impossible result, followed by the last few operations that started before it
+/// completed.
 fn shown<O>(object: &Object<O>, culprit: u32) -> Vec<u32> {
     let end = object.operations[culprit as usize].finish;
     let before = (0..)

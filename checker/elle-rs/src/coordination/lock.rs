@@ -120,7 +120,8 @@ impl linear::Model for LockModel {
                     let mut after = state.clone();
                     after.held.remove(at);
                     if times > 1 {
-                        // Only the holder can release a lock, so this release identifies an unknown holder.
+                        // If the lock's holder was unknown, it must be this client, because only the holder can release
+                        // a lock.
                         let left = if self.shared {
                             holder
                         } else {
@@ -206,7 +207,7 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     Ok(report)
 }
 
-/// The clients of a history, and the processes that act for them.
+/// Numbers the clients of a history, and records which client each process belongs to.
 #[derive(Default)]
 struct Clients {
     names: Vec<String>,
@@ -314,7 +315,7 @@ fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawO
         && let Some(fence) = fence.filter(is_unreadable)
     {
         return Err(format!(
-            "the fence {} is not a signed 64-bit integer",
+            "the fencing token {} is not a signed 64-bit integer",
             spelled(call, fence)
         ));
     }

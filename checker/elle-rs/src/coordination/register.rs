@@ -54,8 +54,9 @@ const EMPTY: RegisterState = RegisterState {
     value: 0,
 };
 
-/// Infers the initial state from the history, using the lowest version that must have existed and a value that was
-/// read but never written. ZooKeeper, for example, creates a node with version 0.
+/// Guesses the initial state from the history, because it varies between stores (ZooKeeper creates a node with version
+/// 0, for example). The guess is the lowest version that must have existed, with a value that was read but never
+/// written.
 fn suggested_start(object: &Object<RegisterOp>) -> RegisterState {
     let ops = || object.operations.iter().map(|one| one.op);
     let written: FxHashSet<ValueNumber> = ops()

@@ -3,10 +3,10 @@
 
 use super::view::{Edge, View};
 
-/// The component of each state that is on a cycle. All other states have [`Components::ALONE`].
+/// Maps each state on a cycle to its strongly connected component, and every other state to [`Components::ALONE`].
 pub(super) struct Components {
     of: Vec<u32>,
-    /// The states on cycles, in the order in which their components were closed.
+    /// The states that are on cycles, in the order in which Tarjan's algorithm completed their components.
     members: Vec<u32>,
 }
 

@@ -86,7 +86,8 @@ pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) 
     }
 }
 
-/// Returns [`Kinds::TIMED`] if the graph's inferred edges were derived from `order`, and therefore apply with it.
+/// Returns [`Kinds::TIMED`] if the graph's inferred edges were derived from `order`, and [`Kinds::NONE`] otherwise.
+/// Inferred edges may be used only together with the order that they were derived from.
 fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     if order != Kinds::NONE && order == graph.deduced_from {
         return Kinds::TIMED;
@@ -192,8 +193,8 @@ impl<'a> Searcher<'a> {
             let mut nth = 0;
             while let Some((to, edge)) = self.graph.nth(node, nth) {
                 nth += 1;
-                // The return path of a G-single must not use the same kind of edge as the first edge, so `view`
-                // excludes that kind.
+                // For a G-single, `view` excludes read-write edges so that the return path has none. The cycle must
+                // still start with one, so `first` is added back for this test.
                 if edge.plain() != first || !view.kinds.with(first).counts(edge) {
                     continue;
                 }
@@ -280,8 +281,9 @@ impl<'a> Searcher<'a> {
                 if next == NONE || !within.together(next, goal) {
                     continue;
                 }
-                // Two kinds of steps add no distance: an edge out of a helper node, which only completes the edge into
-                // that node, and the step from a transaction's start to its own commit.
+                // Two kinds of steps don't add to the length of the path. One is an edge out of a helper node, because
+                // the edge into that node was already counted. The other leads from a transaction's start to its own
+                // commit.
                 let free = kind == Kinds::NONE || !view.is_transaction(state);
                 let distance = here + u32::from(!free);
                 let known = self.visited[next as usize] == self.round;
@@ -352,7 +354,8 @@ fn classify(hops: &[Hop], deduced_from: Kinds) -> (CycleKind, Kinds) {
     let missed = (0..hops.len()).filter(|&at| is_rw(at)).count();
     let adjacent = (0..hops.len()).any(|at| is_rw(at) && is_rw(at + 1));
     let kind = match missed {
-        // An edge inferred from process or real-time order represents a read that would have missed a write.
+        // An edge inferred from process or real-time order is classified as a read-write edge, because a read would
+        // have missed a write if the two versions were in the opposite order.
         0 if deduced => CycleKind::GSingle,
         0 if has(Kinds::WR) => CycleKind::G1c,
         0 => CycleKind::G0,

@@ -37,7 +37,7 @@ impl Kinds {
     pub const PROCESS: Kinds = Kinds(8);
     /// The first transaction completed before the second started.
     pub const REALTIME: Kinds = Kinds(16);
-    /// The second half of an `RW` edge, leaving a helper node.
+    /// The second half of an `RW` edge that passes through a helper node. It leads from the helper to the writer.
     pub const TAIL: Kinds = Kinds(32);
     /// The edge was inferred from process or real-time order, so it applies only together with that order.
     pub const TIMED: Kinds = Kinds(64);
@@ -64,12 +64,13 @@ impl Kinds {
     }
 }
 
-/// A dependency graph. Nodes below `transactions` are transactions. Helper nodes follow, and ticks come last.
+/// A dependency graph. The first `transactions` nodes are transactions. They are followed by the helper nodes, and then
+/// by the ticks of the logical clock.
 pub(crate) struct Graph<'a> {
     pub transactions: u32,
-    /// The strongest order from which edges were inferred.
+    /// The strongest order (process or real-time) that was used to infer edges.
     pub deduced_from: Kinds,
-    /// The node of the first tick.
+    /// The index of the node that represents the first tick of the logical clock.
     ticks_at: u32,
     ticks: u32,
     offsets: Vec<u32>,
@@ -225,8 +226,8 @@ fn next_of_process(store: &Store, took_effect: &[bool]) -> Vec<u32> {
     next
 }
 
-/// Returns the first transaction that started at or after each tick. The clock stops at the last tick at which a
-/// transaction completed.
+/// Returns, for each tick of the logical clock, the first transaction that started at or after that tick. The clock
+/// runs only up to the last tick at which a transaction completed.
 fn first_started(store: &Store) -> Vec<u32> {
     let mut first = vec![0u32; store.clock as usize + 2];
     let mut id = 0;

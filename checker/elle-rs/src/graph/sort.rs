@@ -10,8 +10,8 @@ pub(crate) fn sort(view: View<'_>) -> Option<Vec<u32>> {
         view.each(state, |to, _| before[to as usize] += 1);
     }
     let mut order: Vec<u32> = Vec::with_capacity(states as usize);
-    // A stack keeps related transactions close together, both in the order and in the CPU caches. Only the roots are
-    // processed first in, first out.
+    // Using a stack keeps related transactions close together in the result, which is also good for cache locality.
+    // Only the roots are processed in FIFO order.
     let mut ready: Vec<u32> = Vec::new();
     for root in 0..states {
         if before[root as usize] != 0 {

@@ -1,4 +1,5 @@
-//! Read-write edges from many readers to many writers, through a helper node.
+//! Connects many readers to many writers with read-write edges. Routing the edges through a helper node avoids creating
+//! one for each pair.
 
 use super::Kinds;
 use crate::txn::store::{Id, NONE};
@@ -19,8 +20,9 @@ pub(crate) fn tail(
         }
         return;
     }
-    // A transaction that both read and wrote would reach itself through the helper, so it gets direct edges instead.
-    // Two such transactions form a lost update, and it is enough to produce one cycle among them.
+    // A transaction that is both a reader and a writer would get a false cycle to itself through the helper, so it gets
+    // direct edges instead. Any two such transactions form a lost update. One cycle is enough to show that, so only
+    // neighbors in the list are connected.
     let mut writers: Vec<Id> = unread.to_vec();
     writers.sort_unstable();
     let writes = |id: &Id| writers.binary_search(id).is_ok();

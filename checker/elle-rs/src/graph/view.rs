@@ -1,4 +1,4 @@
-//! A view of a graph as states, restricted to certain kinds of edges.
+//! A view of a dependency graph that includes only certain kinds of edges. The vertices of a view are called *states*.
 //!
 //! Normally, each node is one state. If `apart` is set, the view is the graph for snapshot isolation, in which state
 //! `2t` is the start of transaction `t` and `2t + 1` is its commit. An anti-dependency (a missed write) leads from a
@@ -15,7 +15,8 @@ pub(crate) struct View<'a> {
     pub apart: bool,
 }
 
-/// The edges from the start of a transaction to the commit of another.
+/// The kinds of edges that represent anti-dependencies. They lead from the start of one transaction to the commit of
+/// another.
 const MISSED: Kinds = Kinds::RW.with(Kinds::TAIL);
 
 /// The result of looking up the nth edge of a state in a view.

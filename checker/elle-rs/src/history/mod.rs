@@ -226,8 +226,8 @@ pub struct OutcomeEvent {
     pub evidence: String,
 }
 
-/// The start or end of a planned outage, during which the cluster cannot serve because a majority is not allowed to
-/// apply committed entries.
+/// The start or end of a planned outage, during which the cluster cannot serve requests because a majority of nodes is
+/// not allowed to apply committed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutageEvent {
     /// The position in the history, strictly increasing across all events.

@@ -36,7 +36,8 @@ const LEVELS: [(&str, &[&str]); 26] = [
             "view-serializable",
         ],
     ),
-    // These levels are defined by what clients observe, so an order that explains all reads satisfies them.
+    // The levels that view serializability implies are defined by what clients observe, so any order that explains all
+    // reads satisfies them.
     (
         "view-serializable",
         &[

@@ -226,7 +226,7 @@ impl Level {
         }
     }
 
-    /// Returns whether checking this level also checks another level of the lattice.
+    /// Returns whether `other` names a checkable level that this level implies, so that checking this level covers it.
     pub(crate) fn judges(self, other: &str) -> bool {
         Level::all().any(|level| level.name() == other) && lattice::implies(self.name(), other)
     }

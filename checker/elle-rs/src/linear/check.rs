@@ -156,8 +156,8 @@ fn decided(
     }
 }
 
-/// Detects a read that returned a written value wrapped in a map or list, in a history that writes only scalars.
-/// Returns the reason for an inconclusive verdict, which replaces the violation.
+/// Detects a read that returned a map or list containing a written value, although the history writes only scalars. In
+/// that case, returns the reason to report as an inconclusive verdict instead of the violation.
 fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Option<String> {
     let values = &operations.values;
     let is_plain = |value_id: ValueId| values.value(value_id).parts().is_none();
@@ -217,7 +217,7 @@ pub(super) fn decide_parts(
         set,
         culprit: None,
     };
-    // For a few thousand operations, waking other threads takes longer than running an exact algorithm.
+    // With only a few thousand operations, running an exact algorithm on this thread is faster than waking the pool.
     const FEW: u64 = 10_000;
     let parts = &operations.parts;
     let exact: Vec<Result<PartReport, Option<String>>> = if operations.read < FEW {
@@ -300,7 +300,8 @@ impl Decider<'_> {
             [Some(position), ..] if part.drains.is_empty() => part.id_at(position),
             _ => None,
         };
-        // Omitting operations does not change which operation has the impossible result.
+        // The culprit found by the first search can be reused, because omitting operations does not change which one
+        // has the impossible result.
         let decider = Decider { culprit, ..*self };
         if culprit.is_some()
             && let Outcome::Violated { proof: smaller, .. } = decider.searched(part, None).outcome

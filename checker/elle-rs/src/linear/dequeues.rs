@@ -9,23 +9,23 @@ use super::part::{Entry, Part};
 use super::values::{NIL, ValueId};
 use crate::sort::sort_by_number;
 
-/// A finer-grained time, consisting of a time in the history, the drain, and the step within the drain.
+/// A timestamp that also orders the dequeues of a drain, as (time in the history, drain, step within the drain).
 type StepTime = (Time, u32, u32);
 
-/// Later than all events of the history.
+/// A time that is later than all events of the history.
 const LATE: Time = NEVER - 1;
 
 struct Segment {
     start: StepTime,
-    /// `None` if the operation is indeterminate.
+    /// The finish time, or `None` if the operation is indeterminate.
     finish: Option<StepTime>,
     entry: Entry,
 }
 
 impl Part {
-    /// Returns the part with each drain split into dequeues. If `earliest` is set, no dequeue starts before the
-    /// earliest possible start of the preceding dequeues. This rules out no linearization that keeps each drain's
-    /// dequeues in order.
+    /// Returns the part with each drain split into dequeues. If `earliest` is set, each dequeue's start is delayed
+    /// until the enqueues of its own value and of the drain's earlier values have started. This excludes no
+    /// linearization that keeps each drain's dequeues in order.
     pub fn with_drains_split(&self, earliest: bool) -> Part {
         let mut segments: Vec<Segment> = Vec::with_capacity(self.entries.len());
         let mut put: FxHashMap<ValueId, Time> = FxHashMap::default();
@@ -93,8 +93,8 @@ impl Part {
                 let start = (from, number + 1, 2 * last + nth);
                 segments.push(drain.segment(start, None, op));
             }
-            // If this drain lists no values, its indeterminate dequeues can take any value that a later drain's could,
-            // so later drains need none.
+            // If this drain lists no values, the indeterminate dequeues added for it can take any value that a later
+            // drain could have taken, so later drains need no such dequeues.
             if last == 0 {
                 (unseen, is_free) = (0, false);
             }

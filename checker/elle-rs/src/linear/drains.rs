@@ -19,7 +19,7 @@ pub(super) fn has(model: ModelName) -> bool {
 #[derive(Clone)]
 pub(super) struct Drain {
     pub start: Time,
-    /// [`NEVER`](super::model::NEVER) if the drain is indeterminate.
+    /// The time of the completion, or [`NEVER`](super::model::NEVER) if the drain is indeterminate.
     pub finish: Time,
     pub place: u32,
     pub process: i64,
@@ -58,7 +58,7 @@ pub(super) fn taken(
     taken.collect::<Result<_, _>>().map(Some)
 }
 
-/// The drains of a part. A dequeue's index in `links` is `op.b - 1`.
+/// Records which drain each dequeue of a part belongs to. For a dequeue `op`, the index into `links` is `op.b - 1`.
 #[derive(Clone, Default)]
 pub(super) struct Chain {
     /// For each dequeue, its drain and the number of earlier dequeues in that drain.

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 /// position is constant. Only the exceptions are stored.
 #[derive(Default)]
 pub(super) struct Lines {
-    /// The difference between the first line number and its position.
+    /// The line number minus the position, for the first operation.
     ahead: Option<u64>,
     others: FxHashMap<u64, u64>,
     /// The most recent line, and whether any two operations share a line. If they do, line numbers cannot identify

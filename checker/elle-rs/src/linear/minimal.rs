@@ -161,8 +161,8 @@ fn values(op: Op) -> Option<[Option<ValueId>; 2]> {
             Some([Some(op.a), None])
         }
         OpKind::Update => Some([Some(op.a), Some(op.b)]),
-        // Removing values cannot invalidate these operations: the queue is then empty more often, and an indeterminate
-        // dequeue may have removed nothing.
+        // These operations stay valid when values are removed from the history. Removing values only makes the queue
+        // empty more often, and an indeterminate dequeue may have removed nothing.
         OpKind::DequeueNothing | OpKind::DequeueUnseen => Some([None, None]),
         _ => None,
     }
@@ -174,7 +174,7 @@ fn culprit_first(mut kept: Vec<u32>, culprit: u32) -> Vec<u32> {
     kept
 }
 
-/// Returns the culprit, followed by the operations that may conflict with it.
+/// Returns `culprit`, the operation with the impossible result, followed by the operations that may conflict with it.
 pub(super) fn until(model: &dyn Searchable, question: &Question<Op>, culprit: u32) -> Vec<u32> {
     let all = (0..question.operations.len() as u32).collect();
     culprit_first(until_return(model, question, all, culprit), culprit)
@@ -185,7 +185,8 @@ fn looks(model: &dyn Searchable, question: &Question<Op>, id: u32) -> bool {
     model.looks(&question.classes[class as usize])
 }
 
-/// Keeps the updates that were invoked before the culprit completed, and the reads that completed by then.
+/// Keeps the updates that were invoked before the operation with the impossible result completed, and the reads that
+/// completed by then.
 fn until_return(
     model: &dyn Searchable,
     question: &Question<Op>,

@@ -101,8 +101,8 @@ impl Ops {
             .map_or(&[], |steps| steps)
     }
 
-    /// Converts a call (with its key already removed) to an op. Returns `None` if the call reveals nothing and had no
-    /// effect.
+    /// Converts a call (with its key already removed) to an op. Returns `None` if the call had no effect and reveals
+    /// nothing about the object's state.
     pub(super) fn of_call(
         &mut self,
         call: &Call<'_>,

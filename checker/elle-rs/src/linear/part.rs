@@ -11,7 +11,7 @@ use crate::history::stream::{Call, Outcome};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub start: Time,
-    /// [`NEVER`] if the operation is pending.
+    /// The time of the completion, or [`NEVER`] if the operation is pending.
     pub finish: Time,
     pub op: Op,
     /// The position of the invocation in the history.

@@ -55,14 +55,14 @@ impl Sorter {
         sorters
     }
 
-    /// Drops the sorters that differ only in where they expect the key. They are redundant if the history has a `:key`
-    /// field.
+    /// Keeps only one of the sorters that differ only in whether they expect the key inside the value. The difference
+    /// doesn't matter if the history has a `:key` field.
     pub fn with_key_fields(sorters: &mut Vec<Sorter>) {
         sorters.retain(|sorter| sorter.reading == Reading::Wrapped);
     }
 
     /// If any response has a version, keeps only the sorters that expect versions. Otherwise, keeps only those that
-    /// don't, because `nil` may be an ordinary value.
+    /// don't, because the `nil` in `[nil value]` may be ordinary data rather than a missing version.
     pub fn settle_versions(sorters: &mut Vec<Sorter>) {
         let has_any = |sorter: &Sorter| sorter.versions.as_ref().is_some_and(Versions::has_any);
         let has_versions = sorters.iter().any(has_any);

@@ -14,7 +14,7 @@ struct End {
     unread: Vec<Id>,
     /// The transactions that read the complete list.
     whole: Vec<Id>,
-    /// The tail node, if there is one.
+    /// The helper node that connects the readers of the complete list to the unread appends, if there is one.
     tail: u32,
 }
 

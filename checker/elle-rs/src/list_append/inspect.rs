@@ -110,7 +110,7 @@ impl Inspector<'_> {
         for pair in lists.appends(key).windows(2) {
             let [a, b] = pair else { continue };
             let in_order = a.position != NONE && a.position < b.position;
-            // Reads from a failed transaction are reported separately.
+            // Skip failed transactions, because reads of their appends are reported separately.
             let same = a.transaction == b.transaction && !self.failed(a);
             if !same || b.position == NONE || in_order {
                 continue;
@@ -224,7 +224,8 @@ impl Inspector<'_> {
         });
     }
 
-    /// Reports a read in which one of the reader's own appends appears in the prefix attributed to other transactions.
+    /// Reports a read that returned one of its own transaction's appends among the elements that should all come from
+    /// other transactions.
     fn own_before(&mut self, key: u32, id: Id, nth: usize, length: u32) {
         let own = self.lists.appends_of(key, id);
         if let Some(append) = own.iter().find(|append| append.position < length) {

@@ -14,7 +14,8 @@ pub(super) struct Lists {
     order: Vec<u32>,
     /// The transaction that appended each element, or [`NONE`] if no such transaction took effect.
     writers: Vec<Id>,
-    /// For each key, the length of the common prefix of the key's first branch and its inferred order.
+    /// For each key, the length of the prefix that its inferred order shares with its first branch. A branch is one of
+    /// the mutually contradicting lists that reads of the key returned.
     fits: Vec<u32>,
     /// Like `fits`, for the other branches.
     others_fit: FxHashMap<(u32, u32), u32>,
@@ -39,7 +40,7 @@ pub(super) struct Append {
 /// The length of the list that a transaction's first read of a key returned.
 pub(super) enum Length {
     Fits(u32),
-    /// The read contradicts the order.
+    /// The read contradicts the inferred order of the list.
     Misfit,
 }
 
@@ -136,8 +137,8 @@ impl Lists {
         })
     }
 
-    /// Returns a transaction whose read includes this position, preferring the first such transaction after the
-    /// append. Returns [`NONE`] if there is none.
+    /// Returns a transaction whose read includes this position of the list, or [`NONE`] if there is none. Transactions
+    /// from the key's first writer onward are preferred.
     pub fn reader_of(&self, store: &Store, key: u32, position: u32) -> Id {
         let from = self.appends(key).first().map_or(0, |a| a.transaction);
         let beyond = |&id: &Id| {
@@ -164,9 +165,9 @@ impl Lists {
     }
 }
 
-/// Orders every list and finds the writer of each element. If `own_in_position` is set, a transaction is assumed to
-/// read its own appends at their final positions. This does not hold below snapshot isolation, where other appends may
-/// still be ordered in between.
+/// Infers the order of every list and finds the writer of each element. If `own_in_position` is set, a transaction is
+/// assumed to read its own appends at their final positions. This does not hold below snapshot isolation, where other
+/// appends may still be ordered in between.
 pub(super) fn order(store: &Store, own_in_position: bool, findings: &mut Findings) -> Lists {
     let mut lists = longest(store);
     let extensions = if own_in_position {
@@ -180,8 +181,8 @@ pub(super) fn order(store: &Store, own_in_position: bool, findings: &mut Finding
     lists
 }
 
-/// Picks the longest branch of each key and compares the other branches with it. Until the rows are laid out, `at`
-/// holds the chosen branch.
+/// Picks the longest branch of each key and compares the other branches with it. In the result, `at` temporarily holds
+/// the index of each key's chosen branch instead of a row offset.
 fn longest(store: &Store) -> Lists {
     let mut lists = Lists {
         at: vec![0; store.keys.len() + 1],

@@ -309,8 +309,8 @@ fn why(proof: &Proof) -> Vec<String> {
     explanation.iter().map(|&line| line.to_owned()).collect()
 }
 
-/// Returns the color of an operation. The color identifies which of two conflicting blocks the operation belongs to, or
-/// marks it as the operation with the impossible result.
+/// Returns the color of an operation. The color shows which side of a conflict the operation is on, or marks it as the
+/// operation with the impossible result.
 fn colour(proof: Option<&Proof>, position: u64) -> &'static str {
     let Some(proof) = proof else { return PLAIN };
     let at = proof.ops.iter().position(|&op| op == Some(position));

@@ -107,8 +107,8 @@ fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Ve
     }
 }
 
-/// Returns the reads with the transaction's own trailing appends removed. The verifier also ignores duplicates of those
-/// appends.
+/// Returns the lists that a transaction read, without its own trailing appends. Duplicates of those appends are removed
+/// too, because the verifier also ignores them.
 fn foreign_prefixes(part: &Part) -> impl Iterator<Item = &[i64]> {
     part.others.iter().map(|list| {
         let last = list.iter().rposition(|value| !part.writes.contains(value));
@@ -116,7 +116,8 @@ fn foreign_prefixes(part: &Part) -> impl Iterator<Item = &[i64]> {
     })
 }
 
-/// Finds two successive writes of a transaction for which `shows` detects an anomaly in one of the reader's lists.
+/// Finds two successive writes of `writer` for which the predicate `shows` detects an anomaly in one of the lists that
+/// `reader` read.
 fn own_order(
     writer: &Part,
     reader: &Part,

@@ -20,7 +20,7 @@ pub(super) struct Deduce {
     pub atomic_visibility: bool,
     /// Whether a greater value is always a later version, as with counters.
     pub growing: bool,
-    /// Process order, real-time order, or neither.
+    /// The order from which versions may be inferred: process order, real-time order, or neither.
     pub order: Kinds,
     /// Whether starts and commits are separate, as in snapshot isolation.
     pub apart: bool,
@@ -118,7 +118,8 @@ struct Scratch {
     writers: Vec<Id>,
     pairs: Vec<(u32, u32)>,
     later: Vec<Id>,
-    /// (transaction, version read, version written), as positions in the row.
+    /// The read-modify-writes, as (transaction, version read, version written). Versions are positions in the key's row
+    /// of accesses.
     updates: Vec<(Id, u32, u32)>,
     zones: Zones,
 }

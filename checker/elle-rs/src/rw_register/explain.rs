@@ -57,8 +57,8 @@ impl Explanation<'_> {
 
     fn written_after(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let versions = self.edges.versions;
-        // Consider intermediate writes too. One may have been read and then overwritten, or observed after another
-        // transaction's write.
+        // Consider a transaction's intermediate writes too, because an edge may come from one that was read and then
+        // overwritten, or that was observed after another transaction's write.
         let row = versions.touches.row(key);
         let of = |id: u32| {
             let writes = move |touch: &&Touch| touch.is_write && touch.transaction == id;
@@ -159,7 +159,7 @@ impl Explanation<'_> {
                 "one process accessed the two values in this order",
             ));
         }
-        let because = "the first value existed before the start of the last transaction to access the second value";
+        let because = "the first value already existed when a transaction that accessed the second value started";
         Some(("realtime", because))
     }
 }

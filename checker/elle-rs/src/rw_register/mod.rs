@@ -53,7 +53,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     let result = match &versions.ambiguous {
         Some(reason) => ambiguous(findings, reason),
         None => {
-            // Without invocations, real-time order does not include process order.
+            // The stronger levels assume that real-time order includes process order, which is false for a history
+            // without invocations.
             let is_clean = found == 0 && !store.completions_only;
             let stronger = if is_clean { stronger(level) } else { &[] };
             let mut proofs = stronger
@@ -70,8 +71,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
                 if !one_order {
                     return sort(view);
                 }
-                // No order was found for the stronger levels, so this level may be violated too. Check for cycles
-                // first.
+                // The search failed for the stronger levels, so this level may be violated too. Rule out cycles before
+                // searching again.
                 if !stronger.is_empty() {
                     sort(view)?;
                 }

@@ -19,7 +19,7 @@ pub(super) use crate::txn::schedule::INITIAL;
 pub(crate) struct Touch {
     pub transaction: Id,
     pub value: u32,
-    /// For a write, its own position. For a read, the position of the write that it observed.
+    /// The version that was written or read, identified by the position of its write among all accesses.
     pub version: u32,
     pub is_write: bool,
     /// Whether this is the transaction's last write to the key, which is the only one that other transactions may read.
@@ -311,7 +311,7 @@ impl Versions {
         self.unread += unread;
     }
 
-    /// Returns the reads and final writes of each transaction, as input for the search for an order.
+    /// Returns the reads and final writes of each transaction, as input for the search that orders the transactions.
     pub fn uses(&self, store: &Store) -> Rows<Use> {
         let filler = Use {
             key: 0,

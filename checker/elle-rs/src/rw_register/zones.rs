@@ -13,7 +13,7 @@ use crate::txn::store::{Id, NONE, Store};
 
 #[derive(Clone, Copy)]
 struct Zone {
-    /// The position in the key's row.
+    /// The position of the version's write in the key's row of accesses.
     version: u32,
     writer: Id,
     /// The earliest completion among the version's transactions, or [`NONE`] if none is known.
@@ -25,7 +25,7 @@ struct Zone {
 #[derive(Default)]
 pub(super) struct Zones {
     zones: Vec<Zone>,
-    /// The zone of each access in the row.
+    /// For each access to the key, the index of its version's zone.
     of: Vec<u32>,
     by_start: Vec<u32>,
 }
@@ -38,8 +38,9 @@ pub(super) struct Chain {
 }
 
 impl Zones {
-    /// Collects the zones. If two of them contradict each other, only the times of the writers are used. Stale reads
-    /// then still appear as cycles.
+    /// Computes the zone of each version, which is the interval between its earliest completion and its latest start.
+    /// If two zones contradict each other, only the times of the writers are used. Stale reads then still appear as
+    /// cycles.
     pub fn fill(&mut self, store: &Store, versions: &Versions, row: &[Touch], start: usize) {
         self.collect(store, versions, row);
         for touch in row.iter().filter(|touch| !touch.is_write) {
@@ -95,8 +96,8 @@ impl Zones {
         }
     }
 
-    /// Returns whether two versions must each precede the other. In that case, at least one zone is forward (its
-    /// `end` precedes its `begin`) and contains the other's `end`.
+    /// Returns whether two versions must each precede the other. In that case, at least one zone is forward (its `end`
+    /// precedes its `latest_start`) and contains the other's `end`.
     fn contradict(&self) -> bool {
         self.zones.iter().enumerate().any(|(at, zone)| {
             let after = self.zones[at + 1..].iter();
@@ -152,7 +153,8 @@ impl Zones {
             let before =
                 self.zones
                     .partition_point(|other| other.end < zone.latest_start) as u32;
-            // Use the chain only up to this version. The versions after it overlap with it, so they get direct edges.
+            // The helper chain covers only the versions that are sorted before this one. Those that are sorted after it
+            // but must still precede it overlap with it in time, and get direct edges.
             if let Some(last) = before.min(at).checked_sub(1) {
                 for &(first, kind) in lanes {
                     give(first + last, zone.writer, kind);
@@ -173,8 +175,9 @@ impl Zones {
     }
 
     /// Emits the edges of a transaction that read one version and wrote another. The transaction precedes the writers
-    /// of later versions but must not precede itself, so it enters the chain only after the version that it wrote. The
-    /// versions in between overlap with that version, so there are few of them unless updates were lost.
+    /// of later versions but must not precede itself, so its edge into the helper chain skips past the version that it
+    /// wrote. The skipped versions overlap with that version in time, so there are few of them unless updates were
+    /// lost.
     fn of_update(
         &self,
         (id, read, written): (Id, u32, u32),

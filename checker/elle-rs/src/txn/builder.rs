@@ -459,7 +459,8 @@ impl Builder {
         )
     }
 
-    /// Finds the branch that is a prefix or an extension of the given list, or adds a new branch.
+    /// Finds the branch (one of the lists stored for a key) that is a prefix or an extension of the given list. If
+    /// there is none, adds a new branch.
     fn place(&mut self, key: u32, from: u32, length: usize) -> Result<(u32, u32), Malformed> {
         /// The maximum number of branches that a list is compared with. Beyond this limit, each contradicting list
         /// becomes a separate branch.

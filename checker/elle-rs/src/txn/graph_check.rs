@@ -146,9 +146,9 @@ fn decide(check: &LevelCheck<'_>, doubt: Option<&str>, budget: u64) -> CheckResu
     CheckResult { decision, proof }
 }
 
-/// Builds a proof that lists the transactions in the order of their states. If the level does not require a total order
-/// (of transactions, or of starts and commits), the listed order determines the version order but does not explain the
-/// reads.
+/// Builds a proof that lists the transactions in the order in which their states appear in `order`. If the level does
+/// not require a total order (of transactions, or of starts and commits), the listed order determines the version order
+/// but does not explain the reads.
 pub(crate) fn proof(store: &Store, view: View<'_>, order: &[u32], took_effect: &[bool]) -> Proof {
     let index = |node: u32| u64::from(store.invoke[node as usize]);
     let counts = |&state: &u32| {

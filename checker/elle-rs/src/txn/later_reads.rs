@@ -7,12 +7,12 @@ use super::store::{Id, NONE, SpecialRead, Step, StepKind, Store};
 use crate::history::words;
 use crate::levels::Level;
 
-/// The maximum number of branches that a list is compared with, as in `builder`.
+/// The maximum number of a key's stored lists (branches) that a new list is compared with, as in `builder`.
 const COMPARED: usize = 4;
 
 impl Store {
-    /// Returns what a special read observed from other transactions, or `None` if it observed nothing. The result is
-    /// a branch and a length for a list, and the value and 0 for a register.
+    /// Returns what a [`SpecialRead`] observed from other transactions, or `None` if it observed nothing. The result is
+    /// (branch, length) for a list, and (value, 0) for a register.
     pub(crate) fn special_read(&self, step: Step) -> Option<(u32, u32)> {
         match &self.special_reads[step.argument as usize] {
             SpecialRead::Branch {
@@ -25,7 +25,8 @@ impl Store {
         }
     }
 
-    /// Returns the store to check at the given level. It includes contradicting reads if the level allows them.
+    /// Returns the store to check at the given level. If the level allows reads that contradict their own transaction,
+    /// the result includes them as reads of other transactions' writes.
     pub(crate) fn at_level(&self, level: Level) -> Cow<'_, Store> {
         if self.contradicts() && !level.forbids("internal") {
             Cow::Owned(self.with_every_read())
@@ -63,7 +64,8 @@ impl Store {
         store
     }
 
-    /// Finds or adds the branch of a list.
+    /// Returns a list as (branch, length), where the branch is one of the lists stored for the key. Extends or adds a
+    /// branch if necessary.
     fn place(&mut self, key: u32, list: &[u32]) -> (u32, u32) {
         let length = list.len() as u32;
         let others = self.branches.get(&key).map_or(0, Vec::len);

@@ -5,8 +5,8 @@ use rustc_hash::FxHashMap;
 
 use crate::history::stream::{Shape, Symbols, Token, Value};
 
-/// Names are numbered from `i64::MIN` up to this limit. Integers below the limit are renumbered as if they were names,
-/// so that they cannot collide with real names.
+/// The upper limit of the numbers assigned to non-numeric keys and values, which start at `i64::MIN`. An integer below
+/// this limit is also assigned a new number, so that it cannot collide with one of them.
 const END: i64 = i64::MIN + (1 << 32);
 
 /// The decimal prefix shared by all numbers assigned to names.

@@ -107,7 +107,7 @@ fn feed(mut reader: Reader, lists: bool, maps: bool) -> Result<Transactions, Tra
         entries,
         store,
         torn: reader.torn().cloned(),
-        // An operation may be missing either its invocation or its completion.
+        // A skipped operation may lack either its invocation or its completion, so use the larger count.
         others: feeder.others[0].max(feeder.others[1]),
     })
 }
@@ -119,7 +119,7 @@ struct Feeder {
     maps: bool,
     seen_only: Option<bool>,
     names: Names,
-    /// The numbers of skipped completions and of skipped invocations.
+    /// The numbers of completions and of invocations that were skipped as single-key operations.
     others: [u64; 2],
     first_line: Option<u64>,
     /// Whether findings refer to line numbers. They do if the first event has no time.
@@ -324,8 +324,8 @@ pub(crate) fn with_fields(error: TransactionsError, reader: &Reader) -> Transact
     }
 }
 
-/// Adds the line number and the client name to an error, if the history has them. An error refers either to the current
-/// entry or to the first entry.
+/// Adds the line number and the client name to an error, if the history has them. The line is `first_line` unless the
+/// error refers to the current entry.
 fn at_line(error: Malformed, entry: &Entry<'_>, first_line: u64) -> TransactionsError {
     let (index, process) = match error {
         Malformed::NotInvoked { index, process }

@@ -22,7 +22,7 @@ pub(crate) enum StepKind {
     Read,
     /// A later read with the same result, or a read of the transaction's own write.
     Repeated,
-    /// A read whose argument is an index into `special_reads`.
+    /// A read whose result does not fit into one number. The argument is an index into `special_reads`.
     Special,
     /// A read with an unknown result.
     Indeterminate,
@@ -75,8 +75,8 @@ pub(crate) enum SpecialRead {
     Internal {
         transaction: Id,
         read: Vec<u32>,
-        /// The transaction's earlier read of the key, if any. This is a branch and a length for a list, and the value
-        /// and 0 for a register.
+        /// The result of the transaction's earlier read of the key, if any. This is (branch, length) for a list, and
+        /// (value, 0) for a register.
         seen: Option<(u32, u32)>,
         /// The transaction's earlier writes to the key.
         own: Vec<u32>,
@@ -100,8 +100,8 @@ pub(crate) enum TimeUnit {
 /// The transactions of a history.
 #[derive(Clone, Default)]
 pub struct Store {
-    // Indexed by transaction. `invoke` and `complete` hold the indexes of its events. `complete` is [`NONE`] unless the
-    // transaction was acknowledged.
+    // The following fields are indexed by transaction. `invoke` and `complete` hold the indexes of a transaction's
+    // events. `complete` is [`NONE`] unless the transaction was acknowledged.
     pub(crate) invoke: Vec<u32>,
     pub(crate) complete: Vec<u32>,
     /// Real time in ticks. The clock advances at each invocation that follows a completion, so `a` completed before
@@ -113,16 +113,16 @@ pub struct Store {
     pub(crate) node: Vec<u16>,
     pub(crate) times: Vec<[u64; 2]>,
     pub(crate) steps_at: Vec<(u32, u32)>,
-    // Indexed by step.
+    // The following fields are indexed by step.
     pub(crate) steps: Vec<Step>,
     pub(crate) special_reads: Vec<SpecialRead>,
     /// For each index into `special_reads`, what a contradicting read observed from other transactions. Used only at
     /// levels that allow such reads (see `later_reads`).
     pub(crate) later_reads: FxHashMap<u32, (u32, u32)>,
-    // Indexed by key.
+    // The following fields are indexed by key.
     pub(crate) keys: Vec<i64>,
     pub(crate) lists: Vec<Vec<u32>>,
-    /// The lists that contradict the first branch of their key.
+    /// For each key, the lists that were read but contradict its entry in `lists` (its first branch).
     pub(crate) branches: FxHashMap<u32, Vec<Vec<u32>>>,
     /// Whether the keys hold lists rather than registers.
     pub(crate) are_lists: bool,

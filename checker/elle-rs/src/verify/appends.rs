@@ -16,9 +16,9 @@ use crate::history::stream::{Token, Value};
 /// Identifies a string built by puts and appends.
 #[derive(Clone, Copy, PartialEq)]
 enum TextId {
-    /// The number of a string that existed only once.
+    /// A string that the key held during only one interval of time, identified by its number.
     Once(Number),
-    /// A string that may have existed several times.
+    /// A string that the key may have held during several separate intervals.
     Unclear,
 }
 
@@ -66,7 +66,7 @@ pub(super) fn as_updates(
     }
     // The reads are sorted. If two disagree about what precedes a fragment, the first one wins.
     for (full_text, seen) in reads {
-        // If no operation wrote the rest of the string, the string keeps its own number, which has no writer.
+        // A string that cannot be split into known fragments keeps its own number, which no operation writes.
         let (mut rest, mut now) = (full_text, TextId::Once(NIL));
         while !rest.is_empty() {
             let is_put = |id: &usize| matches!(operations[*id].did, Effect::Write(_));
@@ -83,12 +83,13 @@ pub(super) fn as_updates(
             };
             now = match (&ids[..], now) {
                 (&[id], _) => {
-                    // Any string that a read shows before the fragment is a valid constraint, so recording one is
-                    // enough.
+                    // Reads may show different strings before this fragment. Each of them is a valid constraint, so it
+                    // is sound to record only the first.
                     following.entry(id).or_insert(now);
                     TextId::Once(number(id))
                 }
-                // The initial state can recur, and so can a string that follows it.
+                // The key may be empty more than once, so a repeated fragment that follows the empty string, or any
+                // other recurring string, may also recur.
                 (_, TextId::Unclear | TextId::Once(NIL)) => TextId::Unclear,
                 (_, TextId::Once(old)) => {
                     let next = number(operations.len() + surrogates.len());

@@ -23,7 +23,7 @@ struct Seen {
     function: String,
     /// The client named in the response, or else the process. `None` if it is unknown.
     client: Option<String>,
-    /// The fence or version in the response.
+    /// The fencing token or version in the response.
     number: Option<i64>,
     /// The value read or written, or both values of a compare-and-set.
     values: Vec<String>,
@@ -34,9 +34,9 @@ struct Seen {
 struct State {
     /// The holders of the lock or permits, with their hold counts.
     holds: BTreeMap<Option<String>, i64>,
-    /// The fence of the current hold, if a response reported it.
+    /// The fencing token of the current lock acquisition, if a response reported it.
     fence: Option<i64>,
-    /// The highest fence, or the version.
+    /// The highest fencing token of a lock, or the version of a register.
     number: i64,
     value: Option<String>,
 }
@@ -69,7 +69,7 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
             if certificate.model.contains("fenced")
                 && operations.iter().all(|one| one.number.is_none())
             {
-                return Err(refuted("no response has a fence".to_owned()));
+                return Err(refuted("no response has a fencing token".to_owned()));
             }
             format!(
                 "replayed {} in witness order, key by key",
@@ -134,7 +134,8 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
     }
 }
 
-/// Searches all orders of the operations until `culprit` completes, and succeeds if no order is valid.
+/// Searches all orders of the operations up to the completion of `culprit`, the operation with the impossible response.
+/// Succeeds if none of them is valid.
 fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Result<String, String> {
     let end = operations
         .iter()
@@ -324,7 +325,7 @@ fn read(mut reader: Reader, model: &str) -> Result<Read, VerifyError> {
         }
         let is_ok = entry.kind == Kind::Ok;
         let data = match (is_ok, data, request) {
-            // A number that just echoes the request is not a fence.
+            // A number that just echoes the request is not a fencing token.
             (true, Some(data), Some(request))
                 if data.text == request.text && model != VERSIONED =>
             {

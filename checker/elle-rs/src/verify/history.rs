@@ -42,8 +42,7 @@ impl History {
     }
 }
 
-/// The interpretations of the values that fit the history so far, and the reason why the most recently rejected one was
-/// ruled out.
+/// The ways of interpreting the values that still fit the history, and the reason why the last rejected one didn't fit.
 struct Interpretations {
     open: Vec<(Interpretation, History)>,
     reason: String,
@@ -284,7 +283,8 @@ impl History {
             .sort_unstable_by_key(|&(_, position, _)| position);
         let mut given: Vec<Number> = Vec::new();
         for (key, invoked, took) in std::mem::take(&mut self.open_drains) {
-            // An earlier drain that may take any value can also take whatever this one could.
+            // Skip this drain if an earlier one on the same queue may have taken any value, because the pending
+            // dequeues added for that drain cover this one too.
             if given.contains(&key) {
                 continue;
             }
@@ -342,7 +342,8 @@ impl History {
 }
 
 impl History {
-    /// Adds an operation, given its request, its response, and any indeterminate completion that lists values.
+    /// Adds an operation, given its request and its response. If the operation is indeterminate, `completion` may still
+    /// list values that it took.
     fn add(
         &mut self,
         model: &str,
@@ -548,7 +549,8 @@ impl History {
 type Steps = Vec<(bool, Number, Number)>;
 
 /// Returns the steps of a transaction. The inner `None` means that the transaction wrote nothing and its reads are
-/// unknown. The keys belong to the object that is identified by `field`, or by the value that precedes the steps.
+/// unknown. If the history has several objects, the transaction's object is identified by its `:key` field (`field`) or
+/// by the value that precedes the steps.
 fn transaction(
     values: &mut Numbers,
     field: Option<Value<'_>>,

@@ -167,7 +167,8 @@ fn split_key<'a>(
         let names_a_key = match (name, input.pair()) {
             (Some(known::GET), None) => is_map && is_alone && output != Some(input),
             (Some(known::DELETE), None) => is_map && is_alone,
-            // If values are pairs, the expected value is also a pair, or `nil`.
+            // This is `[key [old new]]`. If the register's values were pairs, the first element would be a pair or
+            // `nil` too.
             (Some(known::CAS), Some([first, second])) => {
                 second.pair().is_some() && first.pair().is_none() && !first.is_nil()
             }
@@ -212,7 +213,7 @@ fn split_key<'a>(
     };
     match (is_full_pair, front == key) {
         (true, true) => Some((key, rest, Some(back))),
-        // A response always has the key that was requested.
+        // The response has a different key than the request, which contradicts this interpretation.
         (true, false) if brings_nothing && is_final => None,
         _ => Some((key, rest, output)),
     }

@@ -189,7 +189,7 @@ fn at(operations: &[Operation], position: u64) -> Result<usize, String> {
     match operations.get(at) {
         Some(operation) if operation.invoked == position => Ok(at),
         _ => Err(format!(
-            "event {position} does not invoke an operation on this key that took effect"
+            "event {position} does not invoke an operation that took effect on this key"
         )),
     }
 }

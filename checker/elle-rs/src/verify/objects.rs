@@ -171,7 +171,7 @@ impl<'a> Queue<'a> {
                 let ranks = self.ranks()?;
                 let mut dequeues = dequeue_range(self.operations, culprit).rev();
                 let refuted = |id| self.never_free(id, there, &ranks);
-                // One impossible dequeue is enough.
+                // The proof holds if any one of a drain's dequeues is impossible.
                 let found = dequeues.find_map(|id| refuted(id).ok().filter(|&refuted| refuted));
                 found.map_or_else(|| refuted(culprit), Ok)
             }
@@ -203,8 +203,8 @@ impl<'a> Queue<'a> {
         Ok(one_is_taken_later || unseen < stayed.len())
     }
 
-    /// Checks that at every time at which the culprit could take effect, one of the values in `there` is in the queue
-    /// and makes the culprit's result impossible.
+    /// Checks that the result of the dequeue `culprit` is impossible, because at every time at which it could take
+    /// effect, one of the values in `there` is in the queue and contradicts that result.
     fn never_free(
         &self,
         culprit: usize,
@@ -261,7 +261,7 @@ impl<'a> Queue<'a> {
         Ok(true)
     }
 
-    /// Takes the enqueues whose values have no known dequeue, and ranks them by completion time.
+    /// Returns the rank, by completion time, of each enqueue whose value has no known dequeue.
     fn ranks(&self) -> Result<FxHashMap<usize, usize>, String> {
         let mut left = Vec::new();
         for (value, puts) in &self.puts {

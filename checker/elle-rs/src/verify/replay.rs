@@ -265,8 +265,8 @@ impl Unseen {
         }
     }
 
-    /// Assigns a previously enqueued value to each indeterminate dequeue, and returns whether that is possible. With
-    /// `to_nothing`, the assignment must also empty the queue.
+    /// Assigns a previously enqueued value to each indeterminate dequeue, and returns whether that is possible. If
+    /// `to_nothing` is set, the assignment must also empty the queue.
     fn settle(&mut self, to_nothing: bool) -> bool {
         let mut left: Vec<usize> = std::mem::take(&mut self.left)
             .into_values()

@@ -96,8 +96,8 @@ fn is_apart(model: &str, left_out: &[&Operation], named: &[&Operation]) -> bool 
         (false, Effect::Update(old, new)) => stays(old) && stays(new),
         (true, Effect::Enqueue(value) | Effect::Dequeue(Some(value))) => stays(value),
         (true, Effect::Dequeue(None)) => true,
-        // An indeterminate dequeue may have taken an omitted value. In the reduced history it would then take nothing,
-        // which is possible only if the dequeue never completed.
+        // An indeterminate dequeue may have taken one of the omitted values. Without that value, the dequeue must be
+        // allowed to have no effect, which requires that it never completed.
         (true, Effect::DequeueUnseen) => operation.completed.is_none(),
         _ => false,
     };

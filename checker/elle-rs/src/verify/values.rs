@@ -27,8 +27,8 @@ struct Register<'a> {
 /// The chain of the initial value.
 const BEGINNING: usize = usize::MAX;
 
-/// The position of an operation: its chain (identified by the first writer), its index in the chain, and whether it
-/// follows the writer of its value.
+/// The position of an operation, as (chain, index in the chain, is read). A chain is identified by its first writer.
+/// The flag sorts a read after the writer of its value.
 type Position = (usize, usize, bool);
 
 impl Register<'_> {
@@ -67,7 +67,7 @@ impl Register<'_> {
             ));
         }
         let mut writer = match (self.put(id), self.saw(id)) {
-            // A value that was never read may have other writers.
+            // The writer of a value has to be unique only if the value was read.
             (Some(value), _) if self.is_seen(value) => self.writer(value)?,
             (Some(_), _) => Some(id),
             (None, Some(value)) => self.writer(value)?,

@@ -233,7 +233,7 @@ impl<'a> Registers<'a> {
                     key: self.keys[node.register].clone(),
                     ops: vec![Some(node.operation.invoked)],
                     explanation: format!(
-                        "{} returned {}, which was never written, or only by writes that failed",
+                        "{} returned {}, which was never written, except possibly by failed writes",
                         object.name(&node.operation),
                         object.spell(node.value)
                     ),

@@ -130,7 +130,7 @@ fn has_unexplained(sets: &Sets<'_, '_>, read: &Read<'_, '_>) -> bool {
     elements.any(|element| !element.can_be_seen_by(read.completed))
 }
 
-/// Builds the anomaly from one fault for each of the last reads.
+/// Builds the anomaly, given one missing or impossible element for each of the last reads.
 fn anomaly(
     object: &Object<'_>,
     sets: &Sets<'_, '_>,

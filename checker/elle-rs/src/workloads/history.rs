@@ -17,7 +17,7 @@ pub(super) struct Recorded {
     pub symbols: Symbols,
     pub entries: u64,
     pub torn: Option<Torn>,
-    /// Whether a response returns a number from a request with quotes added or removed.
+    /// Whether some number is quoted in a request but unquoted in a response, or vice versa.
     pub has_other_form: bool,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Operation<'a> {
     pub line: u64,
     pub function: &'a str,
     pub invoked: u64,
-    /// `None` if the operation is indeterminate.
+    /// The position of the completion, or `None` if the operation is indeterminate.
     pub completed: Option<u64>,
     pub outcome: Outcome,
     pub times_ns: [Option<i64>; 2],
@@ -152,7 +152,7 @@ impl Recorded {
             .iter()
             .map(|record| record.at[1]..record.at[2])
             .flat_map(|at| self.tape[at].iter());
-        // A number, and whether it is quoted.
+        // Returns the number in a token, and whether it is quoted.
         let form = |token: &Token| match *token {
             Token::Int(number) => Some((number, false)),
             token => Some((quoted(token)?, true)),

@@ -210,7 +210,8 @@ fn needs_beginning(part: &CertifiedPart) -> bool {
         .as_ref()
         .is_some_and(|proof| match &*proof.pattern {
             "unexpected" | "ThinAirRead" | "G1a" | "out-of-bounds" => true,
-            // Without an earlier poll, the consumer is assumed to start at the first offset.
+            // A proof with only two operations has no earlier poll. It assumes that the consumer started at the first
+            // offset, which may be false in a partial history.
             "lost-write" => proof.ops.len() == 2,
             _ => false,
         })

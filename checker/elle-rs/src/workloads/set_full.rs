@@ -18,10 +18,10 @@ enum Fate<'o, 'a> {
     /// No operation shows that the element was ever present.
     Unknown,
     Stable,
-    /// The operation that proves the element was present, and the last read that missed it. Later reads return the
-    /// element.
+    /// The element was missing from some reads, but later reads returned it. Holds the operation that proves it was
+    /// present, and the last read that missed it.
     Stale(&'o Operation<'a>, &'o Operation<'a>),
-    /// The operation that proves the element was present, and the read that proves it was lost.
+    /// The element was lost. Holds the operation that proves it was present, and the read that proves it was lost.
     Lost(&'o Operation<'a>, &'o Operation<'a>),
     NeverRead,
     /// Overlapping reads contradict each other.
@@ -188,7 +188,7 @@ fn lost(
     let when = if read.is_final {
         ", which is marked :final?"
     } else {
-        " and from then on"
+        " and never reappears"
     };
     Anomaly {
         name: "lost",
@@ -212,7 +212,7 @@ pub(super) fn unexpected(
 ) -> Anomaly {
     let when = match element.added {
         Some(_) => format!("was {added} only later"),
-        None => format!("was never {added}, or only by operations that failed"),
+        None => format!("was never {added}, except possibly by failed operations"),
     };
     Anomaly {
         name: "unexpected",

@@ -9,11 +9,11 @@ use crate::transactions::{Model, Step, Transaction};
 /// The kinds of data edges that must not form a cycle, either alone or together with process or real-time edges.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Edges {
-    /// G0.
+    /// Write-write edges (G0).
     Ww,
-    /// G1.
+    /// Write-write and write-read edges (G1).
     WwWr,
-    /// G2-item.
+    /// All data edges (G2-item).
     All,
 }
 

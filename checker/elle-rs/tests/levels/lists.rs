@@ -74,7 +74,7 @@ fn verdicts_on_random_lists_are_certified() {
     let mut rng = ChaCha8Rng::seed_from_u64(11);
     let mut certified: BTreeMap<String, u32> = BTreeMap::new();
     let mut without = 0;
-    // Each round is checked at 13 levels.
+    // There are few rounds by default, because each history is checked at 13 levels.
     let slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
     for round in 0..if slow { 20_000 } else { 1_000 } {
         let stores = [
@@ -115,7 +115,7 @@ fn verdicts_on_random_lists_are_certified() {
         "lost-append",
         "future-read",
     ] {
-        // These are rarely certified, because cycles and more severe anomalies take precedence.
+        // These anomalies may never get a certificate, because cycles and more severe anomalies take precedence.
         let seldom = ["dirty-update", "lost-update", "future-read", "lost-append"];
         let seen = certified.get(anomaly).copied().unwrap_or(0);
         assert!(seen > 0 || seldom.contains(&anomaly), "{anomaly}");

@@ -34,8 +34,8 @@ fn verified(text: &str, model: Model, level: Level) -> Report {
     report
 }
 
-/// The last transaction reads 51 from key 1, so the write of 54 came either before the write of 51 or after that
-/// read. Both orders contradict the reads of key 2.
+/// A history with blind writes and no valid order. The last transaction reads 51 from key 1, so the write of 54 came
+/// either before the write of 51 or after that read. Both orders contradict the reads of key 2.
 const BLIND: [(&str, &str); 6] = [
     ("[:w 1 51] [:w 2 51]", "[:w 1 51] [:w 2 51]"),
     ("[:r 2 nil] [:w 2 52]", "[:r 2 51] [:w 2 52]"),

@@ -173,7 +173,7 @@ fn again() -> Small {
     }
 }
 
-/// Covers self-contradicting transactions at the levels that allow them.
+/// Checks transactions whose reads contradict their own earlier steps, at the levels that allow this.
 #[test]
 fn keys_read_again() {
     let permits = |level: &Level| !level.forbids("internal");
@@ -184,7 +184,8 @@ fn keys_read_again() {
     }
 }
 
-/// Covers the levels that forbid internal contradictions, with more transactions, clients and keys.
+/// Checks the levels that forbid a read from contradicting its own transaction, using more transactions, clients and
+/// keys.
 #[test]
 fn own_writes_read() {
     for (seed, level, transactions, lists, registers) in [
@@ -203,7 +204,7 @@ fn own_writes_read() {
     }
 }
 
-/// Covers rare histories that only long random runs generate.
+/// Checks rare histories that the random tests generate only after many rounds.
 #[test]
 fn rare_reads_of_own_appends_are_certified_violations() {
     let shorter_second_read = "

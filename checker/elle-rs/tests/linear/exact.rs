@@ -41,7 +41,7 @@ fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, amount: i64, read_rati
         ModelName::Counter if rng.random() => Act::PlusTo(amount, 0),
         ModelName::Counter => Act::Plus(amount),
         _ if read_ratio => Act::Dequeue(None),
-        // This yields unique values in non-monotonic order.
+        // This formula yields unique values that don't increase monotonically.
         _ => Act::Enqueue(own * 37 % 101),
     }
 }
@@ -149,7 +149,7 @@ fn searched(model: ModelName, operations: &[Timed]) -> Option<bool> {
     if model == ModelName::Mutex {
         return searched_mutex(operations);
     }
-    // Append operations that are never observed but prevent the exact algorithms from being used.
+    // Force the general search by adding operations that are never observed but rule out the exact algorithms.
     let (twice, amounts) = match model {
         ModelName::Set => (Act::Add(1_000, None), [1_000, 1_000]),
         ModelName::Counter => (Act::Plus(0), [7, 8]),

@@ -55,7 +55,8 @@ fn compare(model: ModelName) {
         let report = checked(&text, model);
         let is_informative = !expected || observes_state(&operations);
         if is_informative && is_open(&report) {
-            // No invocation disambiguates the history, and the key is a pair, so it could also be a plain value.
+            // An undecided verdict is acceptable only if some key is itself a pair, and so could be mistaken for a
+            // plain value.
             assert!(keys.iter().any(|key| key.starts_with('[')), "{text}");
             open += 1;
             continue;

@@ -32,7 +32,8 @@ fn counter_and_set_anomaly_names_are_stable() {
     ] {
         let mut text = in_turn(&operations);
         if anomaly == "lost-update" {
-            // Make the operations concurrent. If they were sequential, the second result would just be too low.
+            // Make the operations concurrent. If they were sequential, the second result would be reported as stale
+            // rather than as a lost update.
             let lines: Vec<&str> = text.lines().collect();
             text = [0, 2, 1, 3].map(|line| lines[line]).join("\n");
         }

@@ -228,7 +228,7 @@ fn transactions_need_no_function() {
     assert_eq!(result.verdict, "valid");
 }
 
-/// The duplicated element was never added.
+/// A read that returns an element twice gets a certificate even if that element was never added.
 #[test]
 fn duplicate_of_unadded_element_is_certified() {
     let text = "
@@ -240,7 +240,7 @@ fn duplicate_of_unadded_element_is_certified() {
     assert_eq!(verified(&certificate, text).unwrap().verdict, "violated");
 }
 
-/// The response to a write doesn't determine its key.
+/// The key of a write is taken from its request, so a response that looks like `[key value]` doesn't introduce one.
 #[test]
 fn write_key_comes_from_the_request() {
     let text = "

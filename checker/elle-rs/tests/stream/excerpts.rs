@@ -110,7 +110,7 @@ fn lists_may_have_been_appended_to_before() {
     };
     assert_eq!(check_text(&excerpt("[3 4]")), "valid");
     assert!(check_text(&excerpt("[1 2 3 4]")).contains(CUT));
-    // The append of 4 had completed, regardless of earlier events.
+    // The append of 4 completed within the excerpt, so no earlier event can explain a read that misses it.
     assert_eq!(check_text(&excerpt("[3]")), "violated");
 }
 

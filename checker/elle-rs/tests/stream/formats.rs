@@ -63,7 +63,7 @@ fn json_in_lines_and_in_an_array() {
     );
 }
 
-/// Code that looks up symbols sees the same ones in EDN and JSON.
+/// EDN keywords and the equivalent JSON strings are interned as the same symbols.
 #[test]
 fn edn_and_json_have_the_same_names() {
     let edn = "{:type :invoke, :process 3, :f :txn, :value [[:append 1 2] [:w 3 4]]}";

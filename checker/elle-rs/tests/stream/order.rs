@@ -111,8 +111,8 @@ fn decreasing_times_are_undecided() {
         digits.replace(", :process", ".5Z\", :process")
     };
     assert!(register(&dated(&accuses)).contains("goes backward on line 5"));
-    // Times can decrease even in valid histories, so there is a verdict as long as line order and time order agree on
-    // it.
+    // Times can decrease even in valid histories, so the result is conclusive as long as line order and time order give
+    // the same verdict.
     let same = accuses.replace(":value 32", ":value 31");
     assert_eq!(register(&same.replace(":time 3,", ":time 4,")), "valid");
 }

@@ -75,7 +75,7 @@ fn each_branch_of_a_bank_has_its_own_total() {
     assert_eq!(certificate.totals.len(), 2);
     certificate.totals.insert(":south".to_owned(), 10);
     verify(&certificate, reader(&good)).unwrap_err();
-    // These balances add up to the other branch's total.
+    // These balances are wrong for this bank, although they add up to the other bank's total.
     let report = check(&events(&lines("{:ann 2 :bob 1}")), &options).unwrap();
     assert_eq!(verdict(&report), "violated");
     let total = Options {

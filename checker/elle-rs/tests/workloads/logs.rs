@@ -388,7 +388,7 @@ fn defined(events: &[Event]) -> &'static str {
         {
             return "violated";
         }
-        // Whether this consumer had to receive every record in between.
+        // Returns whether this consumer was required to receive the record of a send that it skipped over.
         let must_get = |send: &Event| match from {
             Some(_) => is_checked || all_acknowledged,
             None => {

@@ -127,7 +127,8 @@ fn defined(operations: &[Timed]) -> &'static str {
             .into_iter()
             .filter(|one| one.is_ok())
             .collect();
-        // Each observation of an empty queue proves some loss. Take the largest.
+        // Each time the queue was found empty, the copies that were enqueued earlier but never dequeued must have been
+        // removed. Use the largest such count.
         let shown = empty.iter().map(|empty| {
             let before = acknowledged.iter().filter(|put| put.is_before(empty));
             before.count().saturating_sub(times)

@@ -50,7 +50,7 @@ struct Open {
     line: u64,
     time_ns: Option<i64>,
     function: Option<Symbol>,
-    /// The tokens of the key, then those of the value.
+    /// The tokens of the invocation's key, followed by the tokens of its value.
     tape: Vec<Token>,
     key_length: usize,
 }
@@ -177,7 +177,7 @@ impl Calls {
             if let Some((line, process)) = self.alone {
                 return Err(self.reader.error_at(line, not_invoked(process)));
             }
-            // Reuse the tape of the previous call.
+            // Reuse the token buffer of the previous call.
             let mut open = Open {
                 tape: std::mem::take(&mut self.now.tape),
                 ..Open::default()

@@ -1,5 +1,6 @@
-//! Client conventions that apply to every model: errors recorded as values, `false` for a rejection, and quoted
-//! numbers. Both the checkers and the verifiers interpret these conventions through this module.
+//! Interprets recording conventions of clients that are independent of the model. Clients may record an error in
+//! `:value`, respond with `false` for a rejection, or quote numbers. Both the checkers and the verifiers interpret
+//! these conventions through this module.
 
 use rustc_hash::FxHashSet;
 
@@ -31,7 +32,7 @@ impl Conventions {
         if client(fields.process.unwrap_or(Token::Int(0)), symbols).is_none() {
             return;
         }
-        // Maelstrom's broadcast workload is a set under another name.
+        // Maelstrom's broadcast workload behaves like a set, with `broadcast` as the name of `add`.
         if self.is_set
             && fields
                 .function
@@ -48,7 +49,8 @@ impl Conventions {
                     self.has_boolean_arguments |= matches!(token, Token::Bool(_));
                 }
             }
-            // Without invocations, the value of a completion is also the argument.
+            // In a history without invocations, the value of a completion also holds the argument, so leave it
+            // unchanged.
             _ if !self.has_invocations => {}
             Some(Kind::Ok) => {
                 let result = value.pair().map_or(value, |[_key, result]| result);
@@ -71,7 +73,8 @@ impl Conventions {
         }
     }
 
-    /// Recognizes `:timeout`, `[:timeout "n1"]`, `{:error …}` and `[key :timeout]`.
+    /// Returns whether a value describes an error, such as `:timeout`, `[:timeout "n1"]`, `{:error …}` or
+    /// `[key :timeout]`.
     fn is_error(&self, value: Value<'_>) -> bool {
         let is_new = |value: Value<'_>| {
             word(value.token()).is_some_and(|symbol| !self.arguments.contains(&symbol))
@@ -96,7 +99,7 @@ pub(crate) fn meaning_of_false(function: &str, is_set: bool) -> Option<Kind> {
         "acquire" | "release" | "enqueue" | "dequeue" | "insert" => Some(Kind::Fail),
         // Adding to a set returns whether the element was new.
         "add" if is_set => None,
-        // The meaning is ambiguous, so the store may have applied the operation.
+        // For these operations, `false` doesn't show whether the store applied them, so they are indeterminate.
         "write" | "put" | "append" | "delete" | "swap" | "add" | "inc" | "dec" | "generate" => {
             Some(Kind::Info)
         }

@@ -1,4 +1,4 @@
-//! Parses EDN forms onto the token tape.
+//! Parses EDN forms into a flat list of tokens (the *tape*).
 
 use std::io::Read;
 
@@ -13,7 +13,7 @@ pub(super) const DEPTH_MAX: usize = 64;
 
 const BLANK: u8 = 1;
 const DELIMITER: u8 = 2;
-/// The class of bytes that are skipped between forms.
+/// The character class of the bytes that are skipped between forms.
 const PASSED: u8 = 4;
 
 /// The character classes of each byte value.

@@ -57,7 +57,8 @@ pub(super) fn client(process: Token, symbols: &Symbols) -> Option<i64> {
     }
 }
 
-/// The fields of the current entry. Their values share one tape, which is reused.
+/// The fields of the current entry. Their values are stored in one token buffer (the tape), which is reused for every
+/// entry.
 #[derive(Default)]
 pub(super) struct Fields {
     pub line: u64,
@@ -75,7 +76,7 @@ pub(super) struct Fields {
     pub key: (usize, usize),
     pub value: (usize, usize),
     pub error: (usize, usize),
-    /// For each role, the alternative field name (as used by other tools) that appears in this entry, if any.
+    /// For each essential field, the alternative name (as used by other tools) that appears in this entry, if any.
     like: [Option<Symbol>; Role::ALL.len()],
     /// The non-empty fields seen in any entry so far that are not part of the operation format.
     pub unlisted: Vec<Unlisted>,
@@ -92,7 +93,7 @@ pub(super) struct Unlisted {
     pub in_response: bool,
 }
 
-/// The maximum number of unlisted fields to remember for error messages about missing values.
+/// The maximum number of unknown field names to remember. Error messages about missing values list them.
 const UNLISTED_MAX: usize = 8;
 
 impl Fields {
@@ -261,7 +262,8 @@ impl Fields {
         self.has_unlisted |= 1 << at;
     }
 
-    /// Records which unlisted fields an invocation or completion had. Call this after the entry is fully parsed.
+    /// Records which unknown fields appeared in an invocation or a completion. Call this after the entry is fully
+    /// parsed.
     #[inline]
     pub fn note_unlisted(&mut self) {
         if self.has_unlisted == 0 {
@@ -298,7 +300,7 @@ impl Fields {
             line: self.line,
             index: self.index,
             time_ns: self.time_ns,
-            // A history without processes has one client.
+            // If a history has no `:process` fields, all operations are attributed to one client.
             process: self.process.unwrap_or(Token::Int(0)),
             kind,
             function: self.function,

@@ -1,4 +1,4 @@
-//! Parses JSON values onto the token tape.
+//! Parses JSON values into a flat list of tokens (the *tape*).
 
 use std::io::Read;
 
@@ -121,8 +121,8 @@ impl<R: Read> Json<R> {
 
     fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, SyntaxError> {
         let length = self.window.run(|byte| !is_delimiter(byte))?;
-        // A bare token at the end of the input is either inside a truncated object, or is the entire input, which is
-        // rejected anyway.
+        // Treat an unquoted token at the end of the input as truncated. Either it is inside a truncated object, or it
+        // is the entire input, which is not a valid history anyway.
         if self.window.ends_after(length) {
             return Err(SyntaxError::Ends);
         }

@@ -206,7 +206,7 @@ fn head_at(line: &[u8], at: usize, is_porcupine: bool) -> Option<Head<'_>> {
     }
     let (kind, at) = word(line, kind_at);
     let kind = kind_named(&kind[1..])?;
-    // Exclude maps such as `{:type :ok`.
+    // Reject a line that holds a map, such as `{:type :ok …}`, whose first key would be mistaken for the process.
     if process
         .iter()
         .any(|byte| matches!(byte, b'{' | b'[' | b'(' | b'"'))
@@ -284,7 +284,8 @@ fn is_complete(value: &[Token]) -> bool {
     )
 }
 
-/// Returns whether an unterminated last line with no recognizable operation could be the start of a truncated one.
+/// Returns whether the last line, which has no newline and no recognizable operation, could be the start of a truncated
+/// operation.
 fn may_be_torn(line: &[u8]) -> bool {
     let tokens: Vec<&[u8]> = line
         .split(u8::is_ascii_whitespace)

@@ -29,8 +29,8 @@ struct LoadedEntry {
     client: Option<i64>,
 }
 
-/// The position of an entry, and a flag. If the flag is set, the entry (a completion) is replayed as a synthetic
-/// invocation of its operation.
+/// One step of a replay, as (position of an entry, is synthetic). If the flag is set, the entry is a completion, and a
+/// synthetic invocation of its operation is yielded instead.
 type Turn = (usize, bool);
 
 impl Loaded {

@@ -25,7 +25,7 @@ pub(super) enum Field {
     Other,
 }
 
-/// The role of an essential field of an operation.
+/// One of the essential fields of an operation, regardless of the name that a tool gives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Process,

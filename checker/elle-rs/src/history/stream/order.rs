@@ -72,7 +72,8 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
             "the history is missing its beginning: line {line} completes an operation that was invoked earlier"
         );
         if !verdict.is_violated() {
-            // These operations may have started at any earlier time, so also try the latest possible start.
+            // The first check assumed that these operations started before the first entry. They may have started
+            // later, so also check the history with the latest possible start times.
             let replay = Replay::with_late_invocations(loaded, started_before, order);
             if let Ok(other) = check(Reader::replay(replay)) {
                 let reason = format!("{reason}, and the verdict depends on when it was invoked");
@@ -170,12 +171,13 @@ fn check_by_index<T, E: From<ReadError>>(
             suspect.begun_before = started_before;
             (check(Reader::replay(replay)), Some(suspect))
         }
-        // Report the first error.
+        // If the check had already failed, report its error rather than this later one.
         Err(error) => (verdict.and(Err(error.into())), None),
     }
 }
 
-/// Returns the ordering summary of all entries. Rereads the history if the first reader stopped early.
+/// Returns a summary of whether all entries are in index and time order. Rereads the history if the first reader
+/// stopped early.
 fn watch_to_end(origin: &Origin) -> Result<Watch, ReadError> {
     if let Some(watch) = origin.watch.get() {
         return Ok(*watch);

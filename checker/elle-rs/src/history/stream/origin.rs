@@ -12,7 +12,7 @@ pub(crate) struct Origin {
     pub(super) format: Option<Format>,
     /// The buffered bytes of an input that is not a regular file. `None` for a file, which is simply reopened.
     pub(super) buffered: Option<BufferedInput>,
-    /// The ordering summary of the first reader, if it reached the end.
+    /// Whether the entries are in index and time order. Set by the first reader that reaches the end of the history.
     pub(super) watch: OnceLock<Watch>,
     pub(super) compares_as_text: bool,
     /// Whether the file is in keyquake's own format.

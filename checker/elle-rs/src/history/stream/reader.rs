@@ -42,7 +42,7 @@ pub struct Reader {
     torn: Option<Torn>,
     ended: bool,
     watch: Watch,
-    /// `None` for a replay.
+    /// The information needed to reopen the input, or `None` if the history is replayed from memory.
     origin: Option<Arc<Origin>>,
     /// How numbers, strings and keywords are normalized, if at all.
     spelling: Option<Spelling>,
@@ -163,7 +163,7 @@ impl Reader {
             is_own,
         };
         let format = match format {
-            // Porcupine's key-value histories are maps.
+            // Porcupine's key-value histories consist of EDN maps, unlike its logs.
             Some(Format::Porcupine) if first_byte(&start) == Some(b'{') => Format::Edn,
             Some(format) => format,
             None if is_own => Format::Keyquake,
@@ -377,7 +377,7 @@ impl Reader {
         Ok(false)
     }
 
-    /// Saves the ordering summary for later readers of the same history.
+    /// Saves the summary of whether the entries are in order, for later readers of the same history.
     fn keep_watch(&self) {
         if let Some(origin) = &self.origin {
             // If another reader has already saved a summary, it is identical.

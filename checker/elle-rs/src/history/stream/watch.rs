@@ -49,8 +49,8 @@ impl Watch {
         }
     }
 
-    /// Records whether a client entry is an invocation. Calls stop after the first invocation, which is the first entry
-    /// of nearly every history.
+    /// Records whether a client entry is an invocation or a completion. This is called only until the first invocation,
+    /// which is the first entry of nearly every history.
     fn note_kind(&mut self, fields: &Fields, symbols: &Symbols) {
         if client(fields.process.unwrap_or(Token::Int(0)), symbols).is_some() {
             self.invoked = fields.kind == Some(Kind::Invoke);

@@ -128,8 +128,8 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// Fast path for small integers, the most common values in a history. Parses an integer if `ends` accepts the byte
-    /// after it. Signs, fractions and very long numbers are left to the general parser.
+    /// Parses a small integer, provided that `ends` returns true for the byte after it. This is a fast path for the
+    /// most common values in a history. Signs, fractions and very long numbers are left to the general parser.
     #[inline]
     pub fn pass_number(&mut self, ends: impl Fn(u8) -> bool) -> Option<i64> {
         // This many digits always fit in 64 bits.

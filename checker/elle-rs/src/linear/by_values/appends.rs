@@ -2,8 +2,9 @@
 //!
 //! A *piece* is a string that an operation put or appended. If no piece is a prefix of another, the result of a read
 //! can be split uniquely into pieces, which reveals their order. An append whose piece was read then becomes an update
-//! from the preceding string to that string plus the piece. Any other append becomes a write of a value that is never
-//! read, because later appends also remain unobserved until the next put.
+//! from the preceding string to that string plus the piece. An append whose piece was never read becomes a write of a
+//! value that is never read. This is correct because no read can have observed the string between that append and the
+//! next put.
 //!
 //! If several operations put or append the same piece, an occurrence of it cannot be attributed to one of them.
 //! However, a piece with a single writer makes the string that precedes it unique. That string existed during a single
@@ -24,11 +25,11 @@ use crate::linear::values::{NIL, ValueId};
 /// A string that one or more operations put or appended.
 struct Fragment<'a> {
     text: &'a [u8],
-    /// The first operation with this piece.
+    /// The first operation that put or appended this piece.
     id: u32,
     /// Whether the piece was only put, never appended.
     begins: bool,
-    /// Whether several operations have this piece.
+    /// Whether several operations put or appended this piece.
     many: bool,
 }
 
@@ -36,9 +37,9 @@ struct Fragment<'a> {
 #[derive(Clone, Copy)]
 enum Prefix {
     Nothing,
-    /// A string that existed during a single interval.
+    /// A string that the key held during only one interval of time.
     Value(u64),
-    /// A string that may have existed several times.
+    /// A string that the key may have held during several separate intervals.
     Unclear,
 }
 
@@ -136,8 +137,8 @@ pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effect
 }
 
 struct Joined {
-    /// The parse of each string that was read. A string that cannot be split into pieces keeps its own value ID,
-    /// which no operation writes.
+    /// Maps each string that was read to the result of splitting it into pieces. A string that cannot be split keeps
+    /// its own value ID, which no operation writes.
     whole: FxHashMap<ValueId, Prefix>,
     /// For each operation, the prefix that precedes its piece, if a read revealed that prefix.
     before: Vec<Option<Prefix>>,

@@ -44,14 +44,15 @@ pub(super) enum Cause {
 #[derive(Clone, Copy)]
 struct Writer {
     operation: Id,
-    /// `NONE` while the writer is indeterminate and no read shows that it took effect.
+    /// The cluster of the value, or `NONE` as long as the writer is indeterminate and no read shows that it took
+    /// effect.
     cluster: Id,
     many: bool,
 }
 
 /// The writer and readers of one value, and a link to the value that replaced it in an update.
 pub(super) struct Cluster {
-    /// `NONE` for the initial `nil`.
+    /// The operation that wrote the value, or `NONE` for the initial `nil`.
     pub writer: Id,
     /// The cluster that is linked directly after this one.
     pub next: Id,
@@ -76,8 +77,8 @@ pub(super) struct Block {
 /// All clusters of a register, and the cluster of each operation.
 pub(super) struct Clusters {
     pub clusters: Vec<Cluster>,
-    /// `NONE` for omitted operations, which are failed compare-and-sets and indeterminate writes that no read
-    /// observed.
+    /// The cluster of each operation, or `NONE` if the operation is omitted. Failed compare-and-sets are omitted, and
+    /// so are indeterminate writes that no read observed.
     pub of_operation: Vec<Id>,
 }
 

@@ -67,7 +67,8 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
             Vec::new(),
         ),
     };
-    // Tools that consume findings for history files depend on these names. Findings for runs use more specific names.
+    // History files keep these coarser anomaly names, because tools that consume their findings depend on them.
+    // Findings for runs use the more specific names.
     let anomaly = match cause {
         _ if describe.is_of_run() => anomaly,
         Cause::Circle { .. } => "circular-update",

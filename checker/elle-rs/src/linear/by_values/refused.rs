@@ -27,7 +27,8 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
         return Some(witness);
     }
     let gaps = Gaps::new(operations, &witness);
-    // The gap of each inserted operation, in start order. Gaps need not increase with finish time.
+    // The gap chosen for each failed compare-and-set, sorted by start time. An operation that finishes later does not
+    // necessarily get a later gap.
     let mut placements: Vec<(Time, usize)> = Vec::with_capacity(refused.len());
     let mut after = Frontier::default();
     let mut misplaced: FxHashSet<Id> = FxHashSet::default();
@@ -64,7 +65,7 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
     repair(operations, merged, &misplaced)
 }
 
-/// The gaps of a witness. Gap g directly precedes operation g.
+/// The positions in a witness at which an operation can be inserted. Gap g directly precedes operation g.
 struct Gaps {
     /// For each finish time, in ascending order: one more than the highest position of any operation finished by then.
     finished: Vec<(Time, usize)>,
@@ -132,7 +133,8 @@ impl Gaps {
             .map_or(self.values.len() - 1, |&(_, position)| position)
     }
 
-    /// Returns the first gap at or after `gap` that has a different value, or an index past the end if there is none.
+    /// Returns the first gap at or after `gap` in which the register does not hold `value`, or an index past the end if
+    /// there is none.
     fn without(&self, value: Value, gap: usize) -> usize {
         if self.values[gap] == Some(value) {
             self.changes[gap]

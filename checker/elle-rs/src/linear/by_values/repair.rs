@@ -91,8 +91,8 @@ impl Repair<'_> {
             .iter()
             .filter(|&&id| matches!(self.operation(id).effect, Effect::Refused { .. }))
             .count();
-        // An indeterminate write may be added to the window if it started before some operation in the window started,
-        // because no operation after the window can have finished by then.
+        // An indeterminate write may be added to the window if it started before the latest start in the window. This
+        // respects real time, because no operation that is ordered after the window can have finished by then.
         let latest = candidates
             .iter()
             .map(|&id| self.operation(id).start)

@@ -52,8 +52,9 @@ pub(super) fn order(
     Ok(blocks)
 }
 
-/// Selects the four operations that demonstrate a conflict. For a block that started too late, this picks the first
-/// late operation in the block's forced order, because the other late operations merely follow that one.
+/// Selects the four operations that demonstrate a conflict between two blocks. If several operations of one block
+/// started after an operation of the other had finished, picks the first of them in the block's order, because the rest
+/// merely follow it.
 fn crossed(operations: &[Operation], clusters: &Clusters, a: &Block, b: &Block) -> Cause {
     let first_after = |block: &Block, timestamp: Time| {
         let mut at = block.head;

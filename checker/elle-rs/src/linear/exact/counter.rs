@@ -42,7 +42,7 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
         );
         return broken("no-multiple", "nonlinearizable", [id], explanation);
     }
-    // The value is within bounds, so the quotient is at most the number of additions.
+    // The bounds were checked above, so the quotient is at most the number of additions and fits in a `u32`.
     let count = |entry: &Entry| seen(entry).map(|seen| (seen / amount) as u32);
     Counter::new(part, count, describe).map_or_else(|broken| broken, |counter| counter.decide())
 }
@@ -107,8 +107,9 @@ struct Counter<'a> {
     part: &'a Part,
     describe: &'a Describe<'a>,
     roles: Vec<Role>,
-    /// The kind of the addition at each position. An addition with a known position has a unique kind, and all others
-    /// have kind 0.
+    /// For each position in the order of additions, the kind of addition that must go there. Additions of the same kind
+    /// are interchangeable. An addition whose response reveals its position has a unique kind, and all others have kind
+    /// 0.
     kinds: Vec<u32>,
     /// Each addition with a known position, paired with that position. The list is indexed by `kind - 1`.
     numbered: Vec<(u32, u32)>,
@@ -162,7 +163,7 @@ impl<'a> Counter<'a> {
         Ok(*kind)
     }
 
-    /// Returns the number of additions before and after an operation, according to its response.
+    /// Returns the numbers of additions that had taken effect before and after an operation, according to its response.
     fn reported_counts(&self, id: u32) -> Option<[u32; 2]> {
         match self.roles[id as usize] {
             Role::Counts(count) => Some([count, count]),
@@ -182,12 +183,12 @@ impl<'a> Counter<'a> {
         let next = self.kinds.get(reached as usize).copied().unwrap_or(0);
         match (self.reported_counts(id), next.checked_sub(1)) {
             (Some([before, _]), _) if before < reached => self.too_late(id),
-            // The next addition had not started yet.
+            // The addition that must come next had not started yet.
             (_, Some(next)) => self.too_late(self.numbered[next as usize].0),
             (_, None) => {
                 let explanation = format!(
-                    "{}, but at most {} can have preceded it, because the others that had started returned higher \
-                     values",
+                    "{}, but at most {} could have preceded it, because all other additions that had started returned \
+                     higher values",
                     self.describe.operation(id),
                     counted(reached, "addition")
                 );
@@ -196,9 +197,9 @@ impl<'a> Counter<'a> {
         }
     }
 
-    /// Explains an operation whose result is stale. Either it started after the completion of an operation with a
-    /// higher result (once the additions that definitely happened in between are added), or too many additions preceded
-    /// it.
+    /// Explains why an operation's result is stale. There are two cases. Either an earlier operation's result, plus the
+    /// additions that definitely happened between the two, exceeds this result, or more additions preceded the
+    /// operation than its result includes.
     fn too_late(&self, id: u32) -> Decision {
         let entries = &self.part.entries;
         let then = &entries[id as usize];
@@ -246,7 +247,7 @@ impl<'a> Counter<'a> {
             );
             return broken("out-of-bounds", "stale-read", [id], explanation);
         }
-        // Unreachable if the reasoning above is right.
+        // One of the two cases above should always apply. If neither does, fall back to the general search.
         Decision::Nothing(
             "the exact algorithm could neither linearize an operation nor prove a violation"
                 .to_owned(),

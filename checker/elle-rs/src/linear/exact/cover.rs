@@ -1,4 +1,4 @@
-//! The times at which some item is definitely present, as a union of open intervals.
+//! Tracks the times at which at least one value is definitely in a queue, as a union of open intervals.
 
 use std::collections::BTreeMap;
 

@@ -36,7 +36,7 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     };
     match in_order(&items.items) {
         Some(order) => Decision::Order(witness(part, &items, &order, &timestamps)),
-        // Unreachable if the reasoning in the module documentation is correct.
+        // This should be unreachable (see the module documentation). If it is reached, fall back to the general search.
         None => Decision::Nothing(
             "the exact algorithm found no value that can be dequeued next".to_owned(),
         ),
@@ -70,7 +70,8 @@ fn overtaken(
         let stayed: Vec<u32> = if has_response {
             vec![last.put]
         } else {
-            // List one value more than the number that indeterminate dequeues could have removed by then.
+            // List one more value than the indeterminate dequeues could have removed by then, which proves that at
+            // least one was still in the queue.
             let start = |&&id: &&u32| part.entries[id as usize].start < item.take_finish;
             let unseen = items.unseen.iter().take_while(start).count();
             let left = left.iter().take(unseen + 1);
@@ -163,7 +164,7 @@ fn witness(part: &Part, items: &Items, order: &[u32], timestamps: &[(Time, u32)]
     const PUT: u8 = 0;
     const TAKE: u8 = 1;
     const EMPTY: u8 = 2;
-    // ((time, number of preceding empty dequeues, kind, position), operation).
+    // Pairs an operation with its sort key, which is (time, number of preceding empty dequeues, kind, position).
     type Placement = ((Time, u32, u8, u32), u32);
     let mut placements: Vec<Placement> = Vec::with_capacity(part.entries.len());
     let (mut put, mut take) = (0, 0);
@@ -179,7 +180,8 @@ fn witness(part: &Part, items: &Items, order: &[u32], timestamps: &[(Time, u32)]
         }
     }
     for (position, &(timestamp, id)) in (0..).zip(timestamps) {
-        // All values that could have left the queue by this time precede the first empty dequeue at this time.
+        // An empty dequeue is placed after all values that could have left the queue by its time, so count only the
+        // empty dequeues at strictly earlier times.
         let preceding = timestamps.partition_point(|&(other, _)| other < timestamp);
         placements.push(((timestamp, preceding as u32, EMPTY, position), id));
     }

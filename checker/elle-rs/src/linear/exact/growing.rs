@@ -16,14 +16,14 @@ use crate::linear::part::Part;
 /// The effect of an operation on a grow-only object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// An addition of this kind.
+    /// An addition, with its kind. Additions of the same kind are interchangeable.
     Adds(u32),
-    /// The response reveals the number of additions.
+    /// An operation whose response reveals how many additions preceded it.
     Counts(u32),
-    /// The response shows that this addition had taken effect.
+    /// An operation whose response shows that the given addition had taken effect.
     Finds(u32),
-    /// The response shows that an addition had not taken effect, so that addition cannot take effect before this
-    /// operation was invoked.
+    /// An operation whose response shows that some addition had not taken effect. That addition therefore cannot take
+    /// effect before this operation was invoked.
     Misses,
 }
 
@@ -35,7 +35,8 @@ pub(super) struct Blocked {
     pub reached: u32,
 }
 
-/// Finds a linearization. `kinds` lists the kinds of the first additions, and all later additions have kind 0.
+/// Finds a linearization. `kinds` specifies which kind of addition must go at each of the first positions. All later
+/// positions take kind 0.
 pub(super) fn order(part: &Part, roles: &[Role], kinds: &[u32]) -> Result<Vec<u32>, Blocked> {
     let count = kinds.iter().max().map_or(1, |&last| last as usize + 1);
     let mut walk = Walk {
@@ -103,7 +104,7 @@ impl Walk<'_> {
                 self.finding.entry(add).or_default().push(id);
             }
             (Role::Finds(_) | Role::Misses, false) => self.take(id),
-            // The addition has already completed by this time.
+            // An addition that the operation found has already completed by now, so there is nothing left to apply.
             (Role::Finds(_) | Role::Misses, true) => {}
         }
         Ok(())
@@ -114,8 +115,8 @@ impl Walk<'_> {
         self.order.push(id);
     }
 
-    /// Applies one more addition on behalf of the operation `returning`, and then applies all operations that were
-    /// waiting for that addition.
+    /// Applies one more addition, which the completing operation `returning` needs, and then applies all operations
+    /// that were waiting for that addition.
     fn add(&mut self, returning: u32) -> Result<(), Blocked> {
         let kind = self.kinds.get(self.now as usize).copied().unwrap_or(0);
         let Some(Reverse((_, add))) = self.open[kind as usize].pop() else {

@@ -19,9 +19,9 @@ pub(super) struct Item {
     pub put: u32,
     pub put_start: Time,
     pub put_finish: Time,
-    /// [`NONE`] if the value was never dequeued.
+    /// The dequeue of the value, or [`NONE`] if it was never dequeued.
     pub take: u32,
-    /// [`NEVER`] if the value was never dequeued.
+    /// The start time of the dequeue, or [`NEVER`] if the value was never dequeued.
     pub take_start: Time,
     pub take_finish: Time,
 }

@@ -107,7 +107,7 @@ fn shown(
         anomaly: "nonlinearizable",
         explanation: format!(
             "acquires and releases must alternate, but there is an interval{since} with {} of one kind and only \
-             {others} of the other: {}",
+             {others} of the opposite kind: {}",
             counted(within.len(), "operation"),
             describe_all(describe, within)
         ),

@@ -92,7 +92,7 @@ impl<'a> Queue<'a> {
     /// Checks a queue whose items are sorted in descending order of value.
     fn decide(&self, items: &Items, describe: &Describe<'_>) -> Decision {
         let mut cover = Cover::default();
-        // ((time, kind, position), operation).
+        // Each operation is paired with its sort key, which is (time, kind, position).
         let mut placements: Vec<((Time, u8, u32), u32)> =
             Vec::with_capacity(self.part.entries.len());
         for (index, item) in (0..).zip(&items.items) {

@@ -253,7 +253,8 @@ fn backwards(
         {
             let between = groups.get(before + 1).and_then(|group| group.first());
             let is_add = |id: u32| entry(id).op.verb == OpKind::Add;
-            // A read that observed only one of two additions establishes their order.
+            // If both operations are additions, include the read that observed only the first, because it establishes
+            // their order.
             let between = between.filter(|_| is_add(first) && is_add(then));
             let chain: Vec<u32> = [Some(first), between.copied(), Some(then)]
                 .into_iter()

@@ -15,9 +15,11 @@ pub(super) struct Sizes<'a> {
     /// The operations on the set, with additions narrowed to the intervals that lookups allow.
     pub part: &'a Part,
     pub roles: &'a [Role],
-    /// For each of the first elements, the number of the first read that observed it, counting from 1.
+    /// For each element that some read observed, in the order of addition: the number of the first read that observed
+    /// it, counting from 1.
     pub kinds: &'a [u32],
-    /// Alternating groups of the elements first observed by a read, and the reads with that result.
+    /// Groups of operations in their required order. They alternate between the additions that a read was the first to
+    /// observe, and the reads that returned that same result.
     pub groups: &'a [Vec<u32>],
     pub describe: &'a Describe<'a>,
 }
@@ -35,7 +37,7 @@ impl Sizes<'_> {
             (Role::Counts(size), kind) => self.before_read(id, size, kind),
             _ => None,
         };
-        // Unreachable if the reasoning in `growing` is right.
+        // One of the cases above should always apply (see `growing`). If none does, fall back to the general search.
         found.unwrap_or_else(|| {
             Decision::Nothing(
                 "the exact algorithm could neither linearize a `size` operation nor prove a violation".into(),
@@ -45,13 +47,14 @@ impl Sizes<'_> {
 
     fn too_large(&self, id: u32, size: u32, reached: u32) -> Decision {
         let explanation = format!(
-            "{} reported a size of {size}, but the size can have been at most {reached}",
+            "{} reported a size of {size}, but the set cannot have been larger than {reached}",
             self.describe.operation(id)
         );
         broken("out-of-bounds", "nonlinearizable", [id], explanation)
     }
 
-    /// Finds a read of elements that were added only after the operation had completed.
+    /// Detects a read that returned too few elements, given the size that operation `id` reported and the elements that
+    /// were added only after `id` had completed.
     fn before_read(&self, id: u32, size: u32, kind: u32) -> Option<Decision> {
         let at = 2 * (kind as usize - 1);
         let &read = self.groups.get(at + 1)?.first()?;
@@ -65,8 +68,8 @@ impl Sizes<'_> {
             return None;
         }
         let explanation = format!(
-            "{} reported a size of {size}, and {} observed {later} more that were added later, so that read returned \
-             too few elements",
+            "{} reported a size of {size}, and {} observed {later} more added after that size query, so the read \
+             returned too few elements",
             self.describe.operation(id),
             self.describe.operation(read)
         );
@@ -76,8 +79,8 @@ impl Sizes<'_> {
 
     fn too_small(&self, id: u32, size: u32) -> Option<Decision> {
         let start = self.entry(id).start;
-        // Collect the start times of the additions that had completed by then, and count those additions by the first
-        // read that observed them.
+        // Collect the start times of the additions that completed before the size query started, and count how many of
+        // them each read was the first to observe.
         let mut starts: Vec<Time> = Vec::new();
         let mut by_read: Vec<usize> = vec![0; self.groups.len() / 2 + 1];
         let mut reads: Vec<(Time, u32, u32)> = Vec::new();

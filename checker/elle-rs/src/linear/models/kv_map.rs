@@ -28,7 +28,7 @@ pub struct KvMapModel {
     observed: Vec<Box<[u8]>>,
     /// The bytes of each value.
     texts: FxHashMap<ValueId, Box<[u8]>>,
-    /// The state for each value.
+    /// For each value, the state in which the key holds exactly that string.
     whole: FxHashMap<ValueId, Text>,
     /// The initial state.
     initial: Text,

@@ -42,7 +42,7 @@ enum Progress {
 }
 
 struct Frame {
-    /// The lengths of the trail and of the choice list when the frame was opened.
+    /// The lengths of the undo log and of the choice list when the frame was opened.
     mark: usize,
     choices: usize,
     next: usize,
@@ -61,12 +61,12 @@ struct Search<'s, 'a> {
     next: Vec<u32>,
     previous: Vec<u32>,
     taken: Vec<bool>,
-    /// For each class: its pending operations in invocation order, the number invoked so far, and the number used so
-    /// far.
+    /// For each class of equal operations: its pending operations in invocation order, the number invoked so far, and
+    /// the number applied so far.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     used: Vec<u32>,
-    /// The classes for which a pending operation has been invoked.
+    /// The classes of equal operations that have at least one invoked pending operation.
     active: Vec<u32>,
     trail: Vec<Change>,
     order: Vec<u32>,
@@ -203,7 +203,7 @@ impl Search<'_, '_> {
         true
     }
 
-    /// Opens a frame with all operations that may take effect next, ordered by completion time.
+    /// Pushes a stack frame whose choices are all operations that may take effect next, ordered by completion time.
     fn choose(&mut self) {
         let start = self.choices.len();
         let ring = self.operations.len() as u32;

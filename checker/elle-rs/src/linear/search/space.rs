@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use crate::linear::model::Model;
 
-/// The operation is impossible in this state.
+/// The transition target that marks an operation as impossible in a state.
 pub(super) const NONE: u32 = u32::MAX;
 const UNKNOWN: u32 = u32::MAX - 1;
 /// Values at or above this threshold encode an index into `Space::branches`.

@@ -15,7 +15,7 @@ const SLOTS: usize = u128::BITS as usize;
 /// quadratic time, and is not needed for correctness.
 const COMPARED: usize = 64;
 
-/// A configuration of the search.
+/// A configuration of the search, which consists of the object's state and the operations that have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 struct State {
     /// The open operations that have taken effect, as a bit set of slots.
@@ -26,7 +26,7 @@ struct State {
     used: u32,
 }
 
-/// A configuration and its position in the trail.
+/// A configuration, and the index of its node in the tree of orders (`trail`).
 type Reached = (State, u32);
 
 /// Interns the lists that count how many pending operations of each class have been used.
@@ -161,7 +161,7 @@ struct Sweep<'s, 'a> {
     open: Vec<usize>,
     layer: Vec<Reached>,
     used: PendingUses,
-    /// For each class: its pending operations in invocation order, and the number invoked so far.
+    /// For each class of equal operations: its pending operations in invocation order, and the number invoked so far.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     active: Vec<u32>,
@@ -409,8 +409,8 @@ impl Sweep<'_, '_> {
         Ok(kept)
     }
 
-    /// Extends the trail with an operation and the reads that took effect after it. Those reads are the bits set in
-    /// `after` but not in `before`.
+    /// Records an operation in `trail`, followed by the reads that took effect after it. Those reads are the bits set
+    /// in `after` but not in `before`.
     fn way_of(&mut self, way: u32, what: u32, before: u128, after: u128) -> Result<u32, Stop> {
         let mut way = self.go(way, what)?;
         let mut applied_reads = after & !before;
@@ -432,8 +432,8 @@ impl Sweep<'_, '_> {
         })
     }
 
-    /// Removes dominated configurations, which match another configuration except that they use more pending
-    /// operations.
+    /// Removes dominated configurations. A configuration is dominated if it equals another except that it has used more
+    /// pending operations.
     fn prune(&mut self) {
         if self
             .layer
@@ -465,7 +465,7 @@ impl Sweep<'_, '_> {
         self.settle();
     }
 
-    /// Drops the pending operations that all configurations have used.
+    /// Stops tracking the pending operations that every configuration has already used, to keep the lists short.
     fn settle(&mut self) {
         const LONG: usize = 8;
         let lists = &self.used.lists;

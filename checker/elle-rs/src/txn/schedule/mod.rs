@@ -1,11 +1,11 @@
 //! A heuristic search for an order of transactions that explains every read. The search is needed when blind writes, or
 //! writes that were never read, keep the graph from determining such an order.
 //!
-//! The search schedules states as the graph allows. It schedules a write only after all reads of the version that the
-//! write replaces, and prefers the write that completed first. If no state can be scheduled, the most recent blocking
-//! write must have been scheduled too early. That write is undone along with everything after it, and is placed after
-//! the state that it blocked. If this does not help, increasingly long stretches of the order are redone in different
-//! ways (`retry`).
+//! The search schedules the states of the graph (transactions, or their starts and commits) in topological order. It
+//! schedules a write only after all reads of the version that the write replaces, and prefers the write that completed
+//! first. If no state can be scheduled, the most recent blocking write must have been scheduled too early. That write
+//! is undone along with everything after it, and is placed after the state that it blocked. If this does not help,
+//! increasingly long stretches of the order are redone in different ways (`retry`).
 //!
 //! Any order that the search finds explains the history. Failing to find one proves nothing, so the decision is then
 //! left to [`complete`].
@@ -34,8 +34,8 @@ pub(crate) struct Use {
 
 pub(crate) const INITIAL: u32 = u32::MAX;
 
-/// The limit on the number of undone states, which guarantees termination. It is a fixed minimum plus an allowance per
-/// state.
+/// The search gives up after undoing this many states, plus [`UNDONE_PER_STATE`] for each state in the graph. This
+/// guarantees termination.
 const UNDONE_MIN: usize = 20_000;
 const UNDONE_PER_STATE: usize = 12;
 
@@ -110,7 +110,7 @@ struct Scheduler<'a> {
     locked_by: Vec<u32>,
     /// The states that are waiting for each key to change.
     parked: BTreeMap<u32, Vec<u32>>,
-    /// The edges added on top of those in the view.
+    /// The ordering constraints that backtracking has added to the edges of the graph.
     put_after: FxHashMap<u32, Vec<u32>>,
     /// The added edges that are only guesses, as (from, to) in insertion order.
     guesses: Vec<(u32, u32)>,
@@ -140,7 +140,7 @@ impl Scheduler<'_> {
                 }
                 None => self.retry(),
             };
-            // Charge one step for the iteration itself, because not every retry undoes states.
+            // Deduct one step from the budget for the iteration itself, because not every retry undoes states.
             let steps = 1 + length.saturating_sub(self.order.len());
             undone = undone.checked_sub(steps).filter(|_| again)?;
         }
@@ -286,9 +286,9 @@ impl Scheduler<'_> {
         }
     }
 
-    /// When no state can be scheduled, finds a waiting state and the state that blocks it by having been scheduled too
-    /// early. Prefers a pair that is certainly misordered, meaning that the waiting state precedes a reader of the
-    /// blocking version. Otherwise, picks the latest pair.
+    /// Finds a waiting state, and a state that blocks it because it was scheduled too early. Called when no state can
+    /// be scheduled. Prefers a pair that is certainly misordered, meaning that the waiting state precedes a reader of
+    /// the blocking version. Otherwise, picks the pair whose blocker was scheduled last.
     fn too_early(&self) -> Option<(bool, u32, u32)> {
         /// The maximum number of waiting states to examine.
         const EXAMINED_MAX: usize = 8;
@@ -317,8 +317,8 @@ impl Scheduler<'_> {
                 };
                 let is_open = |state: u32| self.place[state as usize] == NONE;
                 let is_sure = self.leads_to(last, None, is_open, is_reader);
-                // The transaction that has locked the key may be correctly placed. In that case, the mistake was
-                // scheduling the writer of the version that this transaction read too early.
+                // The transaction that has locked the key may be correctly placed. The state that was scheduled too
+                // early is then the writer of the version that it read.
                 if is_sure && by != NONE {
                     early = by - u32::from(self.view.apart);
                 }
@@ -326,7 +326,7 @@ impl Scheduler<'_> {
                     continue;
                 }
                 let from = self.place[early as usize];
-                // Unscheduled states have the highest position.
+                // An unscheduled state has the position `NONE`, which compares greater than any real position.
                 let is_after = |state: u32| self.place[state as usize] >= from;
                 let until = Some(self.over_at(last));
                 if !is_sure && self.leads_to(early, until, is_after, |state| state == last) {

@@ -9,7 +9,7 @@ use super::Scheduler;
 use crate::graph::sort;
 use crate::txn::store::NONE;
 
-/// The number of retries per stretch length, and the initial length.
+/// The number of retries before the undone stretch of the order is lengthened. [`LENGTH_MIN`] is its initial length.
 const TRIES_PER_LENGTH: u32 = 8;
 const LENGTH_MIN: usize = 16;
 /// The maximum number of retries at one position.
@@ -89,7 +89,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Removes the guesses about states that are no longer scheduled.
+    /// Removes the guessed edges that involve states that are no longer scheduled.
     fn forget_guesses(&mut self) {
         let guesses = std::mem::take(&mut self.guesses);
         for (waits, early) in guesses {

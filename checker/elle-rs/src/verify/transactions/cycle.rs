@@ -233,7 +233,8 @@ fn by_others(history: &History, level: Level, rule: &str, key: i64, value: i64, 
     }
     let name = level.name();
     let known = name.ends_with("serializable") || name.ends_with("snapshot-isolation");
-    // The earliest completion of a transaction that wrote or read `value`, overall (`None`) and per process.
+    // The earliest completion of a transaction that wrote or read `value`, for each process and, under the key `None`,
+    // across all processes.
     let mut ends: HashMap<Option<i64>, u64> = HashMap::new();
     for transaction in all().filter(|t| has_observed(t, value)) {
         let Some(end) = transaction.completed else {

@@ -148,7 +148,7 @@ pub(super) fn serial(history: &History, level: Level, order: &[u64]) -> Result<S
 
 struct Running {
     own: HashMap<i64, Vec<i64>>,
-    /// For each key that the transaction writes, the number of commits to it so far.
+    /// For each key that the transaction writes, the number of commits to that key when the transaction started.
     commits: Vec<(i64, u64)>,
 }
 

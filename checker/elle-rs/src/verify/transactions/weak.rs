@@ -206,7 +206,7 @@ impl Check<'_> {
             let unread = own.contains(&None);
             if unread && !list.is_empty() && position < latest {
                 return Err(format!(
-                    "an append of transaction {} was not read, but is ordered before appends that were",
+                    "an append of transaction {} was not read, but is ordered before appends that were read",
                     transaction.invoked
                 ));
             }

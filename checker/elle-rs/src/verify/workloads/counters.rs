@@ -239,8 +239,9 @@ impl Definition for Counter {
         Some(is_impossible || (self.is_eventual && !named.is_empty() && are_last && are_wrong))
     }
 
-    /// In an `eventual-counter`, a read is always wrong if no subset of the additions explains it. A last read that is
-    /// merely stale could still be followed by a correct one.
+    /// Returns whether operations missing from the end of the history could explain the anomaly. In an
+    /// `eventual-counter`, a stale last read could still be followed by a correct one, but a read that no subset of the
+    /// additions explains is always wrong.
     fn is_final(&self, _: &str) -> bool {
         self.is_eventual && self.reads.iter().all(|read| is_in(read, read.any))
     }

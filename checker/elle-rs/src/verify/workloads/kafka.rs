@@ -14,7 +14,8 @@ struct Record<'s> {
     operation: &'s Operation,
     message: Message<'s>,
     offset: Option<i64>,
-    /// For a poll, the sequence number of its response. `epoch` counts the consumer's earlier assignments.
+    /// For a poll, the sequence number of its response. `epoch` is the number of times that logs had been assigned to
+    /// the consumer before.
     batch: u32,
     epoch: u32,
 }
@@ -22,8 +23,8 @@ struct Record<'s> {
 pub struct Logs<'s> {
     sent: Vec<Record<'s>>,
     polled: Vec<Record<'s>>,
-    /// The time of each consumer's assignment, by process and epoch. It is `u64::MAX` after an operation without a
-    /// response.
+    /// The time at which logs were assigned to each consumer, by process and epoch. It is `u64::MAX` after an operation
+    /// without a response.
     begun: HashMap<(i64, u32), u64>,
     /// The consumers whose logs the store may reassign to other consumers.
     shared: HashSet<(i64, u32)>,
@@ -138,7 +139,8 @@ impl<'s> Logs<'s> {
                     return None;
                 };
                 let reported = response.get(2).and_then(|reported| reported.pair());
-                // A history without invocations has no request value to compare with.
+                // The response must repeat the value that was sent, unless the history has no invocation to compare it
+                // with.
                 let is_alone = operation.start == operation.stop || request.is_empty();
                 let reported = reported.filter(|[_, same]| *same == value || is_alone);
                 self.sent.push(Record {

@@ -163,7 +163,7 @@ fn shown(
         .proof
         .as_ref()
         .ok_or("the certificate has no proof of the violation")?;
-    // Definitions that span several keys compare the key themselves.
+    // These models check all keys in one scope, and compare the certificate's key themselves.
     let judges_all = matches!(&*certificate.model, "kafka" | "sequential" | "causal");
     let mut scopes = scopes(certificate, subjects)?.into_iter();
     let scope = scopes

@@ -145,7 +145,8 @@ impl Definition for SetFull<'_> {
             {
                 return Err("an element is missing from a final read".to_owned());
             }
-            // Every read skipped here either contains the element or overlaps `known`, so the search stays linear.
+            // Every read that this search skips either contains the element or was in progress at the time `known`, so
+            // the total time stays linear.
             let missed = by_stop
                 .iter()
                 .take_while(|&&read| reads[read].operation.stop > known)
@@ -291,8 +292,8 @@ impl Definition for Comments<'_> {
             if self.0.has_unexpected(read) {
                 return Err("a read contains a row that was never written".to_owned());
             }
-            // Take the read's newest row. The read must also contain every row whose write completed before the write
-            // of that row started.
+            // Find the row in this read whose write started last. The read must also contain every row whose write
+            // completed before that start.
             let last_start = read.elements.keys().filter_map(|row| {
                 let writes = self.0.adds.get(row)?.iter();
                 writes.map(|write| write.start).min()
@@ -328,7 +329,8 @@ impl Definition for Comments<'_> {
                 let (Some((missing, seen)), Some(read)) = (rows, self.0.find(*read)) else {
                     return Some(false);
                 };
-                // If the row was written several times, the read may have seen an earlier write.
+                // Every write of the row that was read must have started after `first` completed. Otherwise, the read
+                // may have seen an earlier write of that row.
                 let mut writes = self.0.adds.get(&seen).into_iter().flatten();
                 let is_later = writes.all(|write| first.stop < write.start);
                 let has = |row| read.elements.contains_key(row);

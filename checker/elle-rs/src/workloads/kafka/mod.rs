@@ -73,7 +73,7 @@ pub(super) fn check_object(
             "finish the test by polling each log from beginning to end"
         };
         verdict.undecided = Some(format!(
-            "no consumer received, or is known to have skipped, {}; {advice}",
+            "the history has {} that no consumer either received or provably skipped; {advice}",
             counted(unread, "acknowledged message")
         ));
     } else if !records.polled.is_empty() && records.polled.iter().all(|one| one.offset.is_none()) {
@@ -179,7 +179,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             .iter()
             .filter_map(|polled| Some((polled.message, polled.offset?, polled.by)));
         let mut all: Vec<(Message<'a>, i64, usize)> = sent.chain(polled).collect();
-        // Sort acknowledged operations first, so that findings name them.
+        // Sort acknowledged operations first, so that findings cite them rather than indeterminate ones.
         all.sort_by_key(|&(_, _, by)| (!self.operation(by).is_ok(), by));
         let mut offsets_by_message: FxHashMap<Message<'a>, BTreeMap<i64, usize>> =
             FxHashMap::default();
@@ -231,7 +231,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
                 let offsets: Vec<String> = offsets_by_message.keys().map(i64::to_string).collect();
                 self.add("duplicate", message, &by, |value, names| {
                     format!(
-                        "{value} appears at offsets {}, which exceeds its number of sends ({sends}); see {}",
+                        "{value} appears at offsets {}, more often than it was sent (sends: {sends}); see {}",
                         offsets.join(", "),
                         names[0]
                     )

@@ -10,19 +10,21 @@ use super::records::{Polled, Records};
 pub(super) enum Step {
     /// Both messages are in the same response.
     Batch,
-    /// The messages are in different responses, and the consumer's assignment is fixed.
+    /// The messages are in different responses, and the consumer chose its logs itself, so the store cannot reassign
+    /// them.
     Next,
     /// The messages are in different responses, and the store assigns the logs, so another consumer may have owned
     /// this log in between.
     Shared,
-    /// The message is the first that the consumer received from the log. The field is the time of the assignment.
+    /// The message is the first that the consumer received from the log. The field is the time at which the log was
+    /// assigned to the consumer.
     First(u64),
 }
 
 /// A consumer's move from one message of a log to the next.
 pub(super) struct Move<'r, 'a> {
     pub step: Step,
-    /// `None` for the first message.
+    /// The previous message, or `None` if `to` is the first that the consumer received from the log.
     pub from: Option<&'r Polled<'a>>,
     pub to: &'r Polled<'a>,
 }
@@ -30,7 +32,7 @@ pub(super) struct Move<'r, 'a> {
 /// The state of a consumer.
 struct Consumer<'r, 'a> {
     at: BTreeMap<usize, &'r Polled<'a>>,
-    /// The time of its last assignment, or `None` after an indeterminate operation.
+    /// The time at which logs were last assigned to the consumer, or `None` after an indeterminate operation.
     since: Option<u64>,
     is_subscribed: bool,
 }

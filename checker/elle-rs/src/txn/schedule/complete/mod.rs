@@ -60,7 +60,7 @@ impl LevelCheck<'_> {
         };
         let mut left = budget;
         let mut events: Vec<(u32, u32, bool)> = Vec::new();
-        // The number of inconclusive parts, and the size of the smallest.
+        // The number of parts for which the search was inconclusive, and the size of the smallest such part.
         let mut open: Option<(usize, usize)> = None;
         for ids in self.parts(rules.order) {
             // Each part may use half of the remaining steps.
@@ -125,7 +125,8 @@ impl LevelCheck<'_> {
                     groups.join(last, id);
                 }
             }
-            // Real-time order includes process order, except after an indeterminate transaction.
+            // Keep the transactions of a process in one part, unless real-time order already implies their order. It
+            // doesn't if the earlier transaction is indeterminate.
             let last = last_of_process[store.process[id as usize] as usize].replace(id);
             let joins = |last: &Id| {
                 order.has(Kinds::PROCESS) && !(order.has(Kinds::REALTIME) && store.is_ok(*last))

@@ -25,7 +25,7 @@ pub(super) struct Rules {
 }
 
 pub(super) enum Found {
-    /// Transaction numbers, each with a flag that is set for a commit, or for a combined start and commit.
+    /// The order that was found, as (transaction, is commit). The flag is also set for a combined start and commit.
     Order(Vec<(u32, bool)>),
     Nothing,
     /// The budget was exhausted.
@@ -209,7 +209,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the time after which other transactions must wait for this one.
+    /// Returns the completion time of a transaction if real-time order is enforced, and `NONE` otherwise. Transactions
+    /// that start after this time must be ordered after it.
     fn end(&self, txn: &Transaction) -> u32 {
         if self.rules.order.has(Kinds::REALTIME) {
             txn.ended
@@ -261,8 +262,8 @@ impl<'a> Search<'a> {
     fn is_in_turn(&self, at: u32, txn: &Transaction) -> bool {
         let all = &self.processes[txn.process as usize];
         let index = all.partition_point(|&other| other < at);
-        // In each direction, checking up to the nearest acknowledged transaction is enough, because it accounts for all
-        // transactions beyond it.
+        // In each direction, it is enough to check up to the nearest acknowledged transaction, because the same check
+        // on that transaction covers all those beyond it.
         for &earlier in all[..index].iter().rev() {
             let phase = self.phases[earlier as usize];
             if self.question.all[earlier as usize].is_sure {
@@ -296,7 +297,8 @@ impl<'a> Search<'a> {
             let first = self.question.keys[*key].first;
             let state = self.now[*key];
             let is_open = self.held[*key];
-            // If this transaction has not started yet, it may itself be one of those that need the state.
+            // A transaction that has not started yet may itself be counted among those that need the current state, so
+            // exclude it.
             let own = !is_open && txn.needs.contains(&(*key, state));
             let own = u32::from(own);
             match put {
