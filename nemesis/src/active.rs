@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::kind::FaultKind;
 
-/// A fault that is being applied, held or healed.
+/// A fault that is being injected, is in effect, or is being healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveFault {
     /// The fault's index in the schedule.

@@ -20,7 +20,8 @@ pub const FAULT_GAP: (u64, u64) = (1_000, 2_000);
 /// The bounds of the recovery period after the last fault. It is 2 s in a short run, 6 s in a 30 s run, and never
 /// more than 15 s.
 const FINAL_RECOVERY: (u64, u64) = (2_000, 15_000);
-/// Two fifths of the time by which a run exceeds this threshold are reserved for recovery.
+/// The run duration above which the recovery period scales with the run. The period is 40 % of the excess, clamped to
+/// [`FINAL_RECOVERY`].
 const SHORT: u64 = 15_000;
 
 /// Returns the time, in milliseconds, by which the last fault of a run must be healed.
@@ -59,7 +60,8 @@ pub fn generate(
     let mut round = if lower == seed {
         Vec::new()
     } else {
-        // A schedule of twice the length has at least as many faults as this schedule can need.
+        // Take the order of kinds from the schedule for the seed's lower 32 bits. Generate it with twice the duration,
+        // so that it has enough faults.
         let same = generate(lower, 2 * duration, nodes, enabled).into_iter();
         same.rev().map(|planned| planned.kind).collect()
     };
@@ -106,7 +108,7 @@ mod tests {
 
     const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 
-    /// The six kinds from which stored schedules were generated. Faults added later must not change those schedules.
+    /// The original six fault kinds. Adding new kinds must not change the schedules that are generated from these.
     const FIRST: [&FaultKind; 6] = [
         &KILL,
         &PAUSE,

@@ -17,7 +17,7 @@ pub(crate) struct Groups {
     entries: Vec<GroupedEntry>,
 }
 
-/// An entry's relation to its group.
+/// An entry's group and its planned timing.
 #[derive(Clone, Copy)]
 struct GroupedEntry {
     /// The entry with `at` that starts the group, or `None` for triggers before the first `at`.
@@ -97,7 +97,7 @@ pub(crate) fn triggered(
     (first..schedule.len()).take_while(waits)
 }
 
-/// Checks whether an entry is a call that a fault may hit, so that its response may be lost.
+/// Checks whether an entry is a call that a fault may interrupt, in which case its response may be lost.
 pub fn may_be_hit(schedule: &[PlannedFault], number: usize) -> bool {
     let is_call = schedule[number].call().is_some();
     let waits = |other: usize| {
@@ -113,15 +113,15 @@ pub fn may_be_hit(schedule: &[PlannedFault], number: usize) -> bool {
 pub(crate) struct ActiveEntries<'a> {
     schedule: &'a [PlannedFault],
     groups: &'a Groups,
-    /// Entries that hold the network, specific nodes, or all nodes. Few of them are active at once, because they are
-    /// mutually exclusive.
+    /// Entries that need exclusive use of the network, specific nodes, or all nodes. This list stays short, because
+    /// such entries cannot overlap on the same resource.
     certain: Vec<ResourceHold>,
-    /// Entries that target a role, such as the leader. The only entries that are certain to conflict with them are
-    /// those that hold all nodes.
+    /// Entries that target a role, such as the leader. Their node is not known in advance, so they are only certain to
+    /// conflict with entries that use all nodes.
     roles: Vec<ResourceHold>,
 }
 
-/// The resources that an entry holds and for how long, to the extent that this is known from the plan.
+/// The resources that an entry uses exclusively and for how long, to the extent that this is known from the plan.
 struct ResourceHold {
     number: usize,
     from: Duration,
@@ -140,8 +140,8 @@ impl<'a> ActiveEntries<'a> {
         }
     }
 
-    /// Advances to the next entry. Rejects the entry if an earlier one definitely holds the same nodes or links at
-    /// that time.
+    /// Advances to the next entry. Rejects the entry if an earlier one is certain to be using the same nodes or links
+    /// at that time.
     pub(crate) fn next(&mut self, number: usize) -> Result<(), String> {
         let Some(ours) = self.held(number) else {
             return Ok(());
@@ -195,7 +195,7 @@ impl<'a> ActiveEntries<'a> {
 }
 
 impl ResourceHold {
-    /// Describes the nodes or links that both entries hold at the same time, if there are any.
+    /// Describes the nodes or links that both entries need at the same time, if there are any.
     fn collides(&self, earlier: &ResourceHold) -> Option<String> {
         let after = earlier.to <= self.from;
         let before = earlier.from >= self.to && earlier.from > self.from;
@@ -212,7 +212,7 @@ impl ResourceHold {
     }
 }
 
-/// The part of the cluster that an entry holds while it is active.
+/// The part of the cluster that an entry uses exclusively while it is active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Resources {
     Nothing,
@@ -220,7 +220,7 @@ pub(crate) enum Resources {
     Links,
     /// These nodes, and in particular their processes.
     Nodes(Vec<u16>),
-    /// The clocks of these nodes. Other faults may still hit their processes.
+    /// The clocks of these nodes. Other faults may still target their processes.
     Clocks(Vec<u16>),
 }
 

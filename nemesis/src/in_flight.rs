@@ -24,13 +24,13 @@ struct Call {
     /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
-    /// Whether a request counts as sent only once it has been written. This ensures that even a fault with no delay is
-    /// injected after the request.
+    /// Whether the request was marked as sent only after it had been written out. If so, even a fault with no delay is
+    /// injected after the request has left.
     is_written: bool,
 }
 
 impl Call {
-    /// Checks whether a trigger waits for this delay by blocking instead of using the timer.
+    /// Checks whether a trigger should wait out this delay by blocking the thread instead of using tokio's timer.
     fn blocks_for(&self, after: Duration) -> bool {
         if self.is_written {
             after <= TIMER_TICK
@@ -79,8 +79,8 @@ impl InFlight {
         });
     }
 
-    /// Runs `request`, and treats it as in flight from the completion of `written` until the request returns. A trigger
-    /// with a delay of up to 1 ms cannot miss it.
+    /// Runs `request`, and marks it as in flight from the time that `written` completes until the request returns. A
+    /// trigger with a delay of up to 1 ms is guaranteed to fire.
     pub async fn track<F: Future>(&self, request: F, written: impl Future) -> F::Output {
         let announce = async {
             written.await;

@@ -1,4 +1,4 @@
-//! Describes a kind of fault in a single value, which is defined next to the fault's implementation.
+//! [`FaultKind`], the static description of a kind of fault. Each one is defined next to the fault's implementation.
 
 use std::fmt;
 
@@ -88,9 +88,9 @@ pub struct FaultKind {
 /// How a fault separates a node from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// Instantly, so that a call in flight can be hit.
+    /// Abruptly, which allows the fault to interrupt a call in flight.
     Sudden,
-    /// By a graceful shutdown.
+    /// Gracefully, by shutting the node down.
     Orderly,
 }
 

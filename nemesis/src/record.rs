@@ -16,8 +16,8 @@ pub struct FaultRecord {
     pub name: String,
     /// The indexes of the target nodes.
     pub nodes: Vec<u16>,
-    /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect while it is held becomes
-    /// `Ineffective` too. `Healed` or `HealFailed` always comes last.
+    /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect before it is healed
+    /// becomes `Ineffective` too. `Healed` or `HealFailed` always comes last.
     pub state: FaultStep,
     pub facts: FaultFacts,
     /// The time from the trigger to the start of the injection. Set only in the first record after the injection.
@@ -49,7 +49,7 @@ pub trait FaultSink: Send + Sync {
     fn record(&self, record: FaultRecord);
     /// Records the outcome of an operator step.
     fn outcome(&self, record: OutcomeRecord);
-    /// Records the start (`starts`) or end of a period in which the cluster cannot serve by design.
+    /// Records the start (`starts`) or end of a period in which the cluster is expected to be unavailable.
     fn outage(&self, starts: bool, reason: String);
 }
 

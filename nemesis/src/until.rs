@@ -1,4 +1,4 @@
-//! Conditions that end a fault, instead of a fixed duration.
+//! Conditions that end a fault early, as an alternative to a fixed duration.
 
 use std::fmt;
 
@@ -15,8 +15,8 @@ pub enum Until {
     /// last entry that existed at that point. The isolated node cannot have any later entries, so it must catch up from
     /// a snapshot instead of applying those steps from the log.
     Snapshot,
-    /// `snapshot-or-time`: like `snapshot`, but the fault still counts as effective if there is no such snapshot by
-    /// the end of `for`.
+    /// `snapshot-or-time`: like `snapshot`, but the fault is still recorded as effective if there is no such snapshot
+    /// when `for` expires.
     SnapshotOrTime,
 }
 
@@ -34,7 +34,8 @@ pub(crate) struct IsolatedNode<'a> {
     watcher: &'a dyn Watcher,
     cluster: &'a Cluster,
     node: u16,
-    /// The index of the last entry that the isolated node can have or that a step appended during the fault.
+    /// An upper bound on the isolated node's last log index. It also covers the entries that steps appended during the
+    /// fault.
     last: Option<u64>,
     /// A description of the other nodes' latest responses.
     last_responses: String,
@@ -63,8 +64,8 @@ impl<'a> IsolatedNode<'a> {
     /// node can have.
     pub(crate) async fn poll(&mut self) -> Option<String> {
         let others = self.others().await;
-        // The isolated node received its entries from a leader, so the leader has them too. The leader is queried
-        // during the isolation, so no later entries can reach the node.
+        // Wait for a leader before fixing the bound. The leader has every entry that the isolated node received, and
+        // the node can't receive any more while it is isolated.
         if others.iter().any(|(_, progress)| progress.leads) {
             let last = others.iter().map(|(_, progress)| progress.last_log).max();
             self.last = self.last.or(last);

@@ -33,7 +33,7 @@ pub fn expected_outcomes(
 }
 
 /// Returns the expected outcomes of a step and of the members that it affects, or an empty list if any outcome is
-/// allowed. There are few enough distinct outcomes that each can be tested often.
+/// allowed. The labels are deliberately coarse, so that a campaign can test each of them many times.
 pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
     let expected = model.expect(step);
     let outcome = expected.outcomes.first();

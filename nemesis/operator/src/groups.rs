@@ -85,7 +85,7 @@ impl LeaderKeeper {
                 continue;
             };
             placement.is_right = false;
-            // A node in a different term does not know about this leader.
+            // If the intended leader is in a different term, it is not following the current leader yet.
             let follows = views[usize::from(to)].is_some_and(|view| view.term == term);
             let is_free = self.left_alone().get(&group) < Some(&Instant::now());
             if follows && is_free && !store.request_transfer(group, from, to).await {

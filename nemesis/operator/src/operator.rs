@@ -22,7 +22,7 @@ pub struct Answer {
     /// For a step that sends two requests, the log index in the first response. In that case, `index` is the greater of
     /// the two indexes.
     pub first_index: Option<u64>,
-    /// The key that the request was to retire, if any.
+    /// The ID of the key to retire, if this is the response to a retirement request.
     pub key_id: Option<u32>,
     /// A description for the history.
     pub evidence: String,
@@ -118,23 +118,23 @@ pub trait Operator: Send + Sync {
     /// Returns how far a node has applied its log. Fails if the node does not respond promptly.
     async fn progress(&self, node: u16) -> Result<Progress, String>;
 
-    /// Sends a query from the [`CATALOGUE`](crate::CATALOGUE) to a node. Fails if the node does not respond. "No
-    /// keys" and "unknown query" count as responses.
+    /// Sends a query from the [`CATALOGUE`](crate::CATALOGUE) to a node. Fails only if the node does not respond. A
+    /// reply that the node has no keys or does not support the query is returned as `Ok`.
     async fn query(&self, node: u16, query: &str) -> Result<String, String>;
 
     /// Returns the keys that a node reports, or `None` if it does not respond or has no keys.
     async fn keys(&self, node: u16) -> Option<KeyState>;
 
-    /// Derives the setup of a node from its flags.
+    /// Parses a node's release and encryption flags from its spec.
     fn setup(&self, node: &NodeSpec) -> Result<Setup, String>;
 
-    /// Returns the node's spec after the roll.
+    /// Returns the node's spec with the changes of a `roll` step applied.
     fn rolled(&self, node: &NodeSpec, roll: &Roll) -> Result<NodeSpec, String>;
 
-    /// Creates the files that a rolled node needs, such as a different KEK.
+    /// Creates the files that a node needs after a `roll` step, such as a different KEK.
     fn provide_files(&self, node: &NodeSpec, roll: &Roll) -> Result<(), String>;
 
-    /// Checks that the node reports the flags and release of the roll, and returns its response.
+    /// Checks that the node reports the flags and release that a `roll` step gave it, and returns its response.
     async fn check_rolled(&self, node: &NodeSpec, roll: &Roll) -> Result<String, String>;
 
     /// Checks whether nodes report their own release, in which case [`Releases`] is not needed.

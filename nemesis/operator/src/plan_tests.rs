@@ -244,8 +244,8 @@ fn triggers_round_trip() {
     assert_eq!(parse(&written).unwrap(), schedule, "{written}");
     // The last trigger may fire 15 s after its group starts, and the pause then lasts 1 s.
     assert_eq!(validate(&schedule, 3, 0).unwrap(), Duration::from_secs(28));
-    // The calls that a fault may hit. The second `rotate-storage` is among them, because it is in the same group as the
-    // first.
+    // Check which calls a fault may interrupt. The second `rotate-storage` is among them, because it is in the same
+    // group as the first.
     let struck: Vec<_> = (0..schedule.len())
         .map(|number| may_be_hit(&schedule, number))
         .collect();

@@ -110,7 +110,7 @@ impl CallRequest {
         require(details, "call", "`admin`", &Call::ALL.map(Call::as_str))?;
         let request: CallRequest = read(details)?;
         let call = request.call;
-        // Two separate requests might name different keys, and the history records only one.
+        // Concurrent retirement requests might retire different keys, but the history can record only one key per step.
         if call.retires() && request.send == Send::Concurrent {
             return Err(format!(
                 "`{call}` cannot be sent concurrently; use `send = \"twice\"`"

@@ -271,7 +271,8 @@ impl Script {
         self.call_with_gap(call, AFTER_KILL);
         let downtime = self.rng.between(DOWNTIME);
         self.entries.push(PlannedFault {
-            // A delay below 1 ms does not use the timer, so the trigger fires even if the response is fast.
+            // For a delay below 1 ms, the trigger blocks instead of using tokio's timer, so it fires even if the
+            // response arrives quickly.
             at: Duration::from_micros(500 + 100 * self.rng.below(5)),
             when: Some(When {
                 trigger: Trigger::During(call.as_str().to_owned()),

@@ -20,8 +20,8 @@ const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 /// The placeholder for the log line of a process that logged no reason for its exit. Finding IDs depend on this text.
 pub const NO_LOG_LINE: &str = "it said nothing of why";
 
-/// Returns the log line that identifies an exit in finding IDs. There is no such line if the process was terminated by
-/// a signal.
+/// Returns the log line that identifies an exit when a finding ID is computed, or `None` if the process did not exit
+/// with an exit code.
 pub fn exit_log_line(exit_status: Ending, line: Option<String>) -> Option<String> {
     matches!(exit_status, Ending::Code(_)).then(|| line.unwrap_or_else(|| NO_LOG_LINE.to_owned()))
 }
@@ -92,7 +92,7 @@ impl Context<'_> {
         all.into_iter()
     }
 
-    /// Checks whether another active fault may terminate or isolate nodes.
+    /// Checks whether any other fault is active, and may therefore terminate or isolate nodes. Steps are ignored.
     pub fn is_disturbed(&self) -> bool {
         self.others().any(|fault| !fault.kind.step)
     }
@@ -127,7 +127,7 @@ impl Context<'_> {
         true
     }
 
-    /// Waits until a node serves. Fails early if the node exits in the meantime.
+    /// Waits until a node serves requests. Fails early if the node exits in the meantime.
     pub async fn serves(&self, node: u16, deadline: Instant) -> Result<(), String> {
         let exit_status = loop {
             let exit_status = tokio::select! {

@@ -15,11 +15,11 @@ use crate::planned::PlannedFault;
 
 pub static CLOCK: FaultKind = FaultKind {
     name: "clock",
-    does: "skews the clocks of a node, and no others: the wall clock is shifted by `offset`, jumps repeatedly by \
+    does: "skews the clocks of the target node only: the wall clock is shifted by `offset`, jumps repeatedly by \
         `jump`, alternates between ahead and behind by `swing` (both once per second, or at the interval `every`), \
         or drifts by `drift`; the monotonic clock drifts by `monotonic-drift` and never goes backwards; a node that \
         restarts keeps the skew until the fault is healed",
-    needs: "selection in a plan or with --faults; an x86-64 CPU, and permission to trace the node's processes (ptrace)",
+    needs: "opt-in through a plan or --faults; an x86-64 CPU, and permission to trace the node's processes (ptrace)",
     proves: "the node read the correct time before the fault and the skewed time during it; after healing, it reads \
         the correct time through the kernel's own functions",
     needs_clocks: true,
@@ -89,7 +89,7 @@ async fn read_unskewed(context: &Context<'_>, node: u16) -> Result<String, Strin
     read(context, node, right).await
 }
 
-/// Waits until a node has read its clocks since this change. A node that is not running reads no clocks.
+/// Waits until a node has read its clocks with `change` in effect. This requires the node to be running.
 async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<String, String> {
     let name = context.cluster.id(node);
     let started = Instant::now();
@@ -137,7 +137,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
     }
 }
 
-/// Checks whether these readings, after waiting for `waited`, prove that the change took effect.
+/// Checks whether a node's clock reads prove that the change took effect. `waited` is the time spent waiting so far.
 fn is_shown(readings: ClockReadings, change: ClockChange, waited: Duration) -> bool {
     let monotonic = readings.monotonic.times > 0;
     match readings.wall.times {
@@ -183,7 +183,7 @@ impl Fault for ClockSkew {
             };
             let restored = context.cluster.restore_clocks(node).await;
             restored.map_err(|error| error.to_string())?;
-            // Another fault may have terminated the node in the meantime, in which case it does not read its clocks.
+            // A missing clock read is not an error here, because another fault may have terminated the node.
             let right = right.unwrap_or_else(|reason| reason);
             Ok(format!("{right}; {name} uses the host's clocks"))
         };

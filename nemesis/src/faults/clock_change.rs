@@ -185,7 +185,8 @@ mod tests {
                 .unwrap()
             })
             .collect();
-        // Both signs of six offsets, four jumps, four swings, and four drifts of each clock.
+        // There are six offsets, four jumps, four swings, and four drifts for each of the two clocks, and every value
+        // can be positive or negative.
         assert_eq!(generated.len(), 2 * (6 + 4 + 4 + 4 + 4), "{generated:?}");
     }
 }

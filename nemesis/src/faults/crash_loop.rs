@@ -15,7 +15,7 @@ pub static CRASH_LOOP: FaultKind = FaultKind {
     name: "crash-loop",
     does: "repeatedly kills a node with SIGKILL and restarts it, letting it run for 50 to 700 ms each time; the node \
         is left running on healing",
-    proves: "the node kept being killed by SIGKILL throughout the fault, and how often; after healing, it serves again",
+    proves: "the number of SIGKILL exits kept increasing throughout the fault; after healing, the node serves again",
     terminates_nodes: true,
     explains: is_killed,
     ..FaultKind::HELD

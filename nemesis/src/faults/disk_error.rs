@@ -1,4 +1,4 @@
-//! `disk-error`: makes reads, writes or syncs fail, or do less than they report.
+//! `disk-error`: injects failed reads, writes and syncs, short writes, or syncs that silently do nothing.
 
 use keyquake_cluster::{DiskFailure, FailureKind};
 use toml::{Table, Value};
@@ -28,8 +28,8 @@ pub static DISK_ERROR: FaultKind = FaultKind {
     proves: "the node encountered the error at least once; after healing, the disk works and the node serves",
     needs_power: true,
     explains: is_disk_failure_exit,
-    // The other errors are not generated, because they might never be triggered or would break a guarantee that the
-    // store is entitled to rely on.
+    // `read-fails` is never generated, because the node might not read during the fault. Neither is `sync-lies`,
+    // because it breaks a guarantee that the store is entitled to rely on.
     draw_details: |rng, _| {
         let errors = ["sync-fails", "write-fails", "no-space", "short-write"];
         let error = errors[rng.below(errors.len() as u64) as usize];

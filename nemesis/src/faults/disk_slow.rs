@@ -21,7 +21,8 @@ pub static DISK_SLOW: FaultKind = FaultKind {
     needs: failing_disk::NEEDS,
     proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves",
     needs_power: true,
-    // keyquake kills and restarts a node that has closed its ports. The slow disk itself terminates no process.
+    // A slow disk never terminates a process, so the only expected exit is the SIGKILL that keyquake sends to restart a
+    // node that has closed its ports.
     explains: |ending| ending == Ending::Signal(SIGKILL),
     fields: &[Field::of::<Seconds>("delay"), Field::of::<String>("file")],
     describe: |details| {

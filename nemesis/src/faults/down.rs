@@ -12,7 +12,7 @@ const SIGBUS: i32 = 7;
 pub(super) const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
 
-/// Checks whether this exit status is consistent with SIGKILL. A lost exit status is consistent with anything.
+/// Checks whether this exit status is consistent with SIGKILL. An unknown exit status is accepted too.
 pub(super) fn is_killed(exit_status: Ending) -> bool {
     matches!(exit_status, Ending::Signal(SIGKILL) | Ending::Unknown)
 }

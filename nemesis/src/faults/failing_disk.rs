@@ -17,9 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node may take to recover without a restart once its disk works again.
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
-/// The requirements of these faults.
+/// The requirements of the disk failure faults, as shown by `keyquake faults`.
 pub(super) const NEEDS: &str = "/dev/fuse and permission to mount (root, or unprivileged user namespaces with the \
-    process runtime); with --runtime docker, selection in a plan or with --faults, and root on the Docker host";
+    process runtime); with --runtime docker, opt-in through a plan or --faults, and root on the Docker host";
 
 /// Returns the file pattern of a plan entry. The default matches all files.
 pub(super) fn file(details: &Table) -> String {
@@ -106,7 +106,8 @@ impl FailingDisks {
         let name = context.cluster.id(node);
         let DiskFailure { kind, file, .. } = &self.failure;
         loop {
-            // Read the status before the count, because the failure can make the node exit at any time.
+            // Read the node's status before the failure count. If the node has exited because of the failure, the count
+            // is then certain to include that failure.
             let status = context.cluster.status(node);
             let shown = context
                 .cluster

@@ -29,7 +29,7 @@ pub static FILE_DAMAGE: FaultKind = FaultKind {
     does: "kills a node and permanently damages a file whose path ends with `file`: `damage` is `flip` (one bit, the \
         default) or `truncate`, and the number `draw` selects the file and the position; on healing, restarts the \
         node, which may refuse to start or exit at any later time",
-    needs: "selection in a plan or with --faults, a plan without operator steps, and an undamaged majority",
+    needs: "opt-in through a plan or --faults, a plan without operator steps, and an undamaged majority",
     proves: "the node was down, and the file had the damage until the node was restarted",
     nodes_min: 3,
     only_by_name: true,

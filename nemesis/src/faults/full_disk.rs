@@ -13,7 +13,7 @@ pub static FULL_DISK: FaultKind = FaultKind {
     name: "full-disk",
     does: "fills the disk that holds a node's data and sidecar with a ballast file; on healing, removes that file and \
          restarts the node if it has exited or no longer serves",
-    needs: "selection in a plan or with --faults, and `disk = \"256MiB\"` in the plan's [cluster], which gives each \
+    needs: "opt-in through a plan or --faults, and `disk = \"256MiB\"` in the plan's [cluster], which gives each \
         node an in-memory file system of that size; root, or unprivileged user namespaces with the process runtime; \
         with --runtime docker, root on the Docker host",
     proves: "the node's files are on that disk, and writing one more page fails with ENOSPC at the start and at every \
@@ -98,7 +98,7 @@ impl Fault for FullDisk {
                 *laid = ballast;
                 let given_back = match added {
                     0 => String::new(),
-                    added => format!(" ({added} freed bytes were filled again)"),
+                    added => format!(" (refilled {added} freed bytes)"),
                 };
                 format!("the disk of {name} is full{given_back} (status: {status})")
             }));

@@ -54,8 +54,7 @@ pub(super) async fn kill_all(context: &Context<'_>, nodes: &[u16]) -> Result<Str
     let kill = |&node: &u16| async move {
         let name = context.cluster.id(node);
         let before = context.cluster.status(node);
-        // The cluster only kills nodes that are still up, so a node terminated by another signal is never counted as
-        // killed by this fault.
+        // `kill` only signals a node that is still up, so an earlier exit is never attributed to this fault.
         match context.cluster.kill(node).await {
             Ok(Ending::Signal(9)) => {
                 context.supervisor.killed(context, node);

@@ -16,11 +16,11 @@ use crate::record::OutcomeRecord;
 use crate::schedule::Seconds;
 use crate::target::Target;
 
-/// The default delay of a request.
+/// The default delay that `kms-slow` adds to each request.
 const DELAY: Duration = Duration::from_millis(400);
 /// How long a probe must remain without a response to show that the KMS is unreachable or slow.
 const SILENCE: Duration = Duration::from_millis(200);
-/// How long a node gets to react to the pending requests that fail when the fault is healed.
+/// How long to wait for a node to react after healing, which makes its pending KMS requests fail.
 const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -28,7 +28,7 @@ const KMS_FAULT: FaultKind = FaultKind {
     needs: "a cluster with `kms`",
     needs_kms: true,
     only_by_name: true,
-    // Nodes can be restarted during the fault.
+    // Don't reserve the nodes, so that other entries can restart them during the fault.
     holds_nodes: false,
     draw_target: |rng, order| {
         if rng.once_in(2) {
@@ -109,7 +109,7 @@ fn delay(details: &Table) -> Result<Duration, String> {
 struct FailingKms {
     nodes: Vec<u16>,
     failure: KmsFailure,
-    /// The nodes for which the KMS fails, each with its number of affected requests before this fault.
+    /// The nodes for which the KMS fails, each with the number of its requests that earlier KMS faults had affected.
     applied: Vec<(u16, u64)>,
     /// The nodes that were running at the start, and that no other fault or step has affected since.
     undisturbed: BTreeSet<u16>,
@@ -199,7 +199,8 @@ impl FailingKms {
         if kms.counts(node).affected == affected_before {
             return Ok(restored);
         }
-        // A node that another entry is starting may still exit because of this fault.
+        // If another entry is starting the node, wait for it to finish, because the start may still fail as a result of
+        // this fault.
         let deadline = Instant::now() + HEAL_WITHIN;
         while is_held(context, node) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;

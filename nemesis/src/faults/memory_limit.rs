@@ -16,7 +16,7 @@ pub static MEMORY_LIMIT: FaultKind = FaultKind {
     does: "limits a node to 1 MiB more memory than it currently uses, and to less if it does not grow, so the kernel \
          reclaims what it can and kills the node if that is not enough; on healing, lifts the limit and restarts the \
          node if necessary",
-    needs: "selection in a plan or with --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
+    needs: "opt-in through a plan or --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
         version 1 or 2, with the cpu and memory controllers), or --runtime docker",
     proves: "the limit is read back, and the kernel reports that the node reached it or was OOM-killed; after healing, \
          there is no limit and the node serves",
@@ -37,7 +37,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 const SPARE: u64 = 1 << 20;
 /// How long a node may leave its [`SPARE`] bytes unused before the limit is lowered.
 const SPARE_FOR: Duration = Duration::from_secs(1);
-/// How far the limit is then set below the usage. The kernel reserves up to this much per CPU in advance.
+/// How far below the node's current usage the lowered limit is set. The kernel charges up to this much memory per CPU
+/// in advance.
 const SQUEEZE: u64 = 256 << 10;
 /// The smallest limit. Docker rejects limits below 6 MiB.
 const LEAST: u64 = 8 << 20;

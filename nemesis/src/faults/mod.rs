@@ -1,5 +1,5 @@
-//! The faults, one per file. Each file describes a fault, injects it, verifies its effect, and heals it with
-//! verification.
+//! The faults, one per file. Each file describes a fault, injects it, verifies its effect, heals it, and verifies that
+//! it was healed.
 //!
 //! None of these faults creates anything that outlives keyquake. Nodes are in the heal journal from the time they
 //! start, and even a stopped process can be killed. Cut links disappear with their namespaces. A fault that creates

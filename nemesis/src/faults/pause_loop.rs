@@ -15,7 +15,7 @@ pub static PAUSE_LOOP: FaultKind = FaultKind {
     name: "pause-loop",
     does: "repeatedly sends a node SIGSTOP and SIGCONT, pausing it for 50 to 1500 ms and letting it run for 20 to 200 \
          ms; the node is left running on healing",
-    proves: "how often all threads were stopped, and that none ran before SIGCONT; after healing, no thread is stopped",
+    proves: "in each counted pause, all threads stayed stopped until SIGCONT; after healing, no thread is stopped",
     ..FaultKind::HELD
 };
 
@@ -26,8 +26,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// The pause and run times, used in rotation. Some pauses are shorter than an election, so a leader loses time but
-/// keeps its role. After the longer pauses, it finds that another node has become the leader.
+/// Pairs of pause time and run time, used in rotation. The short pauses end before an election can complete, so a
+/// leader keeps its role. After the long ones, it resumes to find that another node has become the leader.
 const RHYTHM_MS: [(u64, u64); 4] = [(50, 100), (700, 20), (200, 200), (1500, 50)];
 const PAUSED: ActionLabels = ActionLabels {
     done: "paused",

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 
 use crate::fault::Context;
 
-/// A loop counts as stalled after this long without progress. This is longer than the loop's longest wait plus a slow
+/// The time without progress after which a loop is reported as stalled. It exceeds the loop's longest wait plus a slow
 /// node start.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// The polling interval while waiting for the first action.
@@ -25,12 +25,12 @@ pub(super) struct ActionLabels {
     pub(super) noun: &'static str,
 }
 
-/// The loop on one node. Dropping it aborts the loop.
+/// A running loop that repeats an action on one node. Dropping it aborts the loop.
 pub(super) struct Loop {
     node: u16,
     labels: ActionLabels,
     count: Arc<AtomicU32>,
-    /// The count at the last check, and when it last increased.
+    /// The number of actions at the last check, and the time at which that number last increased.
     seen: (u32, Instant),
     stop: watch::Sender<bool>,
     task: JoinHandle<Result<(), String>>,
@@ -91,7 +91,7 @@ impl Loop {
                     counted(count, "time")
                 ));
             }
-            // Wait for the first action only. After that, the loop keeps its own pace.
+            // Block only until the first action has happened. Later checks return the current count immediately.
             if count > 0 || started.elapsed() > STALLED_AFTER {
                 return Ok(format!("{name} was {done} {}", counted(count, "time")));
             }

@@ -1,4 +1,4 @@
-//! The lifecycle of a fault: it is applied, verified, held, healed, and verified again.
+//! The lifecycle of a fault: it is injected, verified, kept in effect for its duration, healed, and verified again.
 
 use std::time::{Duration, Instant};
 
@@ -51,7 +51,7 @@ impl Runner<'_> {
             IsolatedNode::new(self.watcher, self.context.cluster, node)
         });
         let mut to_the_end = String::new();
-        // A step is never undone, so there is nothing to hold.
+        // Steps have no duration, so they skip this phase.
         if state == FaultStep::Effective && !hold.is_zero() {
             match self
                 .hold(fault.as_mut(), log, planned, isolated.as_mut(), stop)
@@ -99,7 +99,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Holds a fault, checking it periodically and once more at the end.
+    /// Keeps a fault in effect for its duration, checking it periodically and once more at the end.
     async fn hold(
         &self,
         fault: &mut (dyn Fault + '_),

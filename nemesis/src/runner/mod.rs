@@ -1,8 +1,8 @@
 //! Executes a schedule: waits until each entry is due, resolves its target, and runs the fault.
 //!
 //! All entries run concurrently ([`Runner::entry`]), and [`ScheduleProgress`] makes them wait for each other.
-//! [`Runner::perform`] does not rely on any ordering. It only knows its own fault, and accepts links that other
-//! faults have cut.
+//! [`Runner::perform`] does not depend on the order of entries. It handles a single fault, and tolerates links that
+//! other faults have cut.
 
 mod life;
 mod log;
@@ -87,9 +87,9 @@ type ResolvedFault<'a> = Result<(Box<dyn Fault + 'a>, String, Option<u16>), Stri
 
 /// An entry that is due, because its time has come or its trigger has fired or timed out.
 struct ReadyEntry<'a> {
-    /// `None` if the trigger was missed before the target was resolved.
+    /// The fault with its resolved target, or `None` if the trigger failed to fire before the target was resolved.
     resolved: Option<ResolvedFault<'a>>,
-    /// The trigger that the entry waited for, or why it was missed.
+    /// The trigger that fired, if the entry has one, or the reason why it did not fire.
     fired: Result<Option<Fired>, String>,
 }
 
@@ -167,9 +167,9 @@ impl Runner<'_> {
 
     async fn ready_when(&self, number: usize, when: &When) -> ReadyEntry<'_> {
         self.progress.wait_for_group(number).await;
-        // If the fault hits a call, resolve its target before the call is sent, so that the injection is not delayed.
-        // For other triggers, resolve it later, because they may take a long time to fire and the leader may change in
-        // the meantime.
+        // If the trigger waits for a call, resolve the target before the call is sent, so that the injection is not
+        // delayed. For other triggers, resolve it later, because they may take a long time to fire and the leader may
+        // change in the meantime.
         let mut resolved = match when.trigger.call() {
             Some(_) => Some(self.resolve_target(number).await),
             None => None,
@@ -215,7 +215,7 @@ impl Runner<'_> {
             }
             other => {
                 log.record(FaultStep::Armed, format!("target: {}", planned.target));
-                // If the target was never resolved, the trigger was missed, and that error is reported below.
+                // An unresolved target without an error means that the trigger did not fire, which is reported below.
                 Err(other.and_then(Result::err).unwrap_or_default())
             }
         };

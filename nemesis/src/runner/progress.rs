@@ -1,4 +1,5 @@
-//! Tracks the progress of a schedule's entries, which wait for each other, and the resources that they hold.
+//! Tracks the state of each schedule entry and the resources that it has reserved, so that entries can wait for each
+//! other.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -40,7 +41,7 @@ pub(crate) struct ScheduleProgress<'a> {
     schedule: &'a [PlannedFault],
     groups: Groups,
     all: watch::Sender<EntryStates>,
-    /// The in-flight state of each call that a fault may hit.
+    /// The in-flight state of each call that a fault may interrupt.
     flights: BTreeMap<usize, InFlight>,
     held: Mutex<Vec<Held>>,
 }
@@ -158,7 +159,7 @@ impl<'a> ScheduleProgress<'a> {
         flight.cloned().unwrap_or_default()
     }
 
-    /// Returns the in-flight state of an entry's own call, if a fault may hit it.
+    /// Returns the in-flight state of an entry's own call, if a fault may interrupt it.
     pub(crate) fn own_flight(&self, number: usize) -> Option<&InFlight> {
         self.flights.get(&number)
     }

@@ -40,7 +40,7 @@ impl Runner<'_> {
             }
             Target::Follower => {
                 let leader = self.find_leader(1, size, within).await?;
-                // Prefer a node that is neither held by another fault nor down because of file damage.
+                // Prefer a node that is neither in use by another fault nor down because of file damage.
                 let members = self.context.members();
                 let others: Vec<_> = (1..size)
                     .map(|step| (leader + step) % size)

@@ -39,8 +39,8 @@ pub struct ScheduleError {
 }
 
 /// Validates a schedule against the size of a cluster. All named nodes must exist, entries must be in chronological
-/// order and have enough nodes, no two entries may conflict, and only a minority may be damaged. The `spares` are
-/// numbered after the members and can be named too.
+/// order, the cluster must be large enough for each fault, no two entries may conflict, and `file-damage` may affect
+/// only a minority of the nodes. The `spares` are numbered after the members and can be named too.
 ///
 /// Returns the time at which the last fault ends if every trigger fires as late as possible.
 pub fn validate(

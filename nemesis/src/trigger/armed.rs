@@ -100,7 +100,7 @@ impl<'a> ArmedTrigger<'a> {
         }
     }
 
-    /// Waits until the trigger has fired and `after` has elapsed. The error explains why the trigger was missed.
+    /// Waits until the trigger has fired and `after` has elapsed. The error explains why the trigger did not fire.
     pub(crate) async fn reach(self, after: Duration) -> Result<Fired, String> {
         let watcher = self.watcher;
         let deadline = self.armed + self.by;

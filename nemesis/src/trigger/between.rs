@@ -1,4 +1,4 @@
-//! Fires when one member reports the result of a call and another does not yet.
+//! The `between` trigger, which fires when one member has applied a call and another has not yet.
 //!
 //! Each member is polled independently and queried again as soon as it responds, so a slow member does not delay the
 //! others. A member is known to lag only if it returns the old value to a query that was sent after another member's
@@ -13,8 +13,8 @@ use super::responses::{PolledNode, QUERY_TIMEOUT};
 use super::{Fired, Watcher};
 use crate::in_flight::InFlight;
 
-/// Members apply a call within a few milliseconds of each other, so they are polled back to back for this long after
-/// the call is sent. After that, there is a pause between queries.
+/// How long after a call is sent the members are polled without a pause between queries. Fast polling is needed because
+/// they apply a call within a few milliseconds of each other.
 const FAST_POLL_WINDOW: Duration = Duration::from_secs(1);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -121,7 +121,7 @@ impl Between<'_> {
     /// report the result once the delay `after` has passed.
     pub(super) async fn reach(self, after: Duration, within: Duration) -> Result<Fired, String> {
         let call = self.call;
-        // A call that has already returned still counts as sent.
+        // Continue even if the call has already returned, because some members may not have applied it yet.
         let sent = self
             .flight
             .was_sent()
@@ -200,7 +200,7 @@ impl Between<'_> {
                 after.as_secs_f64() * 1e3
             ),
             false => format!(
-                "{call}: a member applied it, but no later response from {late} showed the state before the call"
+                "{call}: a member applied it, but no later response from {late} showed the old state"
             ),
         }
     }

@@ -1,4 +1,4 @@
-//! Triggers: events that start a fault or step, instead of a fixed time.
+//! Triggers, which start a fault or step when an event occurs instead of at a fixed time.
 //!
 //! A trigger is armed just before the preceding entry with `at` is applied. Triggers before the first such entry are
 //! armed at the start of the run. A condition that is already true when the trigger is armed does not fire it.

@@ -49,7 +49,7 @@ fn timekeeper() {
     }
 }
 
-/// Allocates up to 1 GiB, because the limit may be set late on a slow engine.
+/// Allocates up to 1 GiB, so that it is still allocating even if a slow Docker engine sets the memory limit late.
 fn hungry() {
     serve();
     let mut taken = Vec::new();

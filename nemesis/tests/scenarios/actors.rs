@@ -178,7 +178,7 @@ impl FaultSink for Records {
     fn record(&self, record: FaultRecord) {
         let effective = record.state == FaultStep::Effective;
         self.all.lock().unwrap().push(record);
-        // A step finishes as soon as it takes effect, so the flag must stay set.
+        // Never clear the flag. A step finishes as soon as it takes effect, so a waiter could otherwise miss it.
         self.effective.send_modify(|so_far| *so_far |= effective);
     }
 

@@ -191,7 +191,7 @@ pub fn slow() {
 pub fn flipped_bit() {
     play("part_bookkeeper", async |fixture| {
         let assert_exited = async {
-            // The node is killed first, and then exits on its own.
+            // The fault first kills and restarts the node, which then reads the flipped bit and exits on its own.
             fixture.cluster.wait_exit(1).await.unwrap();
         };
         let flip = planned(&BIT_FLIP, 1_000, "file = \"book\"\ndraw = 11");

@@ -1,4 +1,4 @@
-//! Generates admin calls: the node that receives a call, its deadline, and the faults that hit it in flight.
+//! Generates admin calls: the node that receives a call, its deadline, and the faults that interrupt it.
 
 use keyquake_nemesis::generate::FAULT_GAP;
 use keyquake_nemesis::{Isolation, Target};
@@ -10,11 +10,12 @@ use super::predict::{
 use super::step_kind::Kind;
 use super::{CALL, START, ScheduleBuilder, TRANSFER, entry};
 
-/// The range of durations, in milliseconds, of a fault that hits a call in flight.
+/// The range of durations, in milliseconds, of a fault that is injected while a call is in flight.
 const HIT_HOLD: (u64, u64) = (800, 2_000);
 /// Deadlines, in milliseconds, that may expire before the response arrives.
 const DEADLINES: [u64; 4] = [20, 50, 100, 300];
-/// The deadline, in milliseconds, of a call during a fault. The old leader may never respond.
+/// The deadline, in milliseconds, of a call that is sent during a fault. The call needs one because it may go to a
+/// leader that is down or isolated, and never get a response.
 const DEADLINE_DURING_FAULT: u64 = 2_000;
 /// An epoch that does not fit in 16 bits.
 pub(super) const WIDE_EPOCH: u32 = 70_000;
@@ -29,7 +30,8 @@ impl ScheduleBuilder<'_> {
         up.collect()
     }
 
-    /// Like [`ScheduleBuilder::take`], but for a call.
+    /// Adds an admin call to the plan, and returns false if the call is not possible now. This is the counterpart of
+    /// [`ScheduleBuilder::take`] for calls.
     pub(super) fn take_call(&mut self, kind: Kind, step: &Step, away: &[u16]) -> bool {
         let is_fault_free = away.is_empty();
         let Step::Call { call, send, .. } = *step else {
@@ -173,7 +175,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a call that is hit in flight: the leader is killed, paused or isolated before it can respond.
+    /// Adds a call together with a fault that kills, pauses or isolates the leader while the call is in flight.
     fn hit(&mut self, step: &Step) -> bool {
         let Step::Call { call, .. } = *step else {
             return false;

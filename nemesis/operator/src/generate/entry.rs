@@ -108,14 +108,15 @@ pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> 
     })
 }
 
-/// Returns the complete release and flags of a joining node.
+/// Returns the [`Roll`] that explicitly sets the release and flags of a joining node.
 fn joining_roll(change: MemberChange, setup: &Setup) -> Roll {
     let encryption = if setup.enabled {
         Switch::On
     } else {
         Switch::Off
     };
-    // Only a former member can still have `rotate-on-startup` set.
+    // A replaced member may still have `rotate-on-startup` set from an earlier step, so turn it off. A spare never has
+    // it set.
     let rotates = change == MemberChange::Replace && setup.release >= Release::R6F;
     Roll {
         release: Some(setup.release.to_string()),

@@ -49,7 +49,7 @@ impl ScheduleBuilder<'_> {
         }
         self.at += LEAD;
         while self.at + CALL <= steps_over && self.step(&[node]) {}
-        // The next step waits until the node has recovered.
+        // Leave the node time to recover before the next step.
         self.at = self.at.max(over) + self.rng.between(GAP);
         if ends && let Some(setup) = self.model.setup(node) {
             let mut back: Step = start_step(&self.model, node, setup);

@@ -1,5 +1,5 @@
-//! Generates the call that ends half of all schedules. This call must be rejected or have no effect. A store that
-//! proposes it without validating it may halt permanently, so no other step follows.
+//! Generates the final admin call, which is appended to half of all schedules. A correct store rejects this call or
+//! ignores it. A store that proposes it to Raft without validation may halt permanently, so no other step follows.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
@@ -20,7 +20,7 @@ impl ScheduleBuilder<'_> {
         if !all_up(&self.model) {
             return;
         }
-        // Each kind is equally likely.
+        // Group the candidates into four categories, so that each category is equally likely regardless of its size.
         let (older, repeated) = (self.repeated().into_iter()).partition(is_older);
         let mut kinds = vec![older, repeated, self.with_epochs(), self.with_mistakes()];
         if !self.tried.is_empty() {

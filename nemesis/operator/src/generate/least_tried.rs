@@ -1,4 +1,5 @@
-//! Prefers steps with rarely tested outcomes, which purely random steps would take a long time to reach.
+//! Biases the generator towards steps whose outcomes have rarely been tested. A purely random choice would take a long
+//! time to cover those outcomes.
 
 use keyquake_rollout::Step;
 
@@ -10,8 +11,8 @@ use crate::expected::outcomes;
 const TRIES: usize = 8;
 
 impl ScheduleBuilder<'_> {
-    /// With a probability of one half, adds the step with the least-tried outcome. Returns false if no step was added,
-    /// as is always the case without outcome counts from other schedules.
+    /// With a probability of one half, adds the step whose outcome has been tested least often. Returns false if no
+    /// step was added. This is always the case if there are no outcome counts from earlier schedules.
     pub(super) fn take_least_tried(&mut self, steps: &[(Kind, Step)], away: &[u16]) -> bool {
         if self.tried.is_empty() || !self.rng.once_in(2) {
             return false;

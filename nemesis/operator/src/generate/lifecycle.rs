@@ -1,5 +1,6 @@
 //! Generates schedules for a cluster that supports the whole key lifecycle. A key can only be retired after a specific
-//! sequence of calls, which a random walk rarely produces, so these schedules consist of complete episodes.
+//! sequence of calls, which a random walk rarely produces. These schedules are therefore assembled from predefined
+//! sequences of steps, called episodes.
 
 use std::time::Duration;
 
@@ -15,11 +16,12 @@ use crate::steps::{ADMIN, DESTROY_KEK, ROLL, ROTATE_KEK};
 const CALL: u64 = 600;
 const REWRITE: u64 = 1_300;
 const START: u64 = 1_300;
-/// The range of durations of a fault that hits a call.
+/// The range of durations of a fault that is injected while a call is in flight.
 const HIT_HOLD: (u64, u64) = (500, 1_200);
-/// The range of durations of a KMS fault during a start. A node may give up within it, or may outlast it.
+/// The range of durations of a KMS fault during which a node is restarted. Depending on the duration, the node either
+/// gives up on the KMS or is still waiting when the fault is healed.
 const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
-/// The number of episodes that may be too long for the remaining time before the schedule is complete.
+/// Generation stops after this many episodes have been discarded because they did not fit into the remaining time.
 const ATTEMPTS: u32 = 8;
 
 /// Generates a schedule for `nodes` nodes that run release 9 and have keys. `faults` lists the enabled kinds of fault,
@@ -59,7 +61,7 @@ pub fn generate_lifecycle(
             builder.schedule.truncate(length);
             (builder.at, too_long) = (at, too_long + 1);
         }
-        // If every call is omitted, no episode may take any time.
+        // Always advance the time, so that the loop terminates even if `without` excludes every call.
         builder.at += 100;
     }
     builder.schedule
@@ -84,7 +86,7 @@ struct Episodes<'a> {
 }
 
 impl Episodes<'_> {
-    /// Returns every episode once, in random order.
+    /// Returns one episode of each type, including one for each enabled fault, in random order.
     fn round(&mut self) -> Vec<Episode> {
         let mut all = vec![Episode::Retirement, Episode::Rewrap];
         all.extend((self.nodes > 2).then_some(Episode::OfflineReplica));
@@ -120,7 +122,7 @@ impl Episodes<'_> {
             }
         }
         if rotations > 1 {
-            // This is a duplicate of the first rotation, whose key has been retired.
+            // Resend the request of the first rotation, whose key has been retired by now.
             self.send(CallRequest {
                 send: Send::Older,
                 ..CallRequest::once(rotate)
@@ -163,7 +165,8 @@ impl Episodes<'_> {
             self.call_during(Call::RewrapDeks, Call::RotateStorage);
         }
         if replaces_kek && !self.without.contains(&Call::Rewrite) {
-            // This removes the old wraps from the logs, which a restart may replay.
+            // Rewrite first, because the Raft logs still contain keys that are wrapped with the old KEK version, and a
+            // restarted node may replay those entries.
             self.call(Call::Rewrite);
             self.kek_step(&DESTROY_KEK);
             let node = self.node();
@@ -171,7 +174,7 @@ impl Episodes<'_> {
         }
     }
 
-    /// Injects one fault. During a KMS fault, keys change or a node restarts.
+    /// Adds one fault. If it is a KMS fault, also adds key changes or a node restart while the fault is active.
     fn fault(&mut self, kind: &'static FaultKind) {
         let restarts = kind.needs_kms && self.rng.once_in(3);
         let hold = self
@@ -194,17 +197,19 @@ impl Episodes<'_> {
         if restarts {
             self.restart(target);
         } else if kind.needs_kms {
-            // A step waits until the nodes have applied its entry, so only a concurrent call is sent during the fault.
+            // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the second
+            // call concurrently, because it would otherwise not start until the fault is over.
             self.call(Call::RotateStorage);
             self.call_during(Call::RotateStorage, Call::RewrapDeks);
         }
         self.at = self.at.max(healed) + self.rng.between(FAULT_GAP);
     }
 
-    /// Sends a call that a fault hits in flight. Returns false, and adds nothing, if no enabled fault can do that.
+    /// Adds a call and a fault that interrupts it. Returns false, and adds nothing, if no enabled fault is suitable.
     fn interrupted(&mut self, call: Call) -> bool {
         let mut kinds = self.kinds.clone();
-        // A call waits for a paused or isolated member until it times out.
+        // Pauses and partitions are not used, because the call would wait for the unreachable member until it timed
+        // out.
         kinds.retain(|kind| {
             let crashes = kind.isolates == Some(Isolation::Sudden) && kind.terminates_nodes;
             crashes || (kind.needs_kms && call == Call::RewrapDeks)

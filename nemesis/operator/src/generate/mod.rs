@@ -154,8 +154,8 @@ struct ScheduleBuilder<'a> {
     joined: BTreeSet<u16>,
     /// Members whose files were modified.
     tampered: BTreeSet<u16>,
-    /// `named` holds the fault kinds for each requested fault name. `kinds` is the flattened list, and `round` holds
-    /// the kinds that are still unused in the current round.
+    /// The fault kinds to choose from. `named` holds the kinds for each requested fault name, and `kinds` is the
+    /// flattened list. The kinds are used in shuffled rounds, and `round` holds those that remain in the current one.
     named: Vec<Vec<&'static FaultKind>>,
     kinds: Vec<&'static FaultKind>,
     round: Vec<&'static FaultKind>,
@@ -254,8 +254,8 @@ impl ScheduleBuilder<'_> {
             let cluster_wide = [Kind::RollAll, Kind::RollBack].into_iter();
             kinds.extend(cluster_wide.filter(|kind| allowed.contains(kind)));
         }
-        // Choose the kind first and then a step of that kind, because there are many more ways to start a node than to
-        // create keys.
+        // Choose the kind first and then a step of that kind. A uniform choice among all steps would rarely create
+        // keys, because most candidates are node starts.
         while !kinds.is_empty() {
             let weights = WEIGHTS.map(|(kind, weight)| {
                 if kinds.contains(&kind) {
@@ -372,7 +372,7 @@ impl ScheduleBuilder<'_> {
         !changes || others.any(|other| !self.tampered.contains(&other))
     }
 
-    /// Adds a step to the plan. Returns false if the step turns out not to fit.
+    /// Adds a step to the plan. Returns false if the step is not possible now, or if there is not enough time for it.
     fn take(&mut self, kind: Kind, step: &Step, away: &[u16]) -> bool {
         if matches!(step, Step::Call { .. }) {
             return self.take_call(kind, step, away);
@@ -444,8 +444,8 @@ fn repair_time(model: &Model) -> u64 {
     down as u64 * (START + GAP.1)
 }
 
-/// Checks whether a call is sent once and is well-formed. Only such calls can be hit in flight, so they must not be
-/// too rare.
+/// Checks whether a step is a call that is sent exactly once. Only such calls can be interrupted by a fault, so the
+/// generator favors them.
 fn is_plain(step: &Step) -> bool {
     matches!(
         step,

@@ -28,8 +28,8 @@ impl ScheduleBuilder<'_> {
         missing > 0 && self.at + missing >= self.end
     }
 
-    /// Returns a requested fault that has not been scheduled yet, or else the next fault of the round. Returns `None`
-    /// if no such fault is currently possible.
+    /// Returns a requested fault that has not been scheduled yet, or else the next one in a shuffled list of all
+    /// enabled kinds. Returns `None` if no such fault is currently possible.
     pub(super) fn next_fault(&mut self) -> Option<&'static FaultKind> {
         // Don't terminate a node that would not serve after a restart.
         let may_end = all_would_serve(&self.model);

@@ -27,7 +27,8 @@ pub(super) fn predict(model: &Model, step: &Step) -> Option<PredictedResult> {
             .iter()
             .all(refused)
             .then_some(PredictedResult::Refused),
-        // Use only the first outcome, because a leader change or a transient rejection is always possible.
+        // Use only the first allowed outcome, which is the normal one. The others cover a leader change or a transient
+        // rejection, which are always possible.
         Step::Call { .. } => end_of(outcomes.first()?),
         Step::Member { .. } => {
             let open = |o: &Outcome| matches!(o, Outcome::Refused(None) | Outcome::Halts(_));
@@ -48,8 +49,8 @@ fn end_of(outcome: &Outcome) -> Option<PredictedResult> {
     }
 }
 
-/// Returns the model after the step's first allowed outcome. Returns `None` if a node could then halt at any time,
-/// because a later fault needs a node that is up.
+/// Returns the state of the model after the step, assuming its first allowed outcome. Returns `None` if a node could
+/// halt at any time in that state, because later faults rely on their target being up.
 pub(super) fn after(model: &Model, step: &Step) -> Option<Model> {
     let mut next = model.clone();
     next.assume(step);

@@ -8,9 +8,9 @@ use super::predict::{PredictedResult, after, predict, start_step};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, entry};
 
-/// A roll chooses its release from this many upcoming releases.
+/// A rolling upgrade picks its target release from the next `AHEAD` releases.
 const AHEAD: usize = 3;
-/// One in this many rolls skips a node.
+/// One in this many rolling upgrades skips a node.
 const SKIP_NODE_ODDS: u64 = 2;
 
 impl ScheduleBuilder<'_> {

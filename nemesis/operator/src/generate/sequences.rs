@@ -29,8 +29,8 @@ const ALL: [Sequence; 4] = [
 ];
 
 impl Sequence {
-    /// Returns the sequence for a seed. Other plan choices cycle through the same base-4 digits of the seed. Using
-    /// the sum of the digits keeps the sequence independent of each of those choices.
+    /// Returns the sequence for a seed. Other properties of a plan are each selected by one base-4 digit of the seed.
+    /// The sequence is selected by the sum of those digits, so that it does not correlate with any one property.
     pub(super) fn of(seed: u64) -> Self {
         let digits = [seed % 4, seed / 4 % 4, seed / 16 % 4];
         ALL[(digits.iter().sum::<u64>() % 4) as usize]
@@ -115,8 +115,8 @@ impl ScheduleBuilder<'_> {
         self.starts(node, setup, &[], PredictedResult::Done)
     }
 
-    /// Checks whether this is a start that the model leaves unconstrained, but that a startup guard may reject with a
-    /// named error.
+    /// Checks whether a step starts a node on a release that predates a cutover. The model allows any outcome for such
+    /// a start, but also lists the error with which a startup guard may reject it.
     fn is_below_cutover(&self, step: &Step) -> bool {
         let outcomes = self.model.expect(step).outcomes;
         let has_name = |outcome: &Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -136,15 +136,15 @@ impl ScheduleBuilder<'_> {
             return false;
         }
         if self.rng.once_in(2) {
-            // The node has applied the first rotation, which the older sidecar lacks. It has not applied the second
-            // rotation.
+            // The node must refuse to start, because it has applied the first rotation and the older sidecar lacks that
+            // key. The second rotation happens while the node is down.
             return self.rotates()
                 && self.starts(node, setup, &older, PredictedResult::Refused)
                 && self.rotates()
                 && self.starts(node, setup, &[Tamper::Undone], PredictedResult::Done);
         }
-        // The older sidecar covers everything that the node has applied. The failed start only serves to keep the
-        // node down.
+        // Keep the node down during the rotation by starting it with the wrong KEK. The older sidecar then covers
+        // everything that the node has applied, so the node must start with it.
         let foreign = Setup {
             kek: KekFile::Foreign,
             ..setup

@@ -23,11 +23,11 @@ pub(super) enum Kind {
     Restart,
     /// One node is restarted with different flags, and serves.
     Flags,
-    /// One node gets flags with which it must refuse to start.
+    /// One node is restarted with flags that it must reject.
     RefusedFlags,
-    /// One node gets files with which it must refuse to start.
+    /// One node is restarted with tampered files, and must refuse to start.
     TamperedFiles,
-    /// One node gets a previously saved sidecar.
+    /// One node is restarted with an older copy of its sidecar.
     OlderSidecar,
     /// The disk of one node is saved.
     Save,
@@ -39,7 +39,7 @@ pub(super) enum Kind {
     Halt,
     /// A key is rotated.
     Rotation,
-    /// A call is accepted, and changes no key.
+    /// A call that is accepted but changes no key, such as a repeated cutover.
     RepeatedCall,
     /// The most recent request for a call is resent.
     LateCall,
@@ -49,7 +49,7 @@ pub(super) enum Kind {
     Join,
     /// A learner is promoted to a voter.
     Promote,
-    /// A spare is removed again.
+    /// A spare that was added earlier is removed.
     Leave,
     /// A member is replaced.
     Replace,
@@ -147,7 +147,8 @@ fn call_kind(
         Call::EnableRaftEnvelope => model.raft_cutover(),
         Call::Bootstrap | Call::RotateStorage | Call::RotateRaft => false,
         Call::RegisterWriter | Call::Resync => true,
-        // `lifecycle` generates the accepted calls, which need a particular order.
+        // Generate these calls only if they must be rejected. They succeed only in a particular order, which the
+        // `lifecycle` module produces.
         Call::RewrapDeks | Call::Rewrite | Call::RetireDek | Call::RetireRaftDek => {
             return (end == PredictedResult::Refused && send == Send::Once)
                 .then_some(Kind::Refused);
@@ -173,12 +174,12 @@ fn call_kind(
         };
     }
     Some(match end {
-        // A store that accepts a second bootstrap may halt permanently, so only the last call tries it.
+        // A store that accepts a second bootstrap may halt permanently, so that case is left to `last_call`.
         PredictedResult::Refused if call == Call::Bootstrap && model.may_be_bootstrapped() => {
             return None;
         }
         PredictedResult::Refused => Kind::Refused,
-        // An old key or epoch may halt a store permanently, so only the last call sends one.
+        // An old key or epoch may halt a store permanently, so that case is left to `last_call`.
         PredictedResult::Done
             if send.is_earlier() && (rotation || call == Call::RegisterWriter) =>
         {

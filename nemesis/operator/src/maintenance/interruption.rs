@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use keyquake_nemesis::{ActiveFault, Context};
 use keyquake_record::fault_number;
 
-/// How long a request may continue once a fault affects it. A running step delays all later entries of the schedule.
+/// How long a request may continue once a fault affects it. This is short because a running step delays all later
+/// entries of the schedule.
 const TIMEOUT_UNDER_FAULT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -41,8 +42,8 @@ pub(super) async fn watch(
         Err(error) => error,
     };
     failed_at.get_or_init(Instant::now);
-    // If no faults were found, the search is still pending, because it only returns an empty result after `failed_at`
-    // has been set.
+    // It is safe to await `search` here. It can only return `None` after `failed_at` has been set, so if `faults` is
+    // `None`, it has not completed yet.
     let faults = match faults {
         Some(faults) => Some(faults),
         None => search.await,
@@ -50,8 +51,8 @@ pub(super) async fn watch(
     Err(Failure { error, faults })
 }
 
-/// Waits until the active faults affect requests to a node, and describes them. Once `failed_at` is set, checks one
-/// last time, ignoring faults that started later.
+/// Waits until an active fault affects requests to a node, and returns a description of the faults. Once `failed_at` is
+/// set, checks one last time and returns, ignoring faults that started after that time.
 async fn find_faults(
     context: &Context<'_>,
     node: u16,

@@ -216,7 +216,7 @@ impl ChangeMembers<'_> {
         self.serves(context, promoted).await
     }
 
-    /// Waits until a new voter serves, and records the outcome.
+    /// Waits until a new voter serves requests, and records the outcome.
     async fn serves(&self, context: &Context<'_>, seen: String) -> Result<String, String> {
         // From now on, the node must serve.
         self.rollout.joined(self.node);

@@ -32,8 +32,8 @@ pub trait Maintenance: Send + Sync {
     /// Returns the names of the tasks in the store file, such as `compact`.
     fn tasks(&self) -> Vec<&str>;
 
-    /// Runs a task on a node and returns the response. `flight` tracks the task's own request or command, but not the
-    /// lookup that precedes it.
+    /// Runs a task on a node and returns the response. `flight` tracks only the task's own request or command, not any
+    /// lookup request that is needed to prepare it.
     async fn perform(
         &self,
         task: &str,

@@ -22,7 +22,7 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
          to read older data",
     needs: "an entry in a plan, and a store file with an [encryption] section",
     proves: "each node serves with the next key; a node that does not is reported as a finding",
-    // The step checks every exit itself.
+    // Accept every exit status here, because the step checks and reports the exits of its nodes itself.
     explains: |_| true,
     targets: Targets {
         fits: |target| *target == Target::All,

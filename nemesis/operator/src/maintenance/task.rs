@@ -81,7 +81,7 @@ impl Fault for Task<'_> {
                 .map_err(|error| error.to_string())?;
             let request = self.maintenance.perform(task, &spec, &self.flight);
             let result = interruption::watch(context, node, request).await;
-            // A cancelled request does not report that it is no longer in flight.
+            // Mark the request as completed here, because it can't do so itself if it was cancelled.
             self.flight.mark_completed();
             match result {
                 Ok(response) => seen.push(format!("{id} responded to `{task}`: {response}")),

@@ -1,4 +1,4 @@
-//! Tracks exits that a call may have caused, and disks that were used after being tampered with.
+//! Tracks the calls in flight, unexplained halts, and whether a node has run since its files were tampered with.
 
 use keyquake_rollout::Model;
 
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(start(&rollout), [Outcome::Serves]);
         assert!(rollout.majority_applies() && !rollout.explains(1));
         rollout.halted_by_itself(2, 17);
-        // This node has not halted, so it may be unaware of the commit.
+        // This node has not halted, so it may not know that the entry was committed, and may still serve.
         assert_eq!(start(&rollout), [Outcome::Halts(None), Outcome::Serves]);
         assert!(!rollout.majority_applies() && rollout.explains(1));
     }

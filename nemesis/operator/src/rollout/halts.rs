@@ -33,8 +33,8 @@ pub(crate) enum HaltComparison {
 }
 
 impl Halts {
-    /// Records a halt. A node may halt at a different entry with different flags or another release, so a halt with a
-    /// new setup is treated as a first halt.
+    /// Records a halt and compares it with the node's first halt. Different flags or another release can change where a
+    /// node halts, so the comparison starts over whenever they change.
     fn halted(&mut self, node: u16, setup: Setup, index: Option<u64>) -> HaltComparison {
         let halt = Halt { setup, index };
         let again = match self.0.get(&node) {

@@ -1,5 +1,5 @@
-//! Tracks nodes that cannot recover on their own. A node that refused to start or halted does so again on every
-//! start, until its setup changes.
+//! Tracks nodes that cannot recover on their own. A node that refused to start or halted does so again on every start,
+//! until its release, flags or files change.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,7 +8,7 @@ use keyquake_rollout::Model;
 
 use super::Rollout;
 
-/// How a node was lost.
+/// The reason why a node cannot recover on its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostNode {
     /// The schedule index of the step or fault that terminated the node, or `None` if it exited on its own.
@@ -40,9 +40,12 @@ impl Rollout {
         self.serves_since(node, Instant::now());
     }
 
-    /// Returns the voters that cannot recover, if the remaining voters are not a majority or have no leader. `leads` is
-    /// whether there is a leader. If there is none, crashed voters are included too. `is_changed` reports whether a
-    /// later step starts a node with a different setup. An outage by design does not count as a loss.
+    /// Checks whether the cluster has permanently lost its quorum, and if so, returns the voters that cannot recover.
+    /// The quorum is lost if the remaining voters are not a majority or have no leader, unless the rollout rules
+    /// predict the outage.
+    ///
+    /// `leads` indicates whether there is a leader. If there is none, crashed voters are included too. `is_changed`
+    /// reports whether a later step restarts a node with another release or different flags.
     pub fn lost_majority(
         &self,
         members: &[u16],

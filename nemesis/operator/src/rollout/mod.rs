@@ -70,8 +70,8 @@ pub(crate) struct StepRule {
     pub(crate) because: String,
     /// The allowed outcomes of the members that the step affects.
     pub(crate) members: Members,
-    /// The model's expectation, whose consequences depend on the observed outcome. `None` if the plan overrides the
-    /// model.
+    /// The model's expectation, from which the effects on other members are derived once the step's outcome is known.
+    /// `None` if the plan overrides the model.
     pub(crate) modelled: Option<Expectation>,
 }
 
@@ -232,7 +232,7 @@ impl Rollout {
         rule.filter(|rule| !rule.outcomes.is_empty())
     }
 
-    /// Updates the model with the outcome of a step. Returns whether this starts or ends an outage by design.
+    /// Updates the model with the outcome of a step. Returns whether an expected outage starts or ends as a result.
     pub(crate) fn observe(&self, step: &Step, seen: &Observation) -> Option<OutageChange> {
         let mut state = self.state();
         let model = state.model.as_mut()?;
@@ -282,8 +282,8 @@ impl Rollout {
             .is_none_or(|rule| !must_exit(&rule.outcomes))
     }
 
-    /// Checks whether a node's exit is accounted for. Either a step checks the exit as part of its outcome, or the
-    /// model allows the node to halt at any time.
+    /// Checks whether a node's exit needs no separate report, because a step checks the exit as part of its outcome or
+    /// because the model allows the node to halt at any time.
     pub fn explains(&self, node: u16) -> bool {
         let state = self.state();
         let may_halt = |model: &Model| model.may_halt(node);
@@ -310,7 +310,7 @@ impl Rollout {
         self.state().exited.insert(node);
     }
 
-    /// Checks whether a node is down after a checked exit, that is, a halt or a refusal to start.
+    /// Checks whether a node is down because it halted or refused to start, and that exit has already been checked.
     pub(crate) fn has_exited(&self, node: u16) -> bool {
         self.state().exited.contains(&node)
     }
@@ -337,10 +337,10 @@ impl Rollout {
     }
 }
 
-/// The start or end of an outage by design.
+/// The start or end of an expected outage, that is, one that the rollout rules predict and that is not a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutageChange {
-    /// By design, a majority can't serve.
+    /// The rollout rules predict that no majority can serve.
     Starts,
     /// A majority can serve again.
     Ends,

@@ -14,7 +14,8 @@ impl Rollout {
         self.state().serves_since.insert(node, since);
     }
 
-    /// Records that a node's process is about to exit or has just exited.
+    /// Records that a node's process is about to exit or has just exited. If it started serving only recently, the
+    /// model is told that its epoch may be unregistered.
     pub(crate) fn ends(&self, node: u16) {
         let mut state = self.state();
         let since = state.serves_since.remove(&node);

@@ -34,11 +34,12 @@ impl Rollout {
             *at = leader.unwrap_or(*at)
         }
         let before = std::mem::replace(unreachable, away(*at));
-        // The plan's expectation assumes that its faults are active. If a fault was healed during the call, only the
-        // model applies.
+        // The plan's `expect` assumes that the planned faults are still active. If a member became reachable again
+        // during the call, ignore it and use only the model.
         let has_healed = before.iter().any(|node| !unreachable.contains(node));
         let plan = if has_healed { &Expect::default() } else { plan };
-        // Query the model even if the step is unchanged, because a node may have been started in the meantime.
+        // Query the model even if the leader and the unreachable members are unchanged, because a node may have been
+        // started during the call.
         let rule = self.rule(&now, plan)?;
         rule.allows(outcome).then_some((rule, now))
     }

@@ -26,8 +26,8 @@ pub static ADMIN: FaultKind = FaultKind {
            retire-dek or retire-raft-dek; the call can be sent once, twice, concurrently or again after later calls, \
            and with a short deadline, a different epoch or a deliberate mistake; it is not undone",
     proves: "the store accepts the call at a log index and a majority of the nodes report the new key state, or it \
-        rejects the call with a named error and no node's keys change; if a fault hits the call (`during`), only \
-        that the call was sent",
+        rejects the call with a named error and no node's keys change; if a fault interrupts the call (`during`), \
+        the only evidence required is that the call was sent",
     holds_nodes: false,
     targets: Targets {
         all: "\"leader\" (the default), \"follower\" or one node",
@@ -71,7 +71,7 @@ struct AdminStep<'a> {
     request: CallRequest,
     expect: Expect,
     flight: InFlight,
-    /// Whether a fault is planned to hit the call, so that its response may be lost.
+    /// Whether the plan injects a fault while the call is in flight, in which case its response may be lost.
     hit: bool,
     result: CallResult,
 }
@@ -109,7 +109,7 @@ impl AdminStep<'_> {
         Step::Call {
             call: self.request.call,
             at,
-            // The node that the plan names may be the leader even if no leader is reported.
+            // If no leader is known, assume that the node named in the plan is the leader.
             leads: !self.named || leader.is_none_or(|leader| leader == at),
             send: self.request.send,
             epoch: self.request.epoch,
@@ -152,7 +152,7 @@ impl AdminStep<'_> {
         let mut texts = vec![response.evidence.clone()];
         let (members, unchanged) = rule.consequences(&response.outcome);
         let is_repeated = self.request.send.is_earlier() && response.outcome == Outcome::Accepted;
-        // A concurrent call may change the keys.
+        // Skip the check for unchanged keys if another call overlapped, because that call may have changed them.
         if unchanged
             && !open_call.has_overlapped()
             && (is_repeated || matches!(response.outcome, Outcome::Refused(_)))
@@ -181,7 +181,8 @@ impl AdminStep<'_> {
     ) -> Option<(StepRule, Step)> {
         let leader = context.run.leader.leader().await;
         let now = context.reachability();
-        // A member that was reachable before the call may not have become unreachable until after the call.
+        // Include only members that were unreachable both before and after the call. Any other member may have been
+        // reachable while the call was in flight.
         let away = |at: u16| {
             let mut away = before.unreachable_from(at);
             away.retain(|node| now.unreachable_from(at).contains(node));
@@ -192,7 +193,8 @@ impl AdminStep<'_> {
             .rule_after_change(step, &self.expect, outcome, (leader, self.named), away)
     }
 
-    /// Returns the facts about the call's outcome. `halted` lists the members that the call halted.
+    /// Returns the structured details of the call's outcome for the history. `halted` lists the members that halted
+    /// because of the call.
     fn facts(
         &self,
         context: &StepContext<'_>,
@@ -206,7 +208,7 @@ impl AdminStep<'_> {
                 .values()
                 .next_back()
                 .map(|reason| reason.line.clone()),
-            // A repeated request may be committed later without changing anything.
+            // Prefer the index of the first request, because a duplicate may be committed later without any effect.
             log_index: response.first_index.or(response.index),
             key_id: response.key_id,
         }
@@ -309,8 +311,8 @@ impl AdminStep<'_> {
     }
 }
 
-/// Returns a node whose keys after a rejected call differ from all keys reported before the call. Two cases do not
-/// count as changes: a lagging node that has caught up, and a previously unreachable node that still has old keys.
+/// Returns a node whose keys after a rejected call differ from all keys reported before the call. This ignores a
+/// lagging node that has caught up, and a previously unreachable node that still has old keys.
 fn changed(
     before: &BTreeMap<u16, KeyState>,
     after: &BTreeMap<u16, KeyState>,
@@ -389,7 +391,8 @@ impl Fault for AdminStep<'_> {
             CallResult::Accepted(index) if context.rollout.majority_applies() => {
                 let nodes = nodes_that_can_apply(context);
                 let applied = context.operator.applied(*index, &nodes).await;
-                // Killing a container can take longer than the call, so the killed node may have been counted as up.
+                // Killing a container can take longer than the call, so `nodes` may include a node that has since been
+                // killed. In that case, check again without it.
                 let survivors = nodes_that_can_apply(context);
                 if applied.is_err() && self.hit && survivors.len() < nodes.len() {
                     return context.operator.applied(*index, &survivors).await;

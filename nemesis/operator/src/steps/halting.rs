@@ -15,16 +15,17 @@ impl StepContext<'_> {
     /// Records whether a halted node halted at the same entry as before, and returns a description.
     pub(super) async fn halted(&self, node: u16, reason: Option<&ExitReason>) -> Option<String> {
         let spec = self.run.cluster.spec(node).await.ok()?;
-        // An unknown release has no expected behavior.
+        // Skip the check if the release is unknown, because the rules don't say where such a node must halt.
         let setup = self.operator.setup(&spec).ok()?;
-        // If a snapshot has replaced the entries, the node halts at the snapshot instead.
+        // Skip the check if the node halted while installing a snapshot, because it then reports the snapshot's index
+        // instead of the entry's.
         if reason.is_some_and(|reason| reason.snapshot) {
             return None;
         }
         let name = self.run.cluster.id(node);
         let index = reason.and_then(|reason| reason.index);
         let now = index.map_or_else(
-            || "now logged no index".to_owned(),
+            || "logged no index this time".to_owned(),
             |index| format!("now halted at entry {index}"),
         );
         let (outcome, evidence) = match self.rollout.halted(node, setup, index) {

@@ -65,7 +65,7 @@ pub(super) fn destroy<'a>(
     }))
 }
 
-/// Returns a member whose sidecar has a key that an old version wrapped.
+/// Returns a member whose sidecar contains a key that is still wrapped with an old version of the KEK.
 async fn member_with_old_wrap(
     context: &StepContext<'_>,
     key: &KmsKey,

@@ -25,13 +25,15 @@ pub(super) struct KmsStart<'a> {
     pub(super) was_impaired: bool,
 }
 
-/// Checks whether a fault affects a node's access to the KMS. Degraded links may include the one to the gateway.
+/// Checks whether a fault may affect a node's access to the KMS. This includes every fault that uses the packet switch,
+/// because it may also impair the link to the node's KMS gateway.
 fn is_impaired(context: &Context<'_>, kms: &Kms, node: u16) -> bool {
     kms.failure(node).is_some() || context.others().any(|fault| fault.kind.needs_switch)
 }
 
 impl<'a> KmsStart<'a> {
-    /// Call this right before the process starts. Returns `None` if the node does not need the KMS to start.
+    /// Captures the state of the KMS, and must be called right before the process starts. Returns `None` if the node
+    /// does not need the KMS to start.
     pub(super) fn begin(context: &StepContext<'a>, spec: &NodeSpec) -> Option<Self> {
         let kms = context.run.cluster.kms()?;
         let setup = context.operator.setup(spec).ok()?;
@@ -45,7 +47,8 @@ impl<'a> KmsStart<'a> {
         })
     }
 
-    /// Changes the rule once the outcome is known. Returns whether the start tested an invariant of the KMS.
+    /// Adjusts the allowed outcomes in `rule` to what happened at the KMS during the start. Returns whether the start
+    /// tested a KMS invariant.
     pub(super) async fn adjust(
         &self,
         context: &StepContext<'_>,
@@ -58,7 +61,7 @@ impl<'a> KmsStart<'a> {
             || now.affected > self.before.affected
             || is_impaired(context.run, self.kms, self.node)
         {
-            // Once the node has its keys, the usual rule applies.
+            // If the node got its keys from the KMS despite the fault, the rule for a normal start applies.
             let is_usual = has_reached_kms && !is_kms_refusal(outcome);
             if is_usual && *outcome != Outcome::Serves {
                 return false;

@@ -161,7 +161,7 @@ async fn remove(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer
     if response.outcome != Outcome::Accepted {
         return response;
     }
-    // A node that left is never started on its old disk.
+    // Record the removal, so that the node is never restarted on its old disk.
     context.rollout.left(node);
     if let Err(error) = context.run.cluster.stop(node, GRACE).await {
         return Answer::failed(error.to_string());
@@ -204,7 +204,7 @@ async fn add(
             response
         }
         Err(error) => {
-            // The process's exit might not be noticed until after this step has finished.
+            // Mark the exit as checked now, because it might not be noticed until after this step has finished.
             context.rollout.exited(node);
             let reason = context.exit_reason(node, None).await;
             let line = reason.map(|reason| reason.line).unwrap_or_default();
@@ -263,7 +263,8 @@ impl Fault for MemberStep<'_> {
         let exit_guard = context.rollout.exit_checks(members.chain([node]));
         let ends = context.log_ends().await;
         let response = self.perform(context, node, &spec).await;
-        // A learner that exited in the meantime could not have been promoted.
+        // Update the model first, because an exit during the step can explain the outcome. For example, a learner that
+        // has exited can't be promoted.
         context.record_exits();
         let later = context.rollout.rule(&step, &self.expect);
         let is_explained = |rule: &StepRule| rule.allows(&response.outcome);

@@ -110,7 +110,7 @@ const ROTATE_ON_STARTUP: Field = Field::of::<Switch>("rotate-on-startup");
 pub(crate) struct ResolvedEntry<'a> {
     planned: &'a PlannedFault,
     nodes: Vec<u16>,
-    /// Tracks the step's call, if a fault may hit it.
+    /// Tracks whether the step's call is in flight. Set only if a fault may interrupt the call.
     flight: Option<&'a InFlight>,
 }
 

@@ -48,8 +48,8 @@ impl StepContext<'_> {
         });
     }
 
-    /// Updates the model with the outcome of a step, and records the start or end of an outage by design in the
-    /// history.
+    /// Updates the model with the outcome of a step. If an expected outage starts or ends as a result, records that in
+    /// the history.
     pub(super) fn observe(&self, step: &Step, outcome: Outcome, members: BTreeMap<u16, Outcome>) {
         let seen = Observation { outcome, members };
         match self.rollout.observe(step, &seen) {
@@ -233,7 +233,7 @@ pub(super) fn log_end(spec: &NodeSpec) -> u64 {
     std::fs::metadata(file).map_or(0, |log| log.len())
 }
 
-/// The subject of an outcome, with the outcomes that it may have.
+/// The step or node that an outcome is recorded for, and its allowed outcomes.
 pub(super) struct OutcomeSubject<'a> {
     pub(super) facts: OutcomeFacts,
     pub(super) node: Option<u16>,
@@ -267,8 +267,8 @@ impl fmt::Display for StoppedNode {
     }
 }
 
-/// Classifies an exit as a halt at a log entry or a refusal to start. If no reason was logged, the result depends on
-/// `served`, which is whether the node had started serving.
+/// Classifies an exit as a halt at a log entry or a refusal to start. If no reason was logged, it is a halt if the node
+/// had started serving (`served`), and a refusal otherwise.
 pub(super) fn outcome_of_exit(reason: Option<&ExitReason>, served: bool) -> Outcome {
     let name = reason.and_then(|reason| reason.name.clone());
     let reason = reason.filter(|reason| !reason.crashed);

@@ -14,7 +14,7 @@ use crate::operator::DiskState;
 use crate::request::Roll;
 use crate::rollout::{Expect, StepRule, must_exit};
 
-/// How long a node that is required to exit may keep serving first.
+/// How long to wait for a node to exit if it serves although the rules require it to exit.
 const EXIT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The parameters of a node start.
@@ -69,7 +69,8 @@ impl Start<'_> {
         let status = context.run.cluster.status(node);
         let was = format!("{}, {status}", before.release);
         let spec = self.spec.clone().unwrap_or_else(|| before.clone());
-        // If the node has served since the tampering, it has acknowledged writes that the older disk does not have.
+        // Don't undo the tampering if the node has served since then, because it has acknowledged writes that the
+        // restored files would not contain.
         let stays = self.tampers.contains(&Tamper::Undone) && context.rollout.has_run_on_disk(node);
         let mut tampers = self.tampers.to_vec();
         tampers.retain(|what| !stays || *what != Tamper::Undone);
@@ -134,7 +135,7 @@ impl Start<'_> {
             (Some(start), Some(rule)) => start.adjust(context, rule, &outcome).await,
             _ => false,
         };
-        // The node can start again once the KMS is back, like a node that a fault has killed.
+        // A refusal caused by the KMS is not permanent, because the node can start once the KMS is available again.
         let lacks_kms = tests_kms && is_kms_refusal(&outcome);
         let log_line = stopped.as_ref().and_then(StoppedNode::log_line);
         let reason = stopped.and_then(|stopped| stopped.reason);
@@ -148,7 +149,7 @@ impl Start<'_> {
         let evidence = format!("{how}, {and}{evidence}");
         if matches!(outcome, Outcome::Refused(_) | Outcome::Halts(_)) {
             context.rollout.exited(node);
-            // A crash may not recur, so the node does not count as lost.
+            // A crash may not recur on the next start, so it does not mark the node as unable to recover.
             if let Some(reason) = reason
                 .as_ref()
                 .filter(|reason| !reason.crashed && !lacks_kms)
@@ -230,8 +231,8 @@ impl Start<'_> {
         })
     }
 
-    /// Recomputes the rule for a node that is serving although it should have exited. Its persisted state may be
-    /// missing entries, which the process then reapplies.
+    /// Recomputes the rule for a node that is serving although it should have exited. The node may have resumed from an
+    /// earlier applied index than the model assumed, which can change the allowed outcomes.
     async fn rule_by_state(
         &self,
         context: &StepContext<'_>,
@@ -244,7 +245,8 @@ impl Start<'_> {
         context.rollout.rule(step, self.expect)
     }
 
-    /// Waits for the outcome of the start. Updates `rule` if the node's state was missing entries.
+    /// Waits for the outcome of the start. Updates `rule` if the node resumed from an earlier applied index than the
+    /// model assumed.
     async fn wait_for_result(
         &self,
         context: &StepContext<'_>,

@@ -1,4 +1,4 @@
-//! Faults that hit a call while it is in flight.
+//! Tests faults that are injected while a call is in flight.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -77,7 +77,7 @@ pub fn call_during_call() {
     let schedule = [
         admin(storage),
         during(storage, admin(raft)),
-        // The second call can be hit too.
+        // A call that was itself triggered can trigger a fault too.
         during(raft, fault(&KILL, Target::Leader, 50)),
     ];
     let (records, effective) = run_schedule(slow(300), &schedule);

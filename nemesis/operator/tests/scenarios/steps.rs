@@ -116,7 +116,7 @@ pub fn roll_undone() {
     let kind = loopback();
     block_on(async {
         let fixture = serving(&kind, 2).await;
-        // Steps normally have no duration. This one is held so that the test has time to undo it.
+        // Steps normally have no duration. Set one here, so that the test has time to undo the step.
         let held = PlannedFault {
             hold: std::time::Duration::from_secs(20),
             ..roll(&[0], "6b")

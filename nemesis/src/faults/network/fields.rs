@@ -13,7 +13,7 @@ use crate::target::Target;
 
 /// The minimum delay. A shorter one is indistinguishable from a busy host.
 const DELAY_MIN: Duration = Duration::from_millis(5);
-/// The minimum and maximum phase length of a flapping link.
+/// The minimum and maximum time for which a flapping link stays in one state.
 const FLAP: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
 /// The minimum and maximum bandwidth, in bits per second, that probes can measure alongside the nodes' own traffic.
 const BANDWIDTH: [u64; 2] = [64_000, 20_000_000];

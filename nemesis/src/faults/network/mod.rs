@@ -28,7 +28,7 @@ const NETWORK: FaultKind = FaultKind {
     nodes_min: 2,
     needs_links: true,
     needs_switch: true,
-    // Stored schedules were generated without these faults, so enabling them by default would change those schedules.
+    // Keep these faults opt-in. Enabling them by default would change the schedules that existing seeds generate.
     only_by_name: true,
     targets: Targets {
         fits: |_| true,

@@ -121,7 +121,7 @@ impl Proof<'_> {
         let Impairment { delay, jitter, .. } = *self.impairment;
         if let Some(flap) = self.impairment.flap {
             let late = if self.impairment.hold { flap } else { delay } / 2;
-            // Packets pass normally between the impaired phases.
+            // A flapping link must also deliver packets normally between its impaired phases.
             let has_rest = figures.arrived > 0 && (late.is_zero() || figures.fastest < late);
             let has_phase = if self.loses_all() && !self.impairment.hold {
                 figures.lost > 0
@@ -136,7 +136,7 @@ impl Proof<'_> {
         }
         if self.loses_all() {
             return match figures.arrived {
-                0 if elapsed < SILENT_FOR => not_yet("may only be slow"),
+                0 if elapsed < SILENT_FOR => not_yet("may be slow rather than blocked"),
                 0 => None,
                 _ => refuted("should deliver no packets"),
             };
@@ -177,8 +177,8 @@ impl Proof<'_> {
         }
         let sum = |of: fn(&LinkFigures) -> u32| hit.iter().map(|(_, one)| of(one)).sum::<u32>();
         let (arrived, lost) = (sum(|one| one.arrived), sum(|one| one.lost));
-        // Datagrams that have not arrived are still in flight. This includes those that appear lost because later
-        // datagrams have overtaken them.
+        // Count only datagrams that have arrived, because the others are still in flight. One that appears lost may
+        // just have been overtaken by later ones.
         let in_order = if lost == 0 { arrived } else { 0 };
         [
             // A receiver drops packets with a bad checksum, and UDP has no resets, so both appear as losses.
