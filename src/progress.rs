@@ -44,7 +44,8 @@ impl RunProgress {
         }
     }
 
-    /// Also prints each step. In a pipe, the steps replace the periodic counters.
+    /// Creates a progress display that also prints each step. If stderr is not a terminal, the steps replace the
+    /// periodic counters.
     pub fn with_steps(plan: &Plan) -> RunProgress {
         RunProgress {
             steps: Some(Mutex::new(StepLines::new(plan))),

@@ -13,7 +13,7 @@ use super::{ProgramArgs, ResultsArgs};
 
 #[derive(Args)]
 pub struct CrashPointsArgs {
-    /// The operation during which the node crashes: a built-in operation, or a task of the store file
+    /// The operation during which the node crashes: a built-in operation, or a task defined in the store file
     #[arg(value_parser = OperationParser)]
     pub operation: ClusterOperation,
     /// The node to crash (default: n1, or the joining node for `add-voter`)

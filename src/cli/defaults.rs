@@ -84,7 +84,7 @@ impl Defaults {
             ownership::check(&path, dir)?;
             let text = text_file::read(&path)
                 .with_context(|| format!("failed to read {}", path.display()))?;
-            // Keep paths relative, and therefore short, if the file belongs to the working directory.
+            // Keep paths relative, and therefore short, if `.config` is in the working directory.
             let base = if dir == here { Path::new("") } else { dir };
             let defaults = Defaults::parse(&text, base);
             let mut defaults =

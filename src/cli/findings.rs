@@ -128,8 +128,8 @@ pub struct RepeatArgs {
 pub struct ReplayArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// The total number of trials across all shards (default: 20, or enough for the reproduction rate in a saved
-    /// plan)
+    /// The total number of trials across all shards (default: 20, or as many as the reproduction rate recorded in a
+    /// saved plan requires)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: Option<u32>,
     /// Stop at the first trial that reproduces the finding, and keep its run (default limit: 100 trials)
@@ -138,7 +138,8 @@ pub struct ReplayArgs {
     /// Run this release on all nodes (default: the releases in the plan)
     #[arg(long, value_name = "RELEASE")]
     pub release: Option<String>,
-    /// Branch an exact run at this time with many seeds, and count how many reproduce the finding; requires --exact
+    /// Continue an exact run from this time with many new seeds, and count how many reproduce the finding; requires
+    /// --exact
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "exact")]
     pub from: Option<std::time::Duration>,
     #[command(flatten)]

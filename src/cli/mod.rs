@@ -218,8 +218,8 @@ pub struct RunArgs {
     /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
     #[arg(skip)]
     pub is_system_given: bool,
-    /// Run in an emulated VM with this seed, which reproduces the run byte for byte; it is separate from the plan's
-    /// seed
+    /// Run in an emulated VM with this seed, which makes the run reproducible byte for byte; this seed is independent
+    /// of the plan's seed
     #[arg(long, value_name = "SEED")]
     pub exact: Option<ExactSeed>,
     #[command(flatten)]
@@ -365,7 +365,7 @@ pub struct ReportArgs {
     /// A run: ID, prefix, `latest` or directory
     #[arg(value_name = "RUN")]
     pub subject: String,
-    /// Print the reason for each verdict on a terminal; output to pipes and files always includes it
+    /// Print the reason for each verdict, which is otherwise only printed when the output is not a terminal
     #[arg(long)]
     pub details: bool,
     #[command(flatten)]
@@ -435,7 +435,7 @@ pub struct CampaignArgs {
         "file", "time", "side_by_side", "seed", "until_found", "dry_run", "coverage", "json",
     ])]
     pub example: bool,
-    /// The store that `--example` is for: a built-in name, or the path of a store file
+    /// The store to generate the `--example` file for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
     /// Stop at the first new finding
@@ -446,7 +446,7 @@ pub struct CampaignArgs {
     /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
     #[arg(long, conflicts_with = "coverage")]
     pub dry_run: bool,
-    /// Print the combinations tried so far and exit
+    /// Print which combinations of the configured options have been tested so far, and exit
     #[arg(long)]
     pub coverage: bool,
     #[command(flatten)]
@@ -462,7 +462,7 @@ pub struct GateArgs {
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
     /// The binary of the previous release, for all releases or for one (`RELEASE=PATH`); if given, only regressions
-    /// block
+    /// fail the gate
     #[arg(long, value_name = "PATH")]
     pub previous_binary: Vec<String>,
     /// The image of the previous release, for all releases or for one (`RELEASE=IMAGE`)
@@ -488,7 +488,7 @@ pub struct GateArgs {
         "file", "previous_binary", "previous_image", "save_baseline", "seed", "side_by_side", "dry_run", "json",
     ])]
     pub example: bool,
-    /// The store that `--example` is for: a built-in name, or the path of a store file
+    /// The store to generate the `--example` file for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
     #[command(flatten)]

@@ -66,7 +66,7 @@ pub fn listed() -> String {
 
 /// Returns the error for an unknown model name, with suggestions.
 pub fn unknown_model(name: &str) -> anyhow::Error {
-    let error = format!("unknown model {name:?}; the models are, for {}", listed());
+    let error = format!("unknown model {name:?}; available models for {}", listed());
     let names = Vec::from_iter(families().into_iter().flat_map(|(_, names)| names));
     let query = name.to_lowercase().replace("lock", "mutex");
     let similar = names

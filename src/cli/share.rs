@@ -5,8 +5,8 @@ use keyquake_trials::Shard;
 
 #[derive(Args)]
 pub struct ShareArgs {
-    /// Run one shard of the trials while other hosts run the rest; `3/20` is the third of 20 (default with a share:
-    /// taken from Slurm, GitLab, Kubernetes or Nomad)
+    /// Run one shard of the trials while other hosts run the rest; `3/20` is the third of 20 (default when results are
+    /// shared: detected from Slurm, GitLab, Kubernetes or Nomad)
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
     /// The directory or `s3://BUCKET/PREFIX` to upload results to, for `keyquake merge` (default: `share` in the

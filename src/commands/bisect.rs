@@ -23,7 +23,7 @@ const FIRST: u32 = 6;
 /// The number of trials per build in each later round.
 const TRIALS_PER_ROUND: u32 = 3;
 
-/// A candidate for the first build with the finding.
+/// One of the builds that are being bisected.
 struct Build {
     name: String,
     programs: Programs,
@@ -34,7 +34,7 @@ struct Build {
     tally: Tally,
 }
 
-/// Tests builds until one of them is the first with the finding with high enough probability.
+/// Tests builds until the first one with the finding is identified with high enough probability.
 pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     let mut builds = builds(args).map_err(input)?;
     if args.fixed {
@@ -60,7 +60,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
             ("last build", "end the list")
         };
         let error = anyhow!(
-            "{id} reproduced in {tally} of {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
+            "{id} reproduced in {tally} on {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
             hints(&session.subject, session.trials.side_by_side, tally.trials).join("\n  ")
         );
         session.close(false)?;

@@ -247,7 +247,7 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
     Ok(())
 }
 
-/// Returns the command that generates the same trials.
+/// Returns the command line that repeats this campaign with the same trials.
 fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     let mut argv = vec![
         "keyquake campaign".to_owned(),

@@ -96,8 +96,8 @@ fn needs_of_random_trials(combine: &Combine) -> Vec<Needs> {
     needs
 }
 
-/// Returns the coverage, which consists of all possible combinations and those already tried on the campaign's store.
-/// Each trial is counted once.
+/// Returns the campaign's coverage: all possible combinations of options, and those already tested on its store. Each
+/// trial is counted once.
 pub fn surveyed<'a>(
     mut coverage: Coverage,
     chooser: &mut Chooser<'_>,

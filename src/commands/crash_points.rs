@@ -14,7 +14,7 @@ use crate::cli::CrashPointsArgs;
 use crate::commands::run::without_mounts;
 use crate::exit::{Done, Failure, input};
 
-/// Runs the remaining trials, and prints the results of all trials.
+/// Runs the trials that have no result yet, and prints the results of all trials.
 pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let operation = CrashedOperation::new(
         args.operation.clone(),

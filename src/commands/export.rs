@@ -210,7 +210,8 @@ impl Registers {
             swapped: None,
             ..*entry
         };
-        // The indeterminate completion of a swap is not paired with a call, so it is missing from `translated`.
+        // Handle the indeterminate completion of a swap separately. It is not paired with its invocation, so it is
+        // missing from `translated`.
         let indeterminate =
             (entry.function == Some(known::SWAP)).then_some(&KnossosOperation::Write);
         match self.translated.get(&entry.place).or(indeterminate) {

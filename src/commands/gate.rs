@@ -43,7 +43,7 @@ use super::sharding::{open_share_store, share_options, shared_job};
 use crate::cli::GateArgs;
 use crate::exit::{Done, Failure, input};
 
-/// The maximum number of replacements for an incomplete random trial.
+/// How many times a random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
 
 /// Runs the trials in the gate file, and prints everything that blocks a release.
@@ -186,7 +186,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let untried = if shard.is_unsharded() {
         queue.untried
     } else {
-        // Other shards may have covered the values that this one did not.
+        // Don't report untested values for a single shard, because other shards may have covered them.
         Untried::default()
     };
     let command = command(&args, path);
@@ -227,7 +227,8 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     Ok(Done::Stored(report.verdict))
 }
 
-/// Returns `None` if neither the options nor the file name a previous release.
+/// Returns the current and previous builds to compare, or `None` if neither the options nor the gate file name a
+/// previous release.
 fn compared_builds(
     args: &GateArgs,
     file: &CampaignFile,
@@ -255,7 +256,8 @@ fn with_spares(trial: &Trial<GateTrial>) -> impl Iterator<Item = (String, Plan)>
         .map(|plan| (trial.about.name.clone(), plan.clone()))
 }
 
-/// Starts uploading results to the share, and removes the trials that earlier sessions of this shard already decided.
+/// Starts uploading results to the share, and skips the trials that already have a result from an earlier invocation of
+/// this shard.
 fn open_share(
     job: SharedJob,
     outline: GateOutline,

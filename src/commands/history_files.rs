@@ -79,9 +79,9 @@ fn find_in_dir(path: &Path) -> Result<PathBuf, Failure> {
     names.truncate(SHOWN);
     let hint = match (names.is_empty(), more) {
         (true, _) => "pass a history file".to_owned(),
-        (false, 0) => format!("pass one from a subdirectory: {}", names.join(", ")),
+        (false, 0) => format!("pass one of these histories: {}", names.join(", ")),
         (false, _) => format!(
-            "pass one from a subdirectory: {} or {more} more",
+            "pass one of these histories: {} (and {more} more)",
             names.join(", ")
         ),
     };

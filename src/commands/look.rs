@@ -53,8 +53,8 @@ fn find(args: &LookArgs) -> anyhow::Result<RunDir> {
     })
 }
 
-/// Returns the shell's startup script. It sets up the terminal or, if stdin is not a terminal, defines the piped
-/// commands, after which the shell exits.
+/// Returns the debug shell's startup script. If stdin is a terminal, the script configures the VM's terminal to match.
+/// Otherwise it defines the piped commands, which the shell runs before it exits.
 fn startup_script() -> anyhow::Result<String> {
     let mut input = io::stdin();
     if !input.is_terminal() {

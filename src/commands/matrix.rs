@@ -13,7 +13,7 @@ use keyquake_trials::width::Width;
 use crate::cli::MatrixArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Runs the remaining cells, and prints the whole matrix.
+/// Runs the combinations of bug and plan that have no result yet, and prints the whole matrix.
 pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     let table = Table::read(&args.table).map_err(input)?;
     let selection = cells::RowSelection {

@@ -1,4 +1,4 @@
-//! Opens the session of `replay`, `shrink` and `bisect` from the options that they share.
+//! Sets up the [`Session`] that runs trials for `replay`, `shrink` and `bisect`, from the options that they share.
 
 use std::time::Duration;
 

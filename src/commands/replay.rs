@@ -68,7 +68,8 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     let share = session.trials.share.take();
     let upload_result = share.map(|share| share.end(is_done));
     let mut tally = ran?;
-    // Stopping at the first reproduction biases the rate. The rate of a sharded job is recorded by `keyquake merge`.
+    // Don't record the reproduction rate if the trials stopped at the first reproduction, because that biases it. For a
+    // sharded job, `keyquake merge` records the rate.
     let is_rate = !args.until_found || tally.shown == 0;
     if is_rate && is_unchanged && job.is_none() {
         session.remember(&plan, tally);
@@ -87,7 +88,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
-/// Starts uploading results to the share. Returns the tally of this shard's earlier sessions.
+/// Starts uploading results to the share. Returns the trial counts from earlier invocations of this shard.
 fn open_share(
     session: &mut Session,
     job: SharedJob,

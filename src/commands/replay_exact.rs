@@ -66,7 +66,7 @@ pub fn replay_exact(args: &ReplayArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// Tries the run's own seed first, then others.
+/// Searches for a seed that reproduces the finding, starting with the run's own seed.
 fn find(session: &mut Session, plan: &Plan, most: u32) -> anyhow::Result<Option<ExactFinding>> {
     if let Some(known) = session.subject.exact().map(|run| run.seed) {
         let found = show_again(session, plan, known)?;
@@ -84,7 +84,7 @@ fn find(session: &mut Session, plan: &Plan, most: u32) -> anyhow::Result<Option<
     reproduce_exactly(session, &plans, most)
 }
 
-/// Branches an exact run at a given time with many seeds, and counts the branches that reproduce the finding.
+/// Continues an exact run from a given time with many new seeds, and counts how many reproduce the finding.
 fn branches(
     args: &ReplayArgs,
     mut session: Session,

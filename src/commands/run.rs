@@ -155,8 +155,8 @@ fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow
     plan.reject_missing_releases(&unnamed)
 }
 
-/// Builds the error for a host that does not allow mounts, for commands that have no plan file for the user to edit.
-/// `instead` describes the alternative.
+/// Builds the error for a host that does not allow mounts. It is used by commands without a plan file, where the user
+/// can't fix the problem by editing the plan. `instead` describes what to do instead.
 pub fn without_mounts(error: EnterError, instead: &str) -> anyhow::Error {
     match error {
         EnterError::NoMounts { detail, hint } => anyhow!(

@@ -11,7 +11,7 @@ use keyquake_results::shell_quote;
 use crate::cli::ShareArgs;
 use crate::exit::{Failure, input};
 
-/// Returns the job that runs `file`, or `None` without a share. `--share` overrides `default_share`.
+/// Returns the sharded job for `file`, or `None` if results are not shared. `--share` overrides `default_share`.
 pub fn shared_job(
     args: &ShareArgs,
     file: &Path,
@@ -27,14 +27,15 @@ pub fn shared_job(
     job.map_err(input)
 }
 
-/// Opens the share of a job, and checks that no job of another kind has its name. Starts threads.
+/// Opens the share that a job uploads to, and checks that the job's name is not taken by a job of another kind. This
+/// function starts threads.
 pub fn open_share_store(job: &SharedJob, kind: JobKind) -> Result<ShareStore, Failure> {
     let share_store = ShareStore::open(&job.location).map_err(input)?;
     job.check_name(&share_store, kind).map_err(input)?;
     Ok(share_store)
 }
 
-/// Formats the options for a command line that repeats the shard.
+/// Formats the sharding options for a command line that reruns the same shard.
 pub fn share_options(ShareArgs { shard, share, job }: &ShareArgs) -> impl Iterator<Item = String> {
     let options = [
         shard.map(|shard| format!("--shard {shard}")),

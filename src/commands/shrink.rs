@@ -53,7 +53,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         let hints = hints(&session.subject, session.trials.side_by_side, found.trials);
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
-            "{id} reproduced in {found} of the full plan, so the plan cannot be shrunk. Try:\n  {}",
+            "{id} reproduced in {found} with the full plan, so the plan cannot be shrunk. Try:\n  {}",
             hints.join("\n  ")
         )));
     }
@@ -81,7 +81,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     write_new(&path, &comment, &plan)?;
     let how_often = match last.trials {
         0 => "the reproduction rate of the shrunk plan was not measured".to_owned(),
-        _ => format!("reproduced in {last} of the shrunk plan"),
+        _ => format!("reproduced in {last} with the shrunk plan"),
     };
     println!(
         "{id}: {how_often}; total trials: {trials}\nplan     {}",

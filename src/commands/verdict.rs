@@ -19,8 +19,7 @@ const SHOWN: usize = 3;
 /// The maximum number of characters of an explanation in the short form.
 const TEXT: usize = 230;
 
-/// The main invariants that a scenario's summary spells out, each with a description of what it guarantees when it
-/// holds.
+/// The invariants that a scenario's summary lists individually, each with the text to print if it holds.
 const MAIN_CHECKS: [(Invariant, &str); 10] = [
     (Invariant::Lin, "registers are linearizable"),
     (Invariant::Sser, "transactions are strictly serializable"),

@@ -141,7 +141,7 @@ async fn resync(clients: &[AdminClient], raft_id: &str) -> Result<Accepted, Call
 fn new_kek(file: &Path) -> Result<Accepted, CallFailure> {
     Kek::generate()?.store_new(file)?;
     Ok(Accepted {
-        line: format!("wrote a new KEK to {}; keep a copy", file.display()),
+        line: format!("wrote a new KEK to {}; back it up", file.display()),
         fields: json!({"file": file}),
     })
 }

@@ -39,7 +39,7 @@ fn check_default_plans(name: SystemName) -> anyhow::Result<()> {
             cas: false,
         };
         let generated = generate::plan(&options, &Programs::default(), host)?;
-        // The plan of a run embeds the store file, and must be readable for a replay.
+        // Check that the plan can be parsed again, because it embeds the store file and a replay must read it.
         Plan::parse(&generated.plan.to_toml()?)?;
     }
     Ok(())
