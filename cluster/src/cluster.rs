@@ -136,7 +136,7 @@ impl Cluster {
         Ok(cut.map_err(|_| ClusterError::Ending)??)
     }
 
-    /// Blocks a node's process when it reaches a disk step that matches `pattern`.
+    /// Blocks a node's process when it performs a file operation that matches `pattern`.
     pub fn hold_at(&self, node: u16, pattern: StepPattern) -> Result<HeldStep, ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
@@ -160,7 +160,7 @@ impl Cluster {
         disks.ok_or_else(|| DiskError::NoPower(self.id(node).to_owned()))
     }
 
-    /// Returns the disk steps of a node since the first call to [`Cluster::hold_at`].
+    /// Returns the file operations that a node has performed since the first call to [`Cluster::hold_at`].
     pub fn disk_steps(&self, node: u16) -> Vec<(Instant, DiskStep)> {
         let disks = self.disks.as_ref();
         disks.map_or_else(Vec::new, |disks| disks.steps(node))
@@ -213,7 +213,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a node that is down and returns its PID. The undo entry is written to disk first.
+    /// Starts a node that is down and returns its PID. The node is recorded in the heal journal before it starts.
     pub async fn start(&self, node: u16) -> Result<u32, ClusterError> {
         let mut node = self.node(node)?.lock().await;
         self.start_locked(&mut node).await
@@ -384,7 +384,8 @@ impl Cluster {
         let pid = self.runtime.start(&spec).await?;
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
-            // Errors are ignored because `heal` can find most nodes by their environment alone.
+            // Failing to record the PID is harmless in most cases, because `heal` can usually find a node by its
+            // environment variables alone.
             let _ = self.journal.started(undo, pid);
         }
         Ok(pid)

@@ -144,7 +144,7 @@ fn heal_run(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => {
             report.left_alone.push(format!(
-                "failed to read {}: {error}; run `keyquake heal` as its owner",
+                "failed to read {}: {error}; run `keyquake heal` as the file's owner",
                 path.display()
             ));
             return Ok(());

@@ -140,7 +140,7 @@ async fn wait_until_ready(client: &KmsClient, process: &Cluster) -> io::Result<(
         let status = process.status(0);
         if !status.is_up() || Instant::now() > deadline {
             return Err(io::Error::other(format!(
-                "it does not serve (status: {status})"
+                "the server is not ready (status: {status})"
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;

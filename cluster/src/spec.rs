@@ -68,7 +68,8 @@ impl Launch {
             fs::write(&new, &file.text)?;
             fs::rename(new, &file.path)?;
             if file.once {
-                // The file is never written again, so a simulated power loss must not truncate it.
+                // Sync the file and its directory. It is never written again, so it must survive a simulated power
+                // loss.
                 for path in file.path.ancestors().take(2) {
                     fs::File::open(path)?.sync_all()?;
                 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct ClockChange {
     /// The offset of the wall clock in nanoseconds. A negative offset sets the clock back.
     pub offset: i64,
-    /// How the clocks of a process differ from the host's clocks. The default value leaves them unchanged.
+    /// The number of nanoseconds by which the wall clock jumps at the start of the change, and again once per `every`.
     pub jump: i64,
     /// An offset in nanoseconds that is alternately added to and subtracted from the wall clock, switching once per
     /// `every`.

@@ -213,8 +213,9 @@ global_asm!(
     "jz 1f",
     "mov [rdi], rax",
     "1: ret",
-    // Go's system call wrapper. The call number is in rax, and the arguments are in rbx, rcx, rdi, rsi, r8 and r9.
-    // Every call except `clock_gettime` resumes at the original instruction, because it may block for a long time.
+    // The replacement for Go's system call wrapper. The call number is in rax, and the arguments are in rbx, rcx, rdi,
+    // rsi, r8 and r9. Calls other than `clock_gettime` may block for a long time, so they jump back to the wrapper's
+    // own `syscall` instruction instead of blocking in this page.
     ".Lprocess_clock_go:",
     "mov r10, rsi",
     "mov rdx, rdi",

@@ -24,7 +24,8 @@ use crate::{ClockChange, ClockError, ClockReading, ClockReadings, go};
 
 /// How long to keep trying to stop a process at a point where it is not inside a clock function.
 const HELD_WITHIN: Duration = Duration::from_secs(3);
-/// No signal handler runs this long, so an address that stays on a stack for this time is stale or unrelated data.
+/// How long an address must stay on a stack before it is ignored. No signal handler runs this long, so such an address
+/// is stale or unrelated data.
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const STOP_AGAIN: Duration = Duration::from_millis(1);
 /// The number of stack bytes per thread to search for functions that a signal has interrupted.
@@ -99,7 +100,7 @@ pub fn readings(process: u32) -> Result<Option<ClockReadings>, ClockError> {
     let process = process as i32;
     let memory = vdso::memory(process).map_err(|error| ClockError::Io(process, error))?;
     let vdso = match Vdso::of(process, &memory) {
-        // This error also occurs while the kernel is still loading the binary.
+        // A process also has no vDSO while the kernel is still loading its binary, so don't treat this as an error.
         Err(ClockError::NoFunctions(_)) => return Ok(None),
         vdso => vdso?,
     };
@@ -168,7 +169,7 @@ fn changed(memory: &File, vdso: &Vdso) -> Option<(u64, Values)> {
     (read.is_ok() && values.mark == MARK).then_some((page, values))
 }
 
-/// Pairs of a stack address and the value stored there.
+/// Possible return addresses on the threads' stacks, each as a pair of the stack slot's address and its value.
 type ReturnAddresses = BTreeSet<(u64, u64)>;
 
 /// A stopped process in which no thread is inside a clock function.

@@ -101,7 +101,7 @@ impl StoppedProcess {
         let process = self.id;
         let failed = |errno| ClockError::NotHeld(process, errno);
         let registers = self.registers()?;
-        // Prefer a thread that is blocked in a system call, since it cannot be in code that must not be interrupted.
+        // Prefer a thread that is blocked in a system call, because it is safe to interrupt there.
         let may_call = |index: &usize| self.threads[*index].signal == 0;
         let waits = |index: &usize| may_call(index) && registers[*index].orig_rax as i64 >= 0;
         let indices = 0..self.threads.len();

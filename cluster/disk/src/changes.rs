@@ -40,10 +40,10 @@ impl Slot {
 #[derive(Debug)]
 pub struct Removed {
     holder: PathBuf,
-    /// The inode number, if the entry was a directory. Earlier changes inside that directory become durable when the
-    /// removal does.
+    /// The inode number, if the entry was a directory. Once the removal is durable, so are the earlier changes inside
+    /// that directory.
     folder: Option<u64>,
-    /// `None` if the kernel holds no reference to the file.
+    /// The inode of the removed file, or `None` if the kernel holds no reference to it.
     node: Option<Arc<Node>>,
 }
 
@@ -151,7 +151,7 @@ impl Removed {
         Ok(())
     }
 
-    /// Deletes the held file permanently.
+    /// Permanently deletes the removed file from the holding directory.
     fn settle(mut self, nodes: &Nodes) -> io::Result<()> {
         match self.folder {
             Some(_) => fs::remove_dir_all(&self.holder)?,
@@ -183,7 +183,7 @@ struct Entry {
     number: u64,
     /// The inode number of the file or directory that the entry refers to.
     file: u64,
-    /// Whether that inode has been synced since the change. Its parent directory may not have been.
+    /// Whether the inode `file` has been synced since the change. Its parent directory may still be unsynced.
     is_synced: bool,
 }
 
@@ -216,8 +216,8 @@ impl Changes {
         });
     }
 
-    /// Frees the space of files that were removed up to change `written`. That change must be committed on every kind
-    /// of file system.
+    /// Frees the space of the files whose removal has a journal sequence number of at most `written`. The caller must
+    /// ensure that every modeled file system would have committed the journal that far.
     pub fn free_until(&mut self, written: u64) -> io::Result<()> {
         if written <= self.freed {
             return Ok(());

@@ -76,8 +76,8 @@ impl Disk {
         self.files.sync_all()
     }
 
-    /// Checks whether a power loss on `file_system` can leave exactly the tree at `found`. If not, the inner error
-    /// gives the reason for each journal state.
+    /// Checks whether a power loss on `file_system` can leave exactly the directory tree at `found`. If not, the inner
+    /// error describes the mismatch for each point up to which the journal may have been committed.
     ///
     /// The check reverts changes, so the disk cannot be used afterwards.
     pub fn may_leave(

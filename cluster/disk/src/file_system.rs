@@ -23,7 +23,7 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
-    /// Every file system that can be selected with `like`.
+    /// All modeled file systems. A plan selects one of them with its `like` key.
     pub const ALL: [Self; 3] = [Self::Ext4, Self::Xfs, Self::Btrfs];
 
     /// Returns whether the blocks of a file are allocated before it is renamed over another file.

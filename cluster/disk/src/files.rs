@@ -47,8 +47,8 @@ impl Files {
         })
     }
 
-    /// Consults the watcher and runs `work`, unless the watcher injects an error. For a sync, `work` runs even then,
-    /// because it has to record the failure.
+    /// Runs the file operation `work` and notifies the watcher before and after it. If the watcher injects an error,
+    /// `work` is skipped, except for a sync, which has to record its failure.
     fn watched<T>(
         &self,
         action: Action,
@@ -494,8 +494,8 @@ impl Files {
     pub fn sync_all(&self) -> io::Result<()> {
         for node in self.nodes.all() {
             if !lock(&node.unsynced).is_empty() {
-                // Do not look the node up by ID, because the kernel may have dropped a deleted file since the list
-                // was made.
+                // Sync the node directly instead of looking it up by ID, because the kernel may have dropped a deleted
+                // file since this loop started.
                 self.sync_node(&node, 0, false)?;
             }
         }

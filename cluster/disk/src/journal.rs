@@ -20,12 +20,13 @@ pub struct Journal {
     written: Mutex<Written>,
 }
 
-/// The latest changes that are guaranteed to be committed.
+/// Tracks how far the journal is guaranteed to be committed, either by syncs or because enough time has passed.
 #[derive(Debug, Default)]
 struct Written {
     by_syncs: u64,
     by_time: u64,
-    /// An earlier change, paired with a time at which it was still the most recent change.
+    /// A time and the sequence number of the latest change at that time. Once [`WRITTEN_WITHIN`] has passed since then,
+    /// that change is known to be committed.
     earlier: Option<(u64, Instant)>,
     /// The time of the latest change.
     changed: Option<Instant>,
@@ -91,7 +92,8 @@ impl Journal {
 pub struct LatestChanges {
     /// The latest change of any kind.
     any: u64,
-    /// The latest change that the file's data depends on.
+    /// The latest change to the file's size or block allocation. `fdatasync` commits the journal only up to this
+    /// change.
     data: u64,
     /// When the modification time was last updated.
     noted: Option<Instant>,

@@ -1,5 +1,5 @@
-//! The kinds of power loss. In the strict kind, only data that the standard guarantees to be durable survives. In the
-//! other kind, some unsynced data survives too, as on real file systems.
+//! The kinds of power loss. [`Loss::Unsynced`] keeps only the data that POSIX guarantees to be durable. [`Loss::Like`]
+//! also keeps some unsynced data, as real file systems do.
 
 use crate::file_system::FileSystem;
 

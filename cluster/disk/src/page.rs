@@ -25,7 +25,7 @@ pub struct Page {
 struct Version {
     change: u64,
     by: PageChange,
-    /// `None` for the latest version, whose content is in the file itself.
+    /// The content of this version. It is `None` for the latest version, whose content is in the file itself.
     content: Option<Vec<u8>>,
 }
 

@@ -85,8 +85,8 @@ impl Files {
         Ok(later.chain([u64::MAX]).collect())
     }
 
-    /// Reverts one change at a time until the tree at `found` is a possible result of a power loss. If no state
-    /// matches, the inner error lists the reasons.
+    /// Checks whether a power loss could leave the directory tree at `found`, by rolling the journal back one commit
+    /// point at a time and comparing the trees. If no state matches, the inner error describes each mismatch.
     pub fn may_leave(
         &self,
         file_system: FileSystem,

@@ -43,8 +43,9 @@ enum SizeChange {
 }
 
 const SIZES_MAX: usize = 1000;
-/// Unsynced data can reach the disk before the file is truncated, and it reappears if the truncation is lost. Once more
-/// than this many pages have changed, such data is dropped instead of being copied into memory.
+/// The maximum number of changed pages for which a truncation saves the file's unsynced data in memory. Such data can
+/// reach the disk before the truncation, and it reappears if a power loss reverts the truncation. Above this limit, the
+/// data is discarded instead.
 const TRUNCATED_PAGES_MAX: usize = 1024;
 
 fn pages(start: u64, end: u64) -> Range<u64> {
@@ -69,7 +70,7 @@ impl Unsynced {
         !self.delayed.is_empty()
     }
 
-    /// Saves the durable size. Call this before making a change that will not be recorded until it is complete.
+    /// Saves the file's durable size. Call this before a change that is recorded only after it has been made.
     pub fn prepare_change(&mut self, file: &File) -> io::Result<()> {
         self.size(file).map(drop)
     }
@@ -159,7 +160,7 @@ impl Unsynced {
         if end > size {
             return self.resized(change, end, SizeChange::Resize);
         }
-        // The current size may not be journaled yet.
+        // The current size may not be journaled yet, so record the end of the range as another possible size.
         for bytes in [end, size] {
             self.resized(change, bytes, SizeChange::Growth);
         }
@@ -168,7 +169,7 @@ impl Unsynced {
     fn resized(&mut self, change: u64, bytes: u64, by: SizeChange) {
         self.sizes.push(Size { bytes, change, by });
         if self.sizes.len() > SIZES_MAX {
-            // The first size is the durable one.
+            // Discard older sizes, but keep the first one, which is the durable size.
             self.sizes.drain(1..SIZES_MAX / 2);
         }
     }

@@ -11,7 +11,8 @@ use super::{CgroupError, NodeResources};
 const PERIOD: u64 = 100_000;
 /// The smallest quota per period that the kernel accepts.
 const QUOTA_MIN: u64 = 1_000;
-/// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
+/// The number of bytes of swap that a node may use on top of its memory limit. It is tiny so that the node cannot evade
+/// the limit by swapping.
 const SWAP: u64 = 1 << 20;
 /// cgroup v1 reports "no limit" as a very large number. Any value at or above this threshold is treated as no limit.
 const ALL_MEMORY: u64 = 1 << 60;
@@ -70,8 +71,8 @@ impl Group {
                     })
                 };
                 let plain = (file("memory.limit_in_bytes"), text(0));
-                // If the two limits were equal, the kernel would count limit hits in the memory+swap counter, which
-                // this code does not read.
+                // Set the memory+swap limit slightly above the memory limit. If the two were equal, the kernel would
+                // count limit hits in the memory+swap counter, which this code does not read.
                 let with_swap = (file("memory.memsw.limit_in_bytes"), text(SWAP));
                 // The order matters because the kernel rejects a memory+swap limit below the memory limit.
                 let order = match bytes {

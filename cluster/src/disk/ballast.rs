@@ -47,8 +47,8 @@ impl Disk {
         })
     }
 
-    /// Checks that the disk is still full, meaning that the ballast still has its size of `laid` bytes and no page can
-    /// be written. Any space that the node has freed in the meantime is filled too.
+    /// Checks that the ballast file still has at least `laid` bytes, then refills any space that the node has freed, so
+    /// that not even one page can be written.
     pub fn still_full(&self, laid: u64) -> Result<DiskFill, DiskError> {
         let path = self.root.join(BALLAST);
         let there = fs::metadata(&path).map_or(0, |meta| meta.len());

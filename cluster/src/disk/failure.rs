@@ -23,7 +23,7 @@ pub enum FailureKind {
     ShortWrite,
     /// Syncs report success but make nothing durable.
     SyncLies,
-    /// Flips one bit in the data that is read. The number selects the bit.
+    /// Flips one bit in the data that is read. The value determines which bit.
     FlippedBit(u64),
     /// Delays each sync by this duration.
     SlowSync(Duration),

@@ -86,7 +86,7 @@ pub struct Disks {
     folder: PathBuf,
     marker: String,
     nodes: Vec<(NodeDirs, Disk, Option<Arc<Power>>)>,
-    /// `None` once the disks are removed.
+    /// The disks' entry in the heal journal, or `None` once they have been removed.
     undo: Mutex<Option<UndoId>>,
 }
 
@@ -157,8 +157,8 @@ impl Disks {
         lost.map_err(failed)
     }
 
-    /// Blocks a node's process when it reaches a step that matches `pattern`. `pid` returns the ID of that process.
-    /// Only disks that support power loss can observe steps.
+    /// Blocks a node's process when it performs a file operation that matches `pattern`. `pid` returns the ID of that
+    /// process. File operations can only be observed on disks that support power loss.
     pub fn hold_at(
         &self,
         node: u16,
@@ -194,8 +194,8 @@ impl Disks {
         Ok(self.power(node)?.steps.failures.shown())
     }
 
-    /// Returns the disk steps of a node since the first call to [`Disks::hold_at`]. The list is empty if the disk
-    /// does not support power loss.
+    /// Returns the file operations that a node has performed since the first call to [`Disks::hold_at`]. The list is
+    /// empty if the disk does not support power loss.
     pub fn steps(&self, node: u16) -> Vec<(Instant, DiskStep)> {
         let power = self.power(node);
         power.map_or_else(|_| Vec::new(), |power| steps::done(&power.steps))
@@ -339,8 +339,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Unmounts the disks of the run with this marker, as far as they are visible to this process. Then removes their
-/// parent directory unless it contains other files. Returns the mount points that were unmounted.
+/// Unmounts the disks of the run with this marker that are visible in this process's mount namespace. Then removes
+/// their parent directory unless it contains other files. Returns the mount points that were unmounted.
 pub(crate) fn remove(dir: &Path, marker: &str) -> io::Result<Vec<PathBuf>> {
     let mounted = mounts::of_run(marker)?;
     for point in &mounted {

@@ -72,7 +72,7 @@ impl FromStr for FileEvent {
     }
 }
 
-/// Selects the step at which a process is blocked.
+/// Selects the file operation (step) at which a process is blocked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StepPattern {
     /// A suffix pattern for the path of the file. `*` matches any characters.
@@ -104,7 +104,7 @@ impl fmt::Display for StepPattern {
             None => f.write_str(" changed")?,
         }
         f.write_str(if self.before_folder_sync {
-            ", before its folder was synced"
+            ", before its directory was synced"
         } else {
             ""
         })
@@ -134,7 +134,7 @@ pub(super) struct DiskSteps {
 
 #[derive(Default)]
 struct State {
-    /// The steps since the first pattern was set.
+    /// The file operations that have been observed since the first [`StepPattern`] was set.
     done: Option<Vec<(Instant, DiskStep)>>,
     wanted: Option<AwaitedStep>,
 }
@@ -143,7 +143,7 @@ struct AwaitedStep {
     pattern: StepPattern,
     left: u32,
     reached: Option<oneshot::Sender<DiskStep>>,
-    /// Set while all actions on the disk are blocked.
+    /// When the process reached the step. While this is set, all operations on the disk are blocked.
     held_since: Option<Instant>,
     /// Returns the ID of the process to block.
     pid: Box<dyn Fn() -> Option<u32> + Send>,
@@ -154,8 +154,9 @@ impl DiskSteps {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Blocks while the disk is held, but returns early if the process is about to be stopped or killed. Returns `true`
-    /// if the process is being killed, in which case it must not change the disk any more.
+    /// Blocks the current operation while the process is held at a step, but returns early if the process is about to
+    /// be stopped or killed. Returns `true` if the process is being killed, in which case it must not change the disk
+    /// any more.
     fn wait(&self, mut state: MutexGuard<'_, State>) -> bool {
         loop {
             let Some(wanted) = &state.wanted else {
@@ -239,15 +240,15 @@ impl Watcher for DiskSteps {
     }
 }
 
-/// An armed step pattern. Once the process reaches the step, it stays blocked until this value is dropped or the
-/// process is killed.
+/// A breakpoint on the file operation that a [`StepPattern`] selects. Once the process reaches it, the process stays
+/// blocked until this value is dropped or the process is killed.
 pub struct HeldStep {
     steps: Arc<DiskSteps>,
     reached: oneshot::Receiver<DiskStep>,
 }
 
 impl HeldStep {
-    /// Arms the pattern for a process.
+    /// Sets a breakpoint on the operation that matches `pattern`. `pid` returns the ID of the process to block.
     pub(super) fn new(
         steps: Arc<DiskSteps>,
         pattern: StepPattern,
@@ -283,7 +284,7 @@ impl Drop for HeldStep {
     }
 }
 
-/// Returns the steps on a disk since the first pattern was armed.
+/// Returns the file operations on a disk since the first [`StepPattern`] was set.
 pub(super) fn done(steps: &DiskSteps) -> Vec<(Instant, DiskStep)> {
     steps.lock().done.clone().unwrap_or_default()
 }

@@ -97,7 +97,7 @@ pub(crate) struct GroupLeader {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error(
-        "the heal journal {} can't be {done}: {source}; keyquake starts nothing without the journal, so check \
+        "the heal journal {} can't be {done}: {source}; a run cannot start without the journal, so check \
          its owner and mode, and the free disk space",
         path.display()
     )]
@@ -173,7 +173,8 @@ impl Journal {
         })
     }
 
-    /// Returns the value of [`RUN_VARIABLE`] in every process of this run.
+    /// Returns the run's marker, a string that identifies the run on this host. Every process of the run has it in the
+    /// environment variable [`RUN_VARIABLE`].
     pub fn marker(&self) -> &str {
         &self.marker
     }

@@ -72,7 +72,7 @@ pub(crate) fn kill_marked(
         }
     }
     kills.failed.push(format!(
-        "new processes marked {marker} keep appearing; search /proc/*/environ for {RUN_VARIABLE}"
+        "new processes with the run marker {marker} keep appearing; search /proc/*/environ for {RUN_VARIABLE}"
     ));
     Ok(kills)
 }

@@ -27,13 +27,13 @@ struct KeyState {
     versions: Vec<String>,
     /// The number of versions that have been destroyed.
     destroyed: usize,
-    /// The version of each ciphertext, starting at 1.
+    /// Maps each ciphertext to the KEK version that wrapped it. Versions are numbered from 1.
     wrapped: HashMap<Vec<u8>, usize>,
     record: File,
 }
 
 impl KmsKey {
-    /// Creates the key in a running server, and the record at the path `record`.
+    /// Creates the KEK in a running KMS server, and creates the file `record`, which receives the unwrapped keys.
     pub(crate) async fn create(client: KmsClient, record: &Path) -> Result<Self, String> {
         let file = OpenOptions::new()
             .append(true)

@@ -31,7 +31,8 @@ pub const KMS_RECORD_FILE: &str = "kms-keys.jsonl";
 /// The prefixes of the environment variables that select a KMS endpoint, credentials or server settings.
 const AMBIENT: [&str; 3] = ["AWS_", "MOTO_", "VAULT_"];
 
-/// The source address of the suite's probes. Docker would masquerade the suite's address in the nodes' network.
+/// The source address of keyquake's own probes. Its address in the nodes' network cannot be used, because Docker would
+/// rewrite that address (masquerading).
 const PROBE_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// A running KMS. Dropping it closes the gateways.
@@ -44,7 +45,7 @@ pub struct Kms {
 /// The result of a request through a node's gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KmsProbe {
-    /// The server encrypted a value after this time.
+    /// The request succeeded with this latency.
     Served(Duration),
     /// The response had this HTTP error status.
     Rejected(u16),
@@ -134,8 +135,8 @@ impl Kms {
     }
 }
 
-/// Returns `own`, plus variables that hide the user's credentials, endpoints and proxies from a child process. The SDKs
-/// treat an empty variable as unset.
+/// Returns the environment for a child process: the variables in `own`, plus overrides that hide the user's
+/// credentials, endpoints and proxies. The SDKs treat an empty variable as unset.
 pub(crate) fn environment_with(own: &[(&str, &str)]) -> Vec<(String, String)> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let is_ambient = |name: &String| {

@@ -7,8 +7,8 @@ use crate::responses::{ResponseCounts, ResponseProxy, WithheldResponses};
 use crate::spec::node_name;
 
 impl Network {
-    /// Returns the packet switch, and the given link as a pair of switch endpoints. The suite's endpoint follows the
-    /// nodes' endpoints.
+    /// Returns the packet switch, and the given link as a pair of switch endpoints. The endpoint of keyquake itself is
+    /// numbered after those of the nodes.
     pub fn switched(
         &self,
         (from, to): (u16, u16),

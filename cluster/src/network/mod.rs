@@ -83,7 +83,8 @@ impl NetworkKind {
     pub(crate) fn suite_addresses(&self) -> Vec<Ipv4Addr> {
         match self {
             NetworkKind::Namespace => vec![hub::HUB_ADDRESS],
-            // The suite has .253 if it runs in a container, and otherwise the host's end of the bridge.
+            // If keyquake runs in a container, its address is .253. Otherwise it uses .254, the host's end of the
+            // bridge.
             NetworkKind::Container { subnet } => [253, 254]
                 .map(|host| Ipv4Addr::from(u32::from(*subnet) + host))
                 .into(),
@@ -174,7 +175,7 @@ pub enum NetworkError {
     )]
     NotOpen {
         seconds: u64,
-        /// The last measurement.
+        /// The reachability that the last probe measured.
         seen: Matrix,
     },
     #[error("failed to {what}: {source}")]

@@ -58,7 +58,7 @@ pub struct ProbeArrival {
     pub took: Duration,
 }
 
-/// Returns a new, unique round number.
+/// Returns a unique round number, which tags probe datagrams so that receivers can ignore those of other rounds.
 pub(super) fn new_round() -> u64 {
     static ROUNDS: AtomicU64 = AtomicU64::new(0);
     ROUNDS.fetch_add(1, Ordering::Relaxed)

@@ -23,7 +23,7 @@ use super::requests::Requests;
 /// The connection preface of a cleartext HTTP/2 client.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The current rule of a proxy, and counts of the responses that have matched.
+/// A proxy's current rule for withholding responses, and counts of the responses that have matched it.
 pub(super) struct Rules {
     pub(super) withheld: watch::Sender<Option<WithheldResponses>>,
     pub(super) hit: AtomicU64,

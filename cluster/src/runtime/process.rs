@@ -406,7 +406,7 @@ impl NodeProcess {
         };
         *reaped = true;
         drop(reaped);
-        // Drop the guard before publishing the exit, so that no guard outlives the cluster.
+        // Release the guard process before publishing the exit status, so that it cannot outlive the cluster.
         drop(guard);
         log.note(&exit_status.to_string());
         self.exited.send_replace(Some(exit_status));

@@ -19,7 +19,7 @@ impl Connections {
             return;
         }
         if self.0.len() >= CONNECTIONS_MAX {
-            // Connections that are not in the table count as established.
+            // Clear the table when it is full. The forgotten connections are then treated as established.
             self.0.clear();
         }
         let opened_at = self.0.entry(segment.connection).or_insert(now);
@@ -28,7 +28,7 @@ impl Connections {
         }
     }
 
-    /// Forgets all UDP flows, so that their next datagram counts as a new connection.
+    /// Forgets all UDP flows, so that the next datagram of each flow is treated as opening a new connection.
     pub(crate) fn forget_datagrams(&mut self) {
         self.0.retain(|connection, _| connection.is_tcp());
     }

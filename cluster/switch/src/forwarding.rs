@@ -25,8 +25,8 @@ pub(crate) struct Forwarding {
     /// The impairment of each link, indexed by sender and receiver. `None` for a healthy link.
     links: Vec<Option<ImpairedLink>>,
     connections: Connections,
-    /// The port redirection for each receiver, paired with a count `n`. The redirection applies to the first `n`
-    /// endpoints.
+    /// For each receiver, an optional port redirection and a count `n`. Only packets from the first `n` endpoints are
+    /// redirected.
     diverted: Vec<Option<(usize, Diversion)>>,
     waiting: BinaryHeap<Reverse<WaitingPacket>>,
     waiting_bytes: usize,
@@ -134,7 +134,7 @@ impl Forwarding {
             flip_bit(bytes, &segment, &mut self.rng);
         }
         let passes = when <= Arrives::At(now);
-        // Queue every copy that the caller does not deliver immediately.
+        // Queue the packet unless the caller delivers it immediately. A duplicate is always queued.
         for _ in usize::from(passes)..1 + usize::from(twice) {
             self.wait(when, (self.link(from, to), to), bytes);
         }

@@ -71,7 +71,7 @@ pub fn cpu_limit_slows_node() {
         let slow = work(&fixture).await;
         let seen = cluster.allowance(0).await.unwrap();
         assert!(seen.throttled > 0 && seen.cores == Some(0.05), "{seen:?}");
-        // The limit belongs to the node, not to its process.
+        // The limit must persist when the node's process is restarted.
         cluster.kill(0).await.unwrap();
         cluster.start(0).await.unwrap();
         assert_eq!(cluster.allowance(0).await.unwrap().cores, Some(0.05));
@@ -152,7 +152,7 @@ pub fn part_grouped_suite() {
             let path = line.split("\"path\":\"").nth(1).unwrap();
             println!("{}", path.split('"').next().unwrap());
         }
-        // The journal must outlive the suite.
+        // Skip the fixture's cleanup, so that the heal journal is left behind.
         std::mem::forget(fixture);
         nix::sys::signal::raise(nix::sys::signal::Signal::SIGKILL).unwrap();
     });

@@ -50,8 +50,8 @@ fn compile(name: &str, dir: &Path) -> PathBuf {
     binary
 }
 
-/// Returns the binaries that read clocks in the usual way. The Go binary is slow to build, so only `./test --slow`
-/// includes it.
+/// Returns the names of the test binaries that read clocks through libc or the Go runtime. The Go binary is slow to
+/// build, so only `./test --slow` includes it.
 pub fn usual() -> Vec<&'static str> {
     let mut names = vec!["dynamic", "static"];
     if std::env::var_os("KEYQUAKE_SLOW").is_some() {

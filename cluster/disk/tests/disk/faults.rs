@@ -213,7 +213,7 @@ fn watcher_sees_every_operation() {
     );
 }
 
-/// Closes its files during the first sync.
+/// A watcher that closes the given files when the first sync starts.
 #[derive(Default)]
 struct CloseOnSync(Mutex<Vec<File>>);
 
@@ -221,7 +221,7 @@ impl Watcher for CloseOnSync {
     fn before(&self, action: Action, _: &Place<'_>) -> DiskResponse {
         if action == Action::Sync {
             self.0.lock().unwrap().clear();
-            // The kernel forgets the files asynchronously.
+            // Wait for the kernel to release the inodes, which it does asynchronously.
             std::thread::sleep(std::time::Duration::from_millis(200));
         }
         DiskResponse::Do

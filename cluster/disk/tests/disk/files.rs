@@ -137,7 +137,7 @@ fn cross_directory_rename_is_atomic() {
         let (from, to) = (bench.at.join("from"), bench.at.join("to"));
         fs::create_dir(&from).unwrap();
         fs::create_dir(&to).unwrap();
-        // The entry is replaced before it is moved, so the replacement becomes durable with the move.
+        // `from/old` is replaced and then moved, so making the move durable must make the replacement durable too.
         fs::write(from.join("old"), "old").unwrap();
         open(&from.join("old")).sync_all().unwrap();
         for dir in [&from, &bench.at] {

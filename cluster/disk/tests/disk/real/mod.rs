@@ -186,7 +186,7 @@ impl Pair {
         );
         self.init(before);
         self.close_all();
-        // Usually make everything durable before the remaining calls.
+        // In most sequences, sync everything before making the remaining calls.
         if self.random.random_bool(0.7) {
             sync_all();
             self.bench.disk.sync().unwrap();
