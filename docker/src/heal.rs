@@ -100,7 +100,8 @@ async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>,
         }
         match refusal {
             Some(error) if Instant::now() > deadline => return Err(error),
-            // A container that was still being created may have joined a pause container's network.
+            // Retry until the deadline. A removal can fail because a container that was still being created has joined
+            // a pause container's network.
             Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
             None => {}
         }

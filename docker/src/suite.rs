@@ -71,8 +71,9 @@ impl Engine {
     }
 }
 
-/// Returns the IDs of containers that this process may be in. The engine mounts three small files into each container
-/// from a directory that is named after the ID, and cgroup paths may contain the ID too.
+/// Returns the IDs of the containers that this process may be running in. The engine mounts `/etc/hostname`,
+/// `/etc/hosts` and `/etc/resolv.conf` from a directory that is named after the container's ID, and cgroup paths may
+/// contain the ID too.
 fn candidates(mounts: &str, groups: &str) -> Vec<String> {
     const OWN_FILES: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
     let sources = mounts.lines().filter_map(|line| {

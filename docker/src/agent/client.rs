@@ -23,7 +23,7 @@ use super::{Request, Response};
 /// The request timeout. An agent normally responds immediately, but the host may be overloaded.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A node's agent, after it has responded to the initial request.
+/// A client for a node's agent. It is created once the agent has responded to the initial `Hello` request.
 #[derive(Clone)]
 pub(crate) struct Agent {
     socket: AgentSocket,

@@ -60,7 +60,7 @@ pub(crate) struct ContainerState {
     pub(crate) running: bool,
     /// The PID on the host, or 0 if the container is not running.
     pub(crate) pid: u32,
-    /// `None` if the engine does not report one.
+    /// The exit code, or `None` if the engine does not report one.
     pub(crate) exit_code: Option<i64>,
     pub(crate) oom_killed: bool,
 }
@@ -315,9 +315,10 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         mounts: Some(mounts),
         devices: Some(devices.collect()),
         cap_add: Some(spec.capabilities.clone()),
-        // Files that nodes write must be owned by the suite's user.
+        // Disable user remapping, so that the files that nodes write are owned by the user who runs keyquake.
         userns_mode: engine.remaps_users.then(|| "host".to_owned()),
-        // The run directory is not relabeled, so turn off SELinux labeling for the suite's containers only.
+        // SELinux would deny access to the run directory, which lacks the container label, so disable labeling for this
+        // container.
         security_opt: engine.selinux.then(|| vec!["label=disable".to_owned()]),
         ..Default::default()
     };

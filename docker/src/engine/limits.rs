@@ -13,7 +13,8 @@ const PERIOD: i64 = 100_000;
 /// A limit larger than any host's memory. Setting such a limit is the only way to remove one through the engine API.
 const ALL_MEMORY: i64 = 1 << 50;
 
-/// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
+/// The number of bytes of swap that a node may use on top of its memory limit. It is tiny so that the node cannot evade
+/// the limit by swapping.
 const SWAP: i64 = 1 << 20;
 /// The counter of pages scanned for memory reclaim. With cgroup v2, the engine reports this counter but not how often
 /// the memory limit was hit.
@@ -40,8 +41,8 @@ impl Limits {
             .map_or(ALL_MEMORY, |bytes| bytes.min(ALL_MEMORY))
     }
 
-    /// Returns the memory+swap limit. If it were equal to the memory limit, cgroup v1 would count limit hits in a file
-    /// that engines do not read.
+    /// Returns the memory+swap limit, which is slightly above the memory limit. If the two were equal, cgroup v1 would
+    /// count limit hits in a file that engines do not read.
     fn with_swap(self) -> i64 {
         let memory = self.memory();
         (memory + SWAP).min(ALL_MEMORY)

@@ -228,7 +228,8 @@ impl SuiteContent {
             if !ours || content == self.content {
                 continue;
             }
-            // A run of another keyquake build may be about to use one of these images.
+            // Keep images that are in use or were tagged recently, because a run of another keyquake build may need
+            // them.
             if !engine.containers(CONTENT, &content).await?.is_empty() {
                 continue;
             }

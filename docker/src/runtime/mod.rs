@@ -138,8 +138,8 @@ impl ContainerRuntime {
     }
 }
 
-/// Returns the command of a companion process. If it names the node's own binary, the image's command is used
-/// instead.
+/// Returns the command line of a companion process, which runs alongside the node. If `args` starts with the node's own
+/// binary, that binary is replaced with the image's command.
 fn companion_command(args: &[String], spec: &NodeSpec, image: &Image) -> Vec<String> {
     match args.split_first() {
         Some((binary, args)) if spec.launch.program.as_os_str() == binary.as_str() => {

@@ -55,7 +55,7 @@ pub fn killed_suite() {
     });
     let report = heal_in(&dir);
     assert!(report.is_clean(), "{report}");
-    // The containers, the network, and the agents' sockets.
+    // Healing removes six items: four containers, the network, and the agents' socket directory.
     assert_eq!(report.dead[0].undone.len(), 6, "{report}");
     block_on(async {
         let engine = Engine::find().await.unwrap();

@@ -78,7 +78,7 @@ pub fn from_binary() {
         fixture.cluster.start(0).await.unwrap();
         let exit_status = fixture.cluster.wait_exit(0).await.unwrap();
         assert_eq!(exit_status, Ending::Code(7));
-        // The other release uses the other binary, which has its own image.
+        // Release `eight` has a different binary, so it gets a separate image.
         let mut spec = fixture.cluster.spec(0).await.unwrap();
         spec.release = "eight".into();
         fixture.cluster.restart(0, spec).await.unwrap();

@@ -1,4 +1,5 @@
-//! The roles that this executable plays inside a container, or as a suite that gets killed.
+//! The helper programs built into this test executable. They run as nodes in containers, or as a keyquake process that
+//! gets killed.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -11,7 +12,7 @@ use std::time::Duration;
 pub const PART: &str = "KEYQUAKE_TEST_PART";
 /// The environment variable that holds the node's data directory.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
-/// The port of `sink`.
+/// The port on which `sink` listens.
 pub const PORT: u16 = 7000;
 
 pub fn play(part: &str) {
