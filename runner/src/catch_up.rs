@@ -26,7 +26,7 @@ struct Replica {
 /// Waits until all members serve clients and reach the highest index that any of them had applied when this function
 /// was called. Returns the evidence that is only available at the end of a run.
 ///
-/// The timeout is the store's recovery bound. It starts at the deadline for the members to reconnect.
+/// The timeout is the store's recovery bound, counted from the time by which all members must have reconnected.
 pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let RunningCluster {
         cluster, recorder, ..
@@ -48,7 +48,7 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
         .map(|node| node.index)
         .collect();
     if due.len() * 2 <= nodes.len() {
-        // Without a majority no member can serve.
+        // Without a majority, no member can serve clients, so none is required to.
         due.clear();
     }
     let started = Instant::now();
@@ -89,7 +89,7 @@ async fn progress(
     until: Instant,
 ) -> (u64, Vec<ReplicaProgress>) {
     query(running, group, &mut nodes).await;
-    // A damaged node may report any index.
+    // Ignore nodes with damaged files when choosing the target, because they may report any index.
     let goal = nodes
         .iter()
         .filter(|node| !running.active.is_damaged(node.index))
@@ -139,7 +139,8 @@ async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
     }
 }
 
-/// Returns why a member is allowed to be down or stalled. Other invariants check whether that state is legal.
+/// Returns the reason why a member is allowed to be down or stalled, if there is one. Other invariants check whether
+/// that state is legal.
 async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     if running.active.is_damaged(node) {
         return Some("a planned fault damaged its files".to_owned());

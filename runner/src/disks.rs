@@ -34,7 +34,7 @@ pub async fn make(
     let result = tokio::task::spawn_blocking(move || Disks::make(&journal, &dir, nodes, kind));
     let result = result
         .await
-        .map_err(|_| anyhow!("the suite is shutting down"))?;
+        .map_err(|_| anyhow!("keyquake is shutting down"))?;
     Ok(Some(Arc::new(result?)))
 }
 
@@ -44,6 +44,6 @@ pub async fn clear(disks: &Arc<Disks>, journal: &Arc<Journal>) -> anyhow::Result
     let cleared = tokio::task::spawn_blocking(move || disks.clear(&journal));
     cleared
         .await
-        .map_err(|_| anyhow!("the suite is shutting down"))??;
+        .map_err(|_| anyhow!("keyquake is shutting down"))??;
     Ok(())
 }

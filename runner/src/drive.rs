@@ -108,8 +108,8 @@ async fn phases(
     };
     environment.info.ended_early = lost;
     repair(environment, &running).await?;
-    // A store may reject the final reads while its groups have different leaders. The result is ignored, because the
-    // reads reveal a group that has no leader.
+    // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
+    // ignored, since the reads themselves reveal a group that has no leader.
     running.place_leaders(Leaders::Together).await;
     running.recorder.phase(Phase::Final)?;
     let reads = keyquake_workloads::final_reads(&setup, &summary, read_within).await?;
@@ -134,7 +134,8 @@ async fn phases(
     };
     write_disk_steps(environment, &running.cluster);
     if let Err(error) = finished {
-        // The index on disk stays marked as incomplete, which the audit takes into account.
+        // A warning is enough. The evidence index on disk stays marked as incomplete, which the audit takes into
+        // account.
         running.observer.warn(&error);
     }
     let closed = running.recorder.close().await;
@@ -224,7 +225,7 @@ async fn end_early(
     std::future::pending().await
 }
 
-/// Starts the nodes that are down, because all undamaged members must serve after the last fault.
+/// Restarts the nodes that are down, because every member with undamaged files must serve clients after the last fault.
 async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::Result<()> {
     let RunningCluster {
         cluster, rollout, ..
@@ -240,7 +241,7 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
             let setup = operator.and_then(|operator| operator.setup(&now).ok());
             if setup.is_some_and(|setup| !rollout.would_serve(spec.index, setup)) {
                 let text = format!(
-                    "not restarting {}, because it would refuse to start or halt again",
+                    "not restarting {}, because it would either refuse to start or halt again",
                     spec.id
                 );
                 running.observer.note(&text);
@@ -248,7 +249,8 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
             }
             cluster.start(spec.index).await?;
         }
-        // A warning is enough, because the final reads and AVAIL detect a node that does not recover.
+        // A warning is enough, because the final reads and the availability check (AVAIL) detect a node that does not
+        // recover.
         if let Err(error) = environment.ready(cluster, spec, deadline).await {
             running.observer.warn(&error);
         }

@@ -26,7 +26,7 @@ use super::stop::StopToken;
 use super::{RunOptions, disks, host_support, journal_dir, keys};
 use crate::observer::Observer;
 
-/// The timeout for a new cluster to start serving.
+/// How long a new cluster may take to start serving clients.
 pub const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The grace period between asking a node to terminate and killing it.
 const GRACE: Duration = Duration::from_millis(500);
@@ -41,19 +41,19 @@ pub struct Environment {
     pub specs: Vec<NodeSpec>,
     pub recorder: Recorder,
     pub active: ActiveFaults,
-    /// `None` if the store has no operator.
+    /// Runs operator steps on the store. `None` if the store does not implement [`Operator`].
     pub operator: Option<Arc<dyn Operator>>,
     pub observer: Arc<dyn Observer>,
     pub stop: StopToken,
     network: NetworkKind,
-    /// `None` if the nodes run as processes.
+    /// The container engine and images, or `None` if the nodes run as processes.
     docker: Option<Docker>,
     journal: Arc<Journal>,
-    /// `None` if no fault needs control groups.
+    /// The nodes' cgroups, or `None` if no fault needs them.
     groups: Option<Arc<Groups>>,
-    /// `None` if the nodes store their data directly in the run directory.
+    /// The nodes' disks, or `None` if the nodes store their data directly in the run directory.
     disks: Option<Arc<Disks>>,
-    /// `None` if the key-encryption key is in a file.
+    /// The KMS server, or `None` if the key-encryption key is in a file.
     kms: Option<KmsServer>,
     cluster: Option<Arc<Cluster>>,
     /// The leader at the time when the cluster started serving.
@@ -195,7 +195,7 @@ impl Environment {
         }
         let cluster = Arc::new(cluster);
         self.cluster = Some(cluster.clone());
-        // Return this error only now, so that `tear_down` removes the cluster's network.
+        // Propagate a KMS error only after storing the cluster, so that `tear_down` can still remove its network.
         kms?;
         cluster.start_first(self.plan.cluster.nodes).await?;
         let deadline = tokio::time::Instant::now() + START_TIMEOUT;
@@ -262,7 +262,7 @@ impl Environment {
             if let Some(info) = &mut self.info.encryption {
                 info.steps.push(step);
             }
-            // Write after each step, so that the indexes survive if the run is killed.
+            // Write `run.json` after each step, so that the step's log index is recorded even if the run is killed.
             self.folder.write_run(&self.info)?;
         }
         if let Some(info) = &self.info.encryption {
@@ -273,7 +273,7 @@ impl Environment {
         Ok(())
     }
 
-    /// Waits until a node serves. Returns an error if the node exits first.
+    /// Waits until a node serves clients. Returns an error if the node exits first.
     pub async fn ready(
         &self,
         cluster: &Cluster,

@@ -22,7 +22,7 @@ pub struct RunError {
 /// The category of a [`RunError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunErrorKind {
-    /// The plan can't be run on any host, either because of the plan itself or because of these binaries.
+    /// The plan can't be run on any host, because of a problem with either the plan or the given binaries.
     Plan,
     /// The host does not provide or permit something that the plan needs.
     HostCapabilities,

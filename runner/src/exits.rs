@@ -14,20 +14,21 @@ use super::running_cluster::RunningCluster;
 
 /// The interval for checking whether a node has stalled.
 const STALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval for polling a node that is down, or a call that is in flight.
+/// The interval for polling a node that is down, or an admin call that is in flight.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a halted process is given to exit on its own.
 const EXIT_GRACE: Duration = Duration::from_secs(3);
-/// How long a node's ports must stay closed before it is no longer assumed to be about to open them.
+/// How long a running node's ports must stay closed before it is considered stalled rather than still starting.
 const CLOSED_FOR: Duration = Duration::from_secs(5);
-/// How long to wait for the response to a call that may have caused nodes to exit.
+/// How long to wait for the response to an admin call that may have caused nodes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a process's final lines may take to reach the log after the process exits.
 const LOG_DELAY: Duration = Duration::from_millis(300);
 
 /// A node that has stopped serving although its process is still running.
 struct NodeStall {
-    /// The description, which takes the place of an exit status. It is part of finding IDs, so never reword it.
+    /// A description of the stall, which is reported in place of an exit status. It is part of finding IDs, so never
+    /// reword it.
     how: &'static str,
     /// The reason according to the node's log.
     reason: Option<ExitReason>,
@@ -127,8 +128,8 @@ impl RunningCluster {
         }
     }
 
-    /// Returns whether file damage or an operator step explains a node's exit. Waits for a call in flight first,
-    /// because it may be the cause.
+    /// Returns whether file damage or an operator step explains a node's exit. If an admin call is in flight, this
+    /// waits for it first, because the call may be the cause.
     async fn is_explained(&self, node: u16) -> bool {
         if self.active.is_damaged(node) {
             return true;
@@ -175,7 +176,7 @@ impl RunningCluster {
             self.rollout.halted_by_itself(node, index);
         }
         match &reason {
-            // Without an operator, nothing would detect that the node serves again, so don't mark it as lost.
+            // Without an `Operator` to query the node, its recovery would go unnoticed, so don't mark it as lost.
             _ if self.operator.is_none() => {}
             Some(reason) if reason.halted => self.rollout.lose(node, None, &reason.line),
             Some(reason) => self.rollout.crashed(node, &reason.line),
@@ -207,7 +208,7 @@ fn exit_facts(
     log_line: Option<String>,
 ) -> ExitFacts {
     if exit_status == Some(Ending::OutOfMemory) {
-        // In the finding ID, the kernel's reason comes before the reason that the store logged.
+        // The finding ID is derived from this line, so put the kernel's reason before the one that the store logged.
         let line = log_line.map(|line| format!(": {line}")).unwrap_or_default();
         let killed = Ending::Signal(nix::libc::SIGKILL).to_string();
         return exit_facts(&killed, None, Some(format!("out of memory{line}")));

@@ -25,7 +25,8 @@ impl RunningCluster {
         Some(self.keeper.place_leaders(store, groups, wanted).await)
     }
 
-    /// Waits until the leaders are on the wanted nodes. Returns `false` on timeout.
+    /// Moves the Raft group leaders to the nodes that `wanted` selects, and waits until they are there. Returns `false`
+    /// on timeout.
     pub async fn place_leaders(&self, wanted: Leaders) -> bool {
         let until = Instant::now() + PLACEMENT_TIMEOUT;
         while self

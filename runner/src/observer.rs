@@ -35,7 +35,7 @@ pub struct StepEvent {
     pub elapsed: Duration,
     /// The position of the fault or step in [`Plan::faults`](keyquake_plan::Plan::faults).
     pub step: usize,
-    /// The indexes of the targeted nodes. Empty for an outcome, which names its own node.
+    /// The indexes of the targeted nodes. Empty for [`StepChange::Outcome`], which has its own `node` field.
     pub nodes: Vec<u16>,
     /// What happened.
     pub change: StepChange,
@@ -52,14 +52,14 @@ pub enum StepChange {
     },
     /// The fault or step did not take effect, or lost its effect.
     Ineffective {
-        /// The evidence, for display.
+        /// A human-readable description of what was observed.
         reason: String,
     },
     /// The fault was undone. This also follows a step or an ineffective fault, where there is nothing to undo.
     Healed,
     /// The fault could not be undone.
     HealFailed {
-        /// The evidence, for display.
+        /// A human-readable description of what was observed.
         reason: String,
     },
     /// The store responded to a step, or a node reacted to it.
@@ -68,7 +68,7 @@ pub enum StepChange {
         node: Option<u16>,
         /// The observed outcome.
         outcome: Outcome,
-        /// Whether the plan or the rollout model allows it.
+        /// Whether the plan or the rollout model allows this outcome.
         is_expected: bool,
     },
 }

@@ -90,7 +90,8 @@ async fn probe_node(
                 tracker.observe_process(pid, running.now_ns());
                 if pid.is_some() {
                     let client = idle.pop().unwrap_or_else(|| connect.connect(Protocol::Resp, node));
-                    // A burst of late responses would otherwise leave many connections open.
+                    // Keep at most one idle client. A burst of late responses would otherwise leave many connections
+                    // open.
                     idle.truncate(1);
                     requests.push(request(client, key, sent));
                     sent += 1;
@@ -123,9 +124,10 @@ async fn request(
     (operation, result)
 }
 
-/// Turns the probe results of one node into gaps and downtimes.
+/// Derives two kinds of periods from one node's probe results: gaps without a successful request, and downtimes without
+/// a process.
 struct Tracker {
-    /// For each operation, the gap since its last success.
+    /// For writes and for reads, the current gap since the last successful request.
     open: [ProbeGap; 2],
     gaps: Vec<ProbeGap>,
     node: u16,

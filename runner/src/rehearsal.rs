@@ -1,5 +1,5 @@
-//! Performs a dry run of the plan's rolls on the node specs, so that an impossible roll is rejected before anything
-//! is created instead of in the middle of a run.
+//! Performs a dry run of the plan's rolling restarts on the node specs, so that an impossible one is rejected before
+//! anything is created instead of in the middle of a run.
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::NodeSpec;
@@ -28,7 +28,8 @@ pub fn rehearse(
     for (number, step, roll) in rolls(plan) {
         let named = step.target.named();
         for node in &mut now {
-            // A role only resolves to a node at run time, so apply such a roll to all nodes.
+            // A role such as `leader` is only resolved at run time, so a roll that targets a role is applied to all
+            // nodes.
             if !named.is_empty() && !named.contains(&node.index) {
                 continue;
             }

@@ -30,14 +30,14 @@ pub struct RunningCluster {
     pub specs: Vec<NodeSpec>,
     pub cluster: Arc<Cluster>,
     pub system: Arc<dyn System>,
-    /// `None` if the store has no operator, in which case its nodes can't be queried.
+    /// Runs operator steps and queries nodes. `None` if the store does not implement [`Operator`].
     pub operator: Option<Arc<dyn Operator>>,
     pub recorder: Recorder,
     pub observer: Arc<dyn Observer>,
     pub leader: Arc<LeaderWatch>,
     pub rollout: Rollout,
     pub active: ActiveFaults,
-    /// `None` if the run does not collect evidence.
+    /// The handle for requesting evidence collection, or `None` if the run does not collect evidence.
     pub requests: Option<Requests>,
     /// The digest of each release's binary or image.
     pub releases: BTreeMap<String, String>,
@@ -145,8 +145,8 @@ impl RunningCluster {
     }
 }
 
-/// Returns the rollout state at the start of the workloads. A store with its own release names has no model, so its
-/// only expected outcomes are those that the plan specifies.
+/// Returns the rollout state at the start of the workloads. The rollout model does not cover stores with their own
+/// release names, so for them only the outcomes that the plan specifies are expected.
 fn rollout(environment: &Environment) -> Rollout {
     let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
     let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();

@@ -1,7 +1,7 @@
 //! Measures how long the nodes wait for a CPU, to determine when the store can't be blamed for being slow.
 //!
-//! The host's overall load would excuse too many stalls, because a node that is sleeping or deadlocked does not wait
-//! for a CPU no matter how busy the host is. The kernel reports each thread's scheduling delay in
+//! The host's overall load is not used, because it would also excuse a node that is sleeping or deadlocked. Such a node
+//! does not wait for a CPU, no matter how busy the host is. The kernel reports each thread's scheduling delay in
 //! `/proc/PID/task/TID/schedstat`.
 
 use std::collections::HashMap;
@@ -19,13 +19,13 @@ use crate::running_cluster::RunningCluster;
 
 const SOURCE: &str = "/proc/PID/task/TID/schedstat";
 const WINDOW: Duration = Duration::from_secs(1);
-/// A node is starved if one of its threads waits for a CPU for more than this percentage of a window.
+/// A node is starved if one of its threads waits for a CPU for more than this percentage of a sampling window.
 const STARVED_ABOVE: u64 = 50;
 /// If a thread waits for more than this percentage of a window, the latencies in that window are not compared with
 /// those of other periods.
 const BUSY_ABOVE: u64 = 35;
-/// The delay counters don't advance while a VM is paused or a control group is throttled. A window that lasts this long
-/// shows that the suite itself was stopped.
+/// A sampling window that lasts this long shows that keyquake itself was stopped, for example in a paused VM or a
+/// throttled control group. The delay counters don't advance during such a stop.
 const STOPPED_NS: u64 = 2 * WINDOW.as_nanos() as u64;
 
 /// Samples the scheduling delay of the nodes until it is dropped.

@@ -38,15 +38,15 @@ pub async fn services(
             let exit_description = match running.cluster.status(member) {
                 NodeStatus::Running { .. } => None,
                 NodeStatus::Exited(exit_status) => Some(exit_status.to_string()),
-                // A fault that could not be healed is still blocking the node.
+                // Skip the node, because a fault that could not be healed is still blocking it.
                 NodeStatus::Paused { .. } | NodeStatus::NeverStarted => return None,
             };
             let mut protocols = match exit_description {
                 None => protocols(connect, &running.plan, member, until).await,
                 Some(_) => BTreeMap::new(),
             };
-            // In a store that is described by a store file, other nodes may respond on behalf of a node that reports
-            // itself as not ready.
+            // Also run the node's readiness check if a store file defines the store. The reads alone are not enough,
+            // because other nodes may respond on behalf of a node that is not ready.
             if running.operator.is_none()
                 && exit_description.is_none()
                 && protocols.values().all(Option::is_none)

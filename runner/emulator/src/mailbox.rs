@@ -47,7 +47,7 @@ pub struct Order<'a> {
     pub seed: u64,
     /// The serialized job, which this executable reads inside the VM.
     pub job: &'a [u8],
-    /// The job time at which to halt, and what to do then.
+    /// When to halt the VM, measured from the start of the job, and what to do then.
     pub halt: Option<(Duration, Halt<'a>)>,
 }
 

@@ -201,7 +201,7 @@ impl Qemu {
         ] {
             fs::remove_file(file)?;
         }
-        // This fails if the directory also holds the VM's memory file.
+        // Ignore the error, which is expected if the directory also holds the VM's memory file.
         let _ = fs::remove_dir(files.dir);
         // Snapshots can skip the memory because it is already in a file.
         let capabilities = json!([{ "capability": "x-ignore-shared", "state": true }]);

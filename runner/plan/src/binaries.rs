@@ -10,8 +10,8 @@ use keyquake_docker::ImageSource;
 pub struct Programs(Vec<(Option<String>, ImageSource)>);
 
 impl Programs {
-    /// Adds the source of a release, or the default source if `release` is `None`. Returns false if the release
-    /// already has a source.
+    /// Adds the source (a binary or image) of a release, or the default source if `release` is `None`. Returns `false`
+    /// if the release already has a source.
     pub fn add(&mut self, release: Option<&str>, source: ImageSource) -> bool {
         let is_new = self.position(release).is_none();
         if is_new {
@@ -20,18 +20,18 @@ impl Programs {
         is_new
     }
 
-    /// Returns the source of a release, falling back to the default.
+    /// Returns the binary or image of a release, falling back to the default.
     pub fn of(&self, release: &str) -> Option<&ImageSource> {
         let known = self.position(Some(release)).or(self.position(None));
         known.map(|known| &self.0[known].1)
     }
 
-    /// Checks whether a release has its own source.
+    /// Checks whether a binary or image was given specifically for this release.
     pub fn names(&self, release: &str) -> bool {
         self.position(Some(release)).is_some()
     }
 
-    /// Returns all sources in the order in which they were added.
+    /// Returns all binaries and images with their releases, in the order in which they were added.
     pub fn all(&self) -> impl Iterator<Item = (Option<&str>, &ImageSource)> {
         let all = self.0.iter();
         all.map(|(release, source)| (release.as_deref(), source))

@@ -92,8 +92,8 @@ struct NodeState {
     name: String,
     release: Release,
     setup: Setup,
-    /// Whether the plan sets individual flags. Such a plan tests how a release handles the flags, so unsupported ones
-    /// are allowed.
+    /// Whether the plan sets this node's encryption flags one by one. Such a plan tests how a release handles each
+    /// flag, so flags that the release doesn't support are allowed.
     one_by_one: bool,
 }
 
@@ -110,7 +110,7 @@ fn check_releases(plan: &Plan) -> anyhow::Result<()> {
             .with_context(refused)?;
         let named = step.target.named();
         for (position, state) in (0..).zip(&mut states) {
-            // A role such as `leader` may turn out to be any node.
+            // A role such as `leader` can resolve to any node, so a roll that targets a role is applied to all nodes.
             if !named.is_empty() && !named.contains(&position) {
                 continue;
             }

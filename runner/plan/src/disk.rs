@@ -35,7 +35,7 @@ impl FromStr for DiskSize {
         size.filter(|&bytes| bytes >= LEAST)
             .map(DiskSize)
             .ok_or_else(|| {
-                format!("invalid disk size {text:?}; write at least 1MiB in KiB, MiB or GiB, such as \"256MiB\"")
+                format!("invalid disk size {text:?}; expected at least 1MiB, in KiB, MiB or GiB, such as \"256MiB\"")
             })
     }
 }

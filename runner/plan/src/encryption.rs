@@ -35,7 +35,7 @@ pub enum Encryption {
 }
 
 impl Encryption {
-    /// Returns the calls that take a new cluster to this level, in order.
+    /// Returns the admin calls that take a new cluster to this encryption level, in order.
     pub fn changes(self) -> &'static [Call] {
         const ALL: [Call; 3] = [
             Call::Bootstrap,

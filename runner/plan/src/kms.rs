@@ -1,4 +1,4 @@
-//! Checks that a plan has a KMS if its entries need one, and that its cluster can use the KMS.
+//! Checks that a plan has a KMS if its faults or steps need one, and that its cluster can use the KMS.
 
 use anyhow::{bail, ensure};
 

@@ -87,13 +87,14 @@ pub struct ClusterPlan {
     /// The number of spare nodes that `member` steps can add. They are numbered after the members.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub spares: u16,
-    /// Whether the 16-bit ID of the first spare collides with that of n1.
+    /// Whether the first spare gets the same 16-bit node ID as n1, to test how the store handles the collision.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub collide: bool,
     /// The number of Raft groups. Every node is a member of all of them.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub groups: u16,
-    /// The Raft group of each of the four key slots. By default, slots are assigned round-robin.
+    /// The Raft group of each of the four key slots. Key `k` is in slot `k mod 4`. By default, slots are assigned
+    /// round-robin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<[u16; SLOTS]>,
     /// Leader placement for the Raft groups: `together` or `apart`.
@@ -235,7 +236,8 @@ impl Plan {
     /// Checks whether the cluster has encryption keys at any time during the run.
     pub fn needs_keys(&self) -> bool {
         let turns = |step: &PlannedFault| {
-            // A roll may refer to a KEK or sidecar, so the run must create these files.
+            // A roll that changes flags or tampers with files may refer to the KEK or sidecar, so the run must create
+            // them.
             let names =
                 |roll: Roll| roll.flags != FlagChange::default() || !roll.tampers.is_empty();
             CallRequest::of(step).is_some() || Roll::of(step).is_some_and(names)
@@ -299,7 +301,7 @@ impl Plan {
         ensure!(
             self.cluster.runtime.is_process()
                 || (self.cluster.network == NetworkMode::Auto && self.cluster.first_port.is_none()),
-            "Docker manages the network with runtime docker; remove network and first-port"
+            "the `docker` runtime manages its own network; remove `network` and `first-port`"
         );
         ensure!(
             (1..=9).contains(&nodes),
@@ -371,7 +373,7 @@ impl Plan {
         ensure!(
             self.cluster.runtime.is_process() || !self.faults.iter().any(hits_clients),
             "links to clients cannot be impaired with containers, because clients use the host's network; remove \
-             `with`, or use runtime process"
+             `with`, or use the `process` runtime"
         );
         let ports: BTreeSet<_> = self.faults.iter().filter_map(proxied_port).collect();
         ensure!(

@@ -48,7 +48,7 @@ impl TryFrom<FrequencyText> for Frequency {
     fn try_from(FrequencyText { shown, trials }: FrequencyText) -> Result<Frequency, String> {
         Frequency::new(shown, trials).ok_or_else(|| {
             format!(
-                "invalid `frequency` of {shown} of {trials} trials: `trials` must be at least 1, and `shown` must \
+                "invalid `frequency` ({shown} of {trials} trials): `trials` must be at least 1, and `shown` must \
                  not exceed it"
             )
         })

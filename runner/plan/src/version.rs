@@ -14,7 +14,7 @@ const PRE_RELEASE_LABELS: [&[&str]; 5] = [
     &["pre", "preview"],
     &["rc", "c"],
 ];
-/// A first number in this range is a year, not a version.
+/// If the first number in a release name is between this value and [`LAST_YEAR`], it is a year, not a version.
 const FIRST_YEAR: u64 = 1970;
 const LAST_YEAR: u64 = 2199;
 
@@ -35,7 +35,7 @@ pub struct Version {
     is_bare_number: bool,
 }
 
-/// Only names of the same scheme can be compared.
+/// The naming scheme of a release. Only names of the same scheme can be compared.
 #[derive(PartialEq, Eq)]
 enum Scheme {
     Numbers,

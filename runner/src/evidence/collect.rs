@@ -18,7 +18,7 @@ use super::requests::Reason;
 /// The limits on the evidence of one run.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
-/// The maximum number of collections that findings can trigger. The first few are sufficient.
+/// The maximum number of times that findings can trigger evidence collection. The first few times are sufficient.
 const FINDINGS_MAX: u32 = 8;
 
 pub struct Collector {
@@ -29,7 +29,7 @@ pub struct Collector {
     full: bool,
 }
 
-/// A pending collection.
+/// A pending request to collect evidence from some nodes.
 #[derive(Default)]
 struct CollectionJob {
     why: Vec<String>,
@@ -189,7 +189,7 @@ impl Collector {
 
     /// Pauses a node. Returns `None` if its files cannot be copied now.
     async fn freeze(&self, node: u16) -> Option<(FrozenNode<'_>, Instant)> {
-        // Until the fault is healed, the page cache may return the flipped bit, which is not on the disk.
+        // Don't copy files during a `bit-flip` fault. The page cache may hold a flipped bit that is not on the disk.
         let flips = |fault: &ActiveFault| fault.kind == &BIT_FLIP && fault.nodes.contains(&node);
         if self.shared.active.now().iter().any(flips) {
             return None;

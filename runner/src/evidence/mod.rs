@@ -137,7 +137,8 @@ impl Evidence {
         self.requests.clone()
     }
 
-    /// Performs the final collection and writes the index. `known` is the evidence from the end of the run.
+    /// Collects evidence one last time and writes the evidence index. `known` is the evidence that the caller gathered
+    /// at the end of the run.
     pub async fn finish(self, known: EvidenceIndex) -> anyhow::Result<()> {
         self.requests.end();
         let collected = self.collector.await;

@@ -2,7 +2,7 @@
 
 use tokio::sync::mpsc::UnboundedSender;
 
-/// The reason for a collection.
+/// The reason for collecting evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The fault with this number and name is over.
@@ -15,18 +15,18 @@ pub enum Reason {
     End,
 }
 
-/// A handle for requesting collections. Requests never block or fail, because a failure of the collector is reported
-/// separately.
+/// A handle for asking the collector to copy the nodes' files. Requests never block or fail, because a failure of the
+/// collector is reported separately.
 #[derive(Clone)]
 pub struct Requests(pub(super) UnboundedSender<Reason>);
 
 impl Requests {
-    /// Requests a collection because of a finding.
+    /// Requests evidence collection because of a finding.
     pub fn finding(&self, what: String) {
         self.send(Reason::Finding(what));
     }
 
-    /// Requests a collection because the fault with this number and name is over.
+    /// Requests evidence collection because the fault with this number and name is over.
     pub fn after_fault(&self, fault: u32, name: String) {
         self.send(Reason::AfterFault(fault, name));
     }

@@ -22,7 +22,7 @@ pub struct Machines {
     later: Mutex<BTreeMap<LaterKey, Arc<Snapshot>>>,
 }
 
-/// The VM's key, the seed, the digest of the job, and the time.
+/// The cache key of a snapshot taken during a run: the VM's key, the seed, the job's digest and the snapshot time.
 type LaterKey = (String, u64, String, Duration);
 
 impl Machines {
@@ -108,7 +108,8 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
     };
     let own = std::env::current_exe().context("failed to locate the current executable")?;
     let mut binaries = vec![binary(None, &own, BINARY.into())?];
-    // A binary must produce the same run whether or not it was passed with a release name.
+    // If all nodes run one release, drop the release name from its binary, so that the run is the same whether or not
+    // the user passed that name.
     let given: Vec<_> = match only_release(plan).and_then(|one| options.programs.of(one)) {
         Some(source) => vec![(None, source)],
         None => options.programs.all().collect(),
@@ -168,7 +169,7 @@ mod tests {
         };
         let one = plan("");
         assert_eq!(releases(&one, Some("6a")), releases(&one, None));
-        // The binary keeps its release name here, so the other release has no binary.
+        // This plan has two releases, so the binary stays tied to 6a and is not used for 6b.
         let two = plan("{ at = \"1s\", fault = \"roll\", target = \"n1\", release = \"6b\" }");
         assert_eq!(releases(&two, Some("6a")), [None, Some("6a".to_owned())]);
     }

@@ -28,7 +28,7 @@ impl GuestJob {
         self.mailbox.job()
     }
 
-    /// Starts the job's clock at the current time.
+    /// Records the current time as the start of the job, from which its elapsed time is measured.
     pub fn start(&mut self) -> anyhow::Result<()> {
         self.mailbox.set_start_time(now()?);
         Ok(())

@@ -27,7 +27,8 @@ use super::{BINARY, SUBCOMMAND};
 
 /// How often the init process checks whether the job has to halt.
 const TICK: Duration = Duration::from_millis(10);
-/// After resuming from a snapshot with a new seed, the VM is perturbed for this many ticks.
+/// The number of ticks during which processes are stalled at random, after the VM resumes from a snapshot with a new
+/// seed.
 const DISTURBED: u32 = 20;
 
 /// Runs as the VM's init process, and powers the VM off at the end.

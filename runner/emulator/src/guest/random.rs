@@ -10,7 +10,7 @@ use nix::{ioctl_none, ioctl_write_ptr};
 
 use super::now;
 
-/// The maximum length of a perturbation, in microseconds.
+/// The maximum time for which [`disturb`] stalls the other processes, in microseconds.
 const LONGEST: u32 = 4_000;
 
 /// The argument of `RNDADDENTROPY`: random bytes and the number of entropy bits to credit.

@@ -24,7 +24,7 @@ pub fn set_up() -> anyhow::Result<()> {
         let mounted = mount(Some(kind), dir, Some(kind), MsFlags::empty(), None::<&str>);
         mounted.with_context(|| format!("failed to mount {dir}"))?;
     }
-    // The kernel had no console to open when it started this process.
+    // Attach the standard streams to the console, which did not exist yet when the kernel started this process.
     let console = File::options()
         .read(true)
         .write(true)

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, planned_clock_change};
 
-/// The clocks are healed this long after the other fault. This is shorter than the fault-free period that follows.
+/// How long an extended clock fault outlasts the fault that it overlaps. This is shorter than the fault-free period
+/// that follows.
 const HEALED_AFTER: Duration = Duration::from_millis(500);
 
 /// Extends the clock faults in a schedule of consecutive faults.
@@ -14,8 +15,8 @@ pub fn over_next_faults(schedule: &mut [PlannedFault]) {
         let next = &schedule[index];
         let (end, is_of_clocks) = (next.at + next.hold, next.kind.needs_clocks);
         let planned = &mut schedule[index - 1];
-        // Skip monotonic clocks that run fast. The longer they have done so, the longer they take to heal, which would
-        // delay the schedule.
+        // Don't extend a fault that speeds up the monotonic clock. Its healing time grows with its duration, which
+        // would delay the rest of the schedule.
         let heals_at_once =
             planned_clock_change(planned).is_some_and(|change| change.monotonic_drift <= 0.0);
         if heals_at_once && !is_of_clocks {

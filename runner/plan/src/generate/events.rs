@@ -14,13 +14,13 @@ pub struct ExpectedEvents {
     pub elections: f64,
     /// Snapshots that are sent to a lagging node.
     pub snapshots_sent: f64,
-    /// Starts of nodes that have keys.
+    /// Node restarts in a cluster that has encryption keys.
     pub restarts_with_keys: f64,
-    /// Starts on a different release in a cluster that has keys.
+    /// Node restarts on a different release, in a cluster that has encryption keys.
     pub rolls_with_keys: f64,
     /// Nodes that catch up from the log after being down or isolated.
     pub catch_ups: f64,
-    /// Steps that run while a fault is active.
+    /// Operator steps that run while a fault is active.
     pub steps_in_faults: f64,
     /// Key changes that a node receives through a snapshot.
     pub keys_by_snapshot: f64,
@@ -83,7 +83,7 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
                 events.keys_by_snapshot += away.1;
             }
         } else if planned.when.is_some() {
-            // A triggered fault hits the preceding call.
+            // A fault with a trigger is injected during the preceding operator step.
             events.steps_in_faults += 1.0;
         } else {
             fault_until = planned.at + planned.hold;
@@ -128,7 +128,7 @@ fn changes_keys(call: &str) -> bool {
     starts.iter().any(|start| call.starts_with(start))
 }
 
-/// Returns how many nodes an entry hits, and the probability that the leader is among them.
+/// Returns how many nodes a fault or step affects, and the probability that the leader is among them.
 fn nodes_hit(planned: &PlannedFault, nodes: f64) -> (f64, f64) {
     let some = |count: usize| (count as f64, (count as f64 / nodes).min(1.0));
     match &planned.target {
@@ -136,7 +136,7 @@ fn nodes_hit(planned: &PlannedFault, nodes: f64) -> (f64, f64) {
         Target::Follower => (1.0, 0.0),
         Target::All => (nodes, 1.0),
         Target::Nodes(named) => some(named.len()),
-        // The smaller group cannot keep a leader.
+        // In a partition, the affected nodes are those of the smallest group, because it cannot keep a leader.
         Target::Groups(groups) => some(groups.iter().map(Vec::len).min().unwrap_or_default()),
         Target::Cuts(_) => some(1),
     }

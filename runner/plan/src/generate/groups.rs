@@ -12,11 +12,12 @@ use toml::Table;
 use crate::{ClusterPlan, Encryption};
 
 const KEY: [u8; 32] = *b"faults and steps of raft groups ";
-/// How long before a fault to schedule a step, so that the fault hits while the step's effects are still fresh.
+/// How long before a fault an operator step is scheduled, so that the fault hits shortly after the step takes effect.
 const BEFORE_FAULT: Duration = Duration::from_millis(300);
 /// The interval between steps in a run without faults.
 const STEP_EVERY: Duration = Duration::from_millis(2 * FAULT_GAP.1);
-/// The characters at which ranges are split. They are the ones that occur in key names.
+/// The characters that follow the slot prefix in the names of the workloads' keys. Key ranges are split at these
+/// characters.
 const KINDS: &str = "abcdehlrstz";
 
 /// Redirects each fault that targets the leader of group 1 to the leader of a random group.
@@ -30,7 +31,8 @@ pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     }
 }
 
-/// Returns the time of the step that accompanies a fault. A KMS fault only affects the steps that it overlaps.
+/// Returns when to run the operator step that accompanies a fault. This is normally just before the fault, but during a
+/// KMS fault, which only affects the steps that it overlaps.
 fn step_time(fault: &PlannedFault) -> Duration {
     if fault.kind.needs_kms {
         fault.at + fault.hold / 4
@@ -66,7 +68,7 @@ pub fn with_steps(
             _ => Some(Call::RotateStorage),
         };
         let call = call.filter(|call| !without.contains(call));
-        // The cutover comes early, so that values are written after it.
+        // Schedule the storage cutover as the first step, so that values are still written after it.
         let is_turn = level == Encryption::Keys || rng.once_in(3);
         let step = if let Some(call) = call.filter(|_| is_turn) {
             level = Encryption::Storage;

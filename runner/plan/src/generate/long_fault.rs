@@ -1,5 +1,5 @@
-//! Makes one fault last longer than the store's allowed recovery time, so that the unaffected nodes must serve during
-//! the fault.
+//! Makes one fault last longer than the store's allowed recovery time, so that the unaffected nodes must serve clients
+//! during the fault.
 
 use std::time::Duration;
 

@@ -24,7 +24,8 @@ const KEY: [u8; 32] = *b"upkeep of a store by its file   ";
 /// The steps that a cluster's store supports.
 pub struct MaintenanceSteps {
     nodes: u16,
-    /// The node that is alternately added and removed, or `None` if the store does not support this.
+    /// The spare node that is alternately added and removed, or `None` if the store does not support membership
+    /// changes.
     spare: Option<u16>,
     replaces: bool,
     tasks: Vec<String>,

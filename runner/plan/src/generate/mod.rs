@@ -71,7 +71,7 @@ pub fn candidate_plan(
     plan_with_duration(time, (seed, Purpose::Trial), shape, binaries, host, tried)
 }
 
-/// Checks whether operator steps can be generated for a store, if it is encrypted.
+/// Checks whether operator steps can be generated for a store, assuming that storage encryption is enabled.
 pub fn has_operator(system: SystemName) -> bool {
     let store = keyquake_systems::system(system);
     let cluster = ClusterPlan {
@@ -203,11 +203,12 @@ fn plan_with_duration(
     } else {
         None
     };
-    // Rollout steps and Raft group steps need a predictable cluster, so they can't be combined with the faults of a
-    // swarm schedule.
+    // Rollout steps and Raft group steps need the cluster's state to be predictable, so plans with such steps don't use
+    // the swarm schedule, whose faults can overlap or hit a majority.
     let is_swarm = purpose == Purpose::Trial && (!operator || maintenance_steps.is_some());
     let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
-    // Candidates differ only in the upper half of the seed. Choices that must cycle across seeds use the lower half.
+    // The seeds of the candidate schedules differ only in their upper 32 bits. Choices that must cycle through all
+    // values over consecutive seeds use the lower 32 bits, so they are the same for all candidates.
     let with_schedule = |candidate: u64| {
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
@@ -260,7 +261,8 @@ fn plan_with_duration(
     };
     let chosen = events::most_eventful((0..candidates).map(with_schedule));
     let mut plan = chosen.unwrap_or(plan);
-    // Pauses in the load test an idle cluster, and the probe would keep the cluster busy during them.
+    // The `Pauses` load pattern tests an idle cluster. Turn off the availability probe for it, because the probe would
+    // keep the cluster busy.
     plan.probe = plan
         .workloads
         .iter()
@@ -347,7 +349,7 @@ fn newest_of_all(releases: &BTreeMap<String, String>, nodes: u16) -> Option<Stri
     let mut members = (0..nodes).map(node_name);
     let are_named = members.all(|node| releases.contains_key(&node));
     let mut names = releases.values().map(String::as_str);
-    // Names that cannot be ordered are not an error here. They are rejected where the order matters.
+    // If the release names cannot be ordered, pick one anyway. Code that depends on the order rejects such names later.
     let newest = newest(names.clone()).unwrap_or_else(|_| names.next_back());
     newest.filter(|_| are_named).map(str::to_owned)
 }
@@ -381,7 +383,7 @@ fn workloads(
         shape.cluster.system,
         shape.protocol.as_deref().unwrap_or_default()
     );
-    // Any store would slow down under a load that ramps up with megabyte-sized values.
+    // With megabyte-sized values, a load that ramps up would slow down any store, so use a steady load instead.
     let has_large = chosen.iter().any(|options| options.large_values);
     let load = match variety::load(seed) {
         Load::Ramp if has_large => Load::Steady,
@@ -393,7 +395,7 @@ fn workloads(
             options.rate = shape.rate.unwrap_or(options.rate);
             options.clients = shape.clients.unwrap_or(options.clients);
             if store.reads_late_at_followers() {
-                // Clients connected to followers would read stale values by design.
+                // This store's followers return stale values by design, so send all requests to the leader.
                 options.target = Target::Leader;
             } else {
                 options.readers = 1;

@@ -7,7 +7,7 @@ use keyquake_operator::ROTATE_KEY;
 
 use crate::{Encryption, Plan};
 
-/// The time for three nodes to restart in turn, and for clients to resume.
+/// The time reserved for the key rotation. It is enough for three nodes to restart in turn and for clients to resume.
 const TAKES: Duration = Duration::from_secs(6);
 
 pub fn can_rotate_key(plan: &Plan) -> bool {

@@ -54,7 +54,8 @@ pub(super) fn initial_cluster(
         releases.dedup();
         releases
     };
-    // Releases after the default one are opt-in, so that existing seeds keep their plans.
+    // Only roll to a release newer than the default if a node already starts on one at least as new. Otherwise, adding
+    // a release would change the plans of existing seeds.
     let newest = setups
         .iter()
         .map(|setup| setup.release)

@@ -20,7 +20,7 @@ pub struct PlanOptions {
     pub workload: Vec<String>,
     /// Names of faults or of their families, `operator`, or `none`.
     pub faults: Vec<String>,
-    /// The calls that an operator's steps must not include.
+    /// The admin calls that generated operator steps must not use (`--without`).
     pub without: Vec<String>,
     /// Operations per second of each workload.
     pub rate: Option<f64>,

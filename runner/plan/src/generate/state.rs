@@ -15,9 +15,10 @@ const WORKLOADS_MAX: u64 = 3;
 /// In trials shorter than this, the workloads are left unchanged, because they would otherwise complete too few
 /// operations to check.
 const LONG_ENOUGH: Duration = Duration::from_secs(20);
-/// The maximum increase of a workload's rate. Beyond it, contended transactions starve each other.
+/// The maximum factor by which a workload's rate is raised. At higher rates, contended transactions starve each other.
 const RATE_FACTOR_MAX: f64 = 3.0;
-/// A rate that few stores reach on a test host, so that throughput is limited by the number of clients.
+/// The rate of a workload that saturates the store, in operations per second. Few stores reach it on a test host, so
+/// the number of clients limits the throughput.
 const FULL_SPEED: f64 = 5_000.0;
 const FULL_SPEED_CLIENTS: u32 = 32;
 
@@ -45,7 +46,8 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
     let all = plan.workloads.len();
     plan.workloads = rng.shuffled(&plan.workloads);
     if plan.cluster.encryption != Encryption::Off {
-        // The audit needs values that must still be on disk at the end.
+        // Always keep a register or list workload, because the disk audit needs values that remain on disk until the
+        // end.
         let lasting = plan.workloads.iter().position(is_register_or_append);
         plan.workloads.swap(0, lasting.unwrap_or_default());
     }
@@ -53,7 +55,7 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
         .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
     if may_change_rates {
         let factor = all as f64 / plan.workloads.len() as f64;
-        // The rate of large values is limited by the disk.
+        // Workloads with large values keep their rate, because the disk limits it.
         for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
             workload.rate = (workload.rate * factor.min(RATE_FACTOR_MAX)).ceil();
         }
@@ -63,7 +65,8 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
 /// Starts the workloads after a quarter of the run, so that the first faults hit an empty store.
 fn start_late(plan: &mut Plan) {
     let start = Duration::from_secs(plan.time.as_secs() / 4);
-    // All other faults take effect only while the store is in use.
+    // Delay the workloads only if all earlier faults work on an idle store. Operator steps and untriggered faults that
+    // isolate a node do, but the others need client traffic to take effect.
     let works_when_idle = |fault: &PlannedFault| {
         fault.when.is_none() && fault.kind.isolates.is_some() || fault.kind.step
     };
@@ -82,7 +85,7 @@ fn saturate(plan: &mut Plan) {
     if let Some(workload) = workloads.find(|one| is_register_or_append(one)) {
         workload.rate = FULL_SPEED;
         workload.clients = FULL_SPEED_CLIENTS;
-        // Concurrent operations on one key make the check expensive.
+        // Use at least one key per client, because concurrent operations on the same key are expensive to check.
         workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
         workload.load = Load::Steady;
         workload.readers = 0;

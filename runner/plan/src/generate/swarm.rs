@@ -16,7 +16,8 @@ use keyquake_operator::{ROTATE_KEY, TASK};
 use super::maintenance::{MaintenanceSteps, TAKES};
 
 const KEY: [u8; 32] = *b"keyquake swarm   ________ plan 1";
-/// The range of start times of the first episode. All times are in milliseconds, in multiples of 100.
+/// The range of start times of the first episode (a group of related faults). All times in this module are in
+/// milliseconds, in multiples of 100.
 const FIRST_AT: (u64, u64) = (500, 2_400);
 /// The range of brief fault durations, most of which are too short for an election.
 const BRIEF: (u64, u64) = (300, 900);
@@ -25,11 +26,11 @@ const BRIEF: (u64, u64) = (300, 900);
 const LONG: (u64, u64) = (9_000, 12_000);
 /// The time between the faults of an episode.
 const SOON: (u64, u64) = (0, 500);
-/// The time that is reserved for a task.
+/// The time reserved for a maintenance task that the store file defines.
 const TASK_TAKES: u64 = 1_000;
-/// The time reserved for starting a damaged node. The start might not fail until a timeout expires.
+/// The time reserved for starting a node whose files are damaged. Such a start may fail only after a timeout.
 const DAMAGED_START_TAKES: Duration = Duration::from_secs(5);
-/// The maximum number of patterns in a trial.
+/// The maximum number of different [`Pattern`]s in a trial.
 const PATTERNS_MAX: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +40,7 @@ enum Pattern {
     Quorum,
     /// A second fault hits while the cluster recovers from the first.
     Recovery,
-    /// A second fault starts and is healed while the first is held.
+    /// A second fault starts and is healed while the first is still active.
     Overlap,
     /// A node is down or isolated for a long time, and a second fault hits while it catches up.
     Absence,
@@ -66,7 +67,8 @@ pub fn generate(
 ) -> Vec<PlannedFault> {
     let mut rng = SeededRng::new(KEY, seed);
     let mut patterns = rng.shuffled(&PATTERNS);
-    // Faults that would hit a damaged node are moved to the leader, which an overlapping fault may already hold.
+    // Don't overlap faults if files may be damaged. `confine_damage` redirects faults from a damaged node to the
+    // leader, which the overlapping fault may already be targeting.
     patterns.retain(|pattern| *pattern != Pattern::Overlap || !enabled.contains(&&FILE_DAMAGE));
     patterns.truncate(1 + rng.below(PATTERNS_MAX) as usize);
     let mut at = rng.between(FIRST_AT);
@@ -96,7 +98,7 @@ pub fn generate(
                     .unwrap_or_else(|| swarm.single(at, kind))
             }
         };
-        // A rotation restarts every node, so a second one would leave little time for faults.
+        // Allow only one key rotation. It restarts every node, so a second one would leave little time for faults.
         let rotates = |entries: &[PlannedFault]| entries.iter().any(|one| one.kind == &ROTATE_KEY);
         if healed_at(&episode) > end || rotates(&episode) && rotates(&schedule) {
             swarm.has_spare = had_spare;
@@ -109,7 +111,7 @@ pub fn generate(
     schedule
 }
 
-/// Returns when the last entry of an episode is planned to finish.
+/// Returns when the last fault or step of an episode is planned to finish, in milliseconds.
 fn healed_at(episode: &[PlannedFault]) -> u64 {
     let (mut start, mut end) = (Duration::ZERO, Duration::ZERO);
     for entry in episode {
@@ -130,7 +132,8 @@ fn healed_at(episode: &[PlannedFault]) -> u64 {
     (end.as_millis() as u64).next_multiple_of(100)
 }
 
-/// Checks whether a correct store survives a fault of this kind on any set of nodes, no matter how brief the fault is.
+/// Checks whether a fault of this kind stops a node's process, as a kill, pause, restart or power loss does. A correct
+/// store survives such a fault on any set of nodes, no matter how brief the fault is.
 fn stops_nodes(kind: &FaultKind) -> bool {
     kind.isolates.is_some() && !kind.needs_links
 }
@@ -144,9 +147,10 @@ struct Swarm {
 }
 
 impl Swarm {
-    /// Returns an episode that starts with `kind`, or `None` if the kinds or the cluster don't allow the pattern.
+    /// Returns the faults of one episode that follows `pattern` and starts with a fault of this `kind`. Returns `None`
+    /// if the pattern is impossible with the enabled fault kinds or the cluster's size.
     ///
-    /// Only the first fault may target a role, because there might be no leader after it.
+    /// Only the first fault may target a role such as `leader`, because there might be no leader afterwards.
     fn episode(
         &mut self,
         at: u64,
@@ -203,7 +207,7 @@ impl Swarm {
             let target = target(&mut self.rng, kind, self.nodes);
             (target, self.fault_on_some(inner_at, BRIEF, inner_kind)?)
         } else {
-            // Two faults cannot hold the same node.
+            // Two faults cannot act on the same node at the same time, so pick two different nodes.
             let order = self.order();
             let (one, other) = (*order.first()?, *order.get(1)?);
             let inner = self.fault(inner_at, BRIEF, inner_kind, Target::Nodes(vec![other]));
@@ -213,7 +217,8 @@ impl Swarm {
         Some(vec![self.fault(at, (hold, hold), kind, target), inner])
     }
 
-    /// Returns an operator step. A task may be hit by a fault, or run while one is held.
+    /// Returns an operator step. If it is a maintenance task, it may come with a fault that either interrupts the task
+    /// or is already active when the task starts.
     fn step(&mut self, at: u64, steps: &MaintenanceSteps) -> Vec<PlannedFault> {
         let step = PlannedFault {
             at: Duration::from_millis(at),

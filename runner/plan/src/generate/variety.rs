@@ -16,19 +16,22 @@ const SNAPSHOTS_EVERY: [Option<u64>; 4] = [None, Some(200), Some(500), Some(3_00
 /// Runs shorter than this use only the register and list workloads. The others would complete too few operations to
 /// check.
 const LONG_ENOUGH: Duration = Duration::from_secs(10);
-/// The number of workloads in addition to registers and lists. More would starve each other.
+/// The number of additional workloads that vary with the seed. With more of them, the workloads would starve each
+/// other.
 const FURTHER: usize = 2;
 /// The operations per second of the register workload that uses a second protocol. This is enough to observe a stale
 /// value.
 const SECOND_RATE: f64 = 100.0;
 /// The operations per second on registers with values of up to 12 MB.
 const LARGE_RATE: f64 = 20.0;
-/// The maximum value size in bytes if disks are copied at each step. A run may keep 1 GiB of copies.
+/// The maximum value size in bytes for plans with operator steps. The nodes' disks are copied as evidence after each
+/// step, and a run may keep only 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
 /// The maximum value size in bytes on disks that can lose power. These disks are slow, so a leader that writes larger
 /// values would stall long enough to be presumed dead.
 pub const LONGEST_SYNCED: u64 = 2 << 20;
-/// The number of connections that disconnect immediately. Every second plan has such connections.
+/// The number of client connections that are closed without waiting for a response. Half of all plans have such
+/// connections.
 const QUITTERS: u32 = 300;
 
 fn pick<T: Copy>(of: [T; 4], number: u64) -> T {
@@ -46,13 +49,13 @@ pub fn snapshot_every(seed: u64, system: SystemName) -> Option<u64> {
     pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots())
 }
 
-/// Checks whether the run has one long fault. This holds for half of all seeds, with every load pattern.
+/// Checks whether the plan for this seed has one long fault. Half of all seeds do, spread over all load patterns.
 pub fn has_long_fault(seed: u64) -> bool {
     seed.count_ones().is_multiple_of(2)
 }
 
-/// Checks whether the 16-bit ID of the first spare collides with that of a member. A store with keys must reject such
-/// a spare.
+/// Checks whether the plan for this seed gives the first spare the same 16-bit node ID as a member. A cluster with
+/// encryption keys must reject such a spare.
 pub fn collides(seed: u64, spares: u16) -> bool {
     spares > 0 && (seed / 16).is_multiple_of(4)
 }
@@ -82,7 +85,7 @@ pub fn workloads(
     let all = WORKLOADS.iter().copied();
     let mut possible = Vec::from_iter(all.map(WorkloadOptions::of));
     for options in &mut possible {
-        // A store with its own protocol offers that protocol instead of RESP.
+        // Fall back to `Protocol::Resp`, which stands for the native protocol in a store that has its own.
         let usual = [options.protocol, Protocol::Resp]
             .into_iter()
             .find(|&protocol| {
@@ -124,7 +127,7 @@ pub fn workloads(
         rate: LARGE_RATE,
         ..WorkloadOptions::of(&REGISTER)
     });
-    // Only multipart uploads support larger values.
+    // Values above the usual size limit can only be written as S3 multipart uploads.
     let in_parts = WorkloadOptions {
         protocol: Protocol::S3,
         large_values: true,
@@ -134,7 +137,7 @@ pub fn workloads(
     };
     second.extend(Some(in_parts).filter(can));
     second.retain(|_| protocol.is_none());
-    // The cycle has one more position than there are choices. At the extra position, the plan has no second register
+    // Cycle through the choices by seed. The cycle has one extra position, at which the plan gets no second register
     // workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;
     chosen.extend(second.get(turn).cloned());
