@@ -1,4 +1,4 @@
-//! Determines the values that a campaign could combine, given what the store supports and the host allows.
+//! Determines which faults and settings a campaign file can list, given what the store supports and the host allows.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,8 @@ const NODES: [u16; 3] = [1, 3, 5];
 /// The Raft group counts to test, for stores that support multiple groups.
 const GROUPS: [u16; 2] = [1, 3];
 
-/// The values that are available for a store on this host. A list is empty if the store has no such setting.
+/// The faults and settings that trials of a store can use on this host. A list is empty if the store has no such
+/// setting.
 pub struct Available {
     pub nodes: Vec<u16>,
     pub groups: Vec<u16>,
@@ -51,12 +52,13 @@ impl Available {
         available
     }
 
-    /// `host_limit` returns the reason the host cannot inject a given fault, or `None` if it can.
+    /// Determines what `system` supports on this host. `host_limit` returns the reason the host cannot inject a given
+    /// fault, or `None` if it can.
     pub fn new(system: SystemName, host_limit: impl Fn(&FaultKind) -> Option<String>) -> Available {
         let store = keyquake_systems::system(system);
         let unpromised = unpromised(system, None);
         let (mut faults, mut excluded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        // No other store is known to support a KMS.
+        // Only the built-in reference store is known to support a KMS.
         let has_kms = store.is_built_in();
         for kind in FAULTS.into_iter().filter(|kind| has_kms || !kind.needs_kms) {
             let of_store = unpromised.get(kind.name).cloned();
@@ -112,7 +114,8 @@ impl Available {
         names
     }
 
-    /// Returns the available values that a file's random trials never use, by kind.
+    /// Returns the available faults and settings that `combine` never selects, grouped by their key in the campaign
+    /// file.
     pub fn unused(&self, combine: &Combine) -> BTreeMap<String, Vec<String>> {
         fn missing<T: PartialEq + Clone>(all: &[T], listed: &[T], default: T) -> Vec<T> {
             let default = [default];
@@ -128,7 +131,7 @@ impl Available {
             self.has_operator && !combine.faults.iter().any(|name| name == OPERATOR);
         let encryption = missing(&self.encryption, &combine.encryption, Encryption::default());
         let variants = missing(&self.variants, &combine.variant, DEFAULT_VARIANT.to_owned());
-        // Any number of groups above one exercises the same code.
+        // All group counts above one exercise the same code, so listing one of them covers the others.
         let has_groups = combine.groups.iter().any(|groups| *groups > 1);
         let groups = self
             .groups

@@ -9,7 +9,7 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// The minimum number of consecutive failures before a campaign is aborted.
 const FAILURES: u32 = 6;
-/// The failures must also persist for this fraction (1/20) of the campaign's duration.
+/// A campaign is aborted only if trials have also kept failing for `1 / PART` of its duration.
 const PART: u32 = 20;
 
 /// Tracks consecutive trials that failed to run.

@@ -11,8 +11,8 @@ use super::page::minute;
 use crate::findings::evidence::{evidence, observed};
 use crate::findings::tracked::TrackedFinding;
 
-/// The number of log lines to show before the quoted line. If several lines share a template, only the last one is
-/// shown.
+/// The number of log lines to show before the line that the finding quotes. If several lines start with the same words,
+/// ignoring numbers, IDs and paths, only the last one is shown.
 const BEFORE: usize = 12;
 /// The number of stack trace lines to show after a crash.
 const TRACE: usize = 16;
@@ -87,8 +87,8 @@ fn without_paths(text: &str, run: &str) -> String {
     short
 }
 
-/// Returns the log excerpt that leads up to the line `message`, or `None` if no log contains that line along with some
-/// context.
+/// Returns the log lines that lead up to and include `message`. Returns `None` if no log contains `message`, or if the
+/// excerpt would be a single line.
 fn log(run: &RunDir, message: &str) -> Option<String> {
     let logs = fs::read_dir(run.logs()).into_iter().flatten().flatten();
     let mut found = logs.filter_map(|entry| lines_before(&entry.path(), message));

@@ -21,7 +21,7 @@ use super::named::{Named, NamedKind};
 const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
-/// One in this many trials with an operator tests the key lifecycle, if the file allows it.
+/// Of the trials that have operator steps, one in this many tests the key lifecycle, if the campaign file allows it.
 const LIFECYCLE_EVERY: u64 = 3;
 
 /// One random combination of the values in the campaign file.
@@ -29,7 +29,7 @@ struct Choice {
     shape: PlanOptions,
     /// A trigger that replaces the start time of a fault.
     when: Option<Table>,
-    /// The values that were picked from the file.
+    /// The values that were picked from the campaign file.
     named: BTreeSet<Named>,
 }
 
@@ -111,17 +111,19 @@ impl<'a> Chooser<'a> {
         let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
-        // Decide this before generating candidates. Plans with an operator cover more combinations, so a plan without
-        // one would never win.
+        // Decide whether the trial has operator steps before generating candidates. Plans with operator steps cover
+        // more combinations, so a plan without them would never get the best score.
         let operates = !self.rng.once_in(4);
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
-        // The same applies to the key lifecycle, whose plans have fewer distinct steps.
+        // Also decide in advance whether to test the key lifecycle. Its plans have fewer distinct steps, so they would
+        // never get the best score either.
         let lifecycle = for_lifecycle(&self.file.combine)
             .filter(|_| operates && self.rng.once_in(LIFECYCLE_EVERY));
         let combine = lifecycle.as_ref().unwrap_or(&self.file.combine);
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
-            // If few of the file's values are compatible, all of the first candidates may be invalid.
+            // Keep generating until one plan is valid. If few values in the campaign file are compatible with each
+            // other, the first `CANDIDATES` plans may all be invalid.
             if candidate >= CANDIDATES && best.is_some() {
                 break;
             }
@@ -162,14 +164,14 @@ impl<'a> Chooser<'a> {
         if let Some(when) = &choice.when {
             plan = triggered(&plan, when)?;
         }
-        // If a fault does not fit into this trial, a later trial covers it.
+        // A fault that did not fit must not make this trial inconclusive, because a later trial covers it.
         plan.untried.clear();
         plan.check().context("the generated plan is invalid")?;
         Ok(plan)
     }
 
-    /// Picks a random value of each kind from `combine`. Includes the operator if `operates` is set and the file lists
-    /// it.
+    /// Picks a random value from each list in `combine`. Includes operator steps if `operates` is set and `faults`
+    /// lists `operator`.
     fn choice(&mut self, combine: &Combine, operates: bool) -> Choice {
         let release = pick(&mut self.rng, &combine.release);
         let protocol = pick(&mut self.rng, &combine.protocol);
@@ -181,7 +183,8 @@ impl<'a> Chooser<'a> {
         let kms = kek_source.and_then(|source| source.0);
         let faults = promised(self.file, selected.as_deref()).into_iter();
         let (operator, mut others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
-        // If no trial has a KMS, keep its faults, so that they are reported as unusable.
+        // Drop the KMS faults from a trial without a KMS. If the campaign file lists no KMS at all, keep them, so that
+        // they are reported as unusable.
         if kms.is_none() && combine.has_kms() && others.iter().any(|name| needs_kms(name)) {
             others.retain(|name| !needs_kms(name));
             // An empty list would select all faults.
@@ -255,8 +258,8 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// Returns the values with which the operator tests the key lifecycle: release 9, keys, and a single Raft group. Returns
-/// `None` if the file has no such combination.
+/// Narrows `combine` to the values that a test of the key lifecycle needs: release 9, an encryption level other than
+/// `off`, and a single Raft group. Returns `None` if `combine` has no such combination or does not list `operator`.
 fn for_lifecycle(combine: &Combine) -> Option<Combine> {
     let mut narrowed = combine.clone();
     narrowed
@@ -278,7 +281,8 @@ fn pick_kek_source(
     combine: &Combine,
     release: Option<&str>,
 ) -> Option<KekSource> {
-    // Draw no random number, so that the seeds of files without `kms` keep their plans.
+    // Don't advance the RNG if `kms` is not set, so that a seed generates the same plans as it did before that key
+    // existed.
     if combine.kms.is_empty() {
         return None;
     }

@@ -25,9 +25,10 @@ pub struct DryRun {
     pub trials: Vec<PlannedTrial>,
     /// The estimated number of additional random trials.
     pub random: usize,
-    /// The values from which random trials are generated, by kind.
+    /// The values from which random trials are generated, grouped by their key in the campaign file.
     pub drawn_from: BTreeMap<String, Vec<String>>,
-    /// The values that the store and the host support, but that the file does not use, by kind.
+    /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
+    /// key.
     pub unused: BTreeMap<String, Vec<String>>,
     pub side_by_side: usize,
     /// The estimated total duration in seconds.
@@ -93,7 +94,7 @@ impl DiskUse {
     }
 }
 
-/// Returns the values from which random trials are generated, by kind.
+/// Returns the values from which random trials are generated, grouped by their key in the campaign file.
 pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
     let mut all = by_kind(Untried::for_random_trials(file).all());
     let unnamed = match file.combine.faults.as_slice() {

@@ -1,4 +1,4 @@
-//! Generates example campaign and gate files that combine all available values.
+//! Generates example campaign and gate files that list all available faults and settings.
 
 use std::fmt::Write;
 
@@ -12,7 +12,7 @@ const WIDTH: usize = 120;
 
 /// The templates for an example file, with the placeholders `{system}`, `{combine}`, `{lifecycle}` and `{random}`.
 pub struct Templates {
-    /// The template for stores that support a rollout of releases and keys.
+    /// The template for stores that support the staged encryption rollout.
     pub rollout: &'static str,
     pub other: &'static str,
 }
@@ -23,7 +23,8 @@ pub const CAMPAIGN: Templates = Templates {
 };
 
 impl Templates {
-    /// Returns the example for a store. `spelling` is its name or the path of its store file.
+    /// Returns the example file for a store. `spelling` is the value to write for `system`: the store's name or the
+    /// path of its store file.
     pub fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
         let template = if keyquake_systems::system(system).has_rollout() {
             self.rollout

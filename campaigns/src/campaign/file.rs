@@ -1,4 +1,4 @@
-//! The campaign file, which specifies the store and the values that trials combine.
+//! The campaign file, which specifies the store under test and the faults and settings for its random trials.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -67,7 +67,7 @@ pub struct GateRules {
     pub limit: Duration,
     /// The file that records the performance of the last release, relative to this file's directory.
     pub baseline: Option<PathBuf>,
-    /// A build fails the gate if it is slower than the baseline by this factor.
+    /// A build fails the gate if it is slower than the baseline by more than this factor.
     pub slower: f64,
     /// The plans that are allowed to be inconclusive. The name `random` refers to the random trials.
     pub inconclusive: Vec<PathBuf>,
@@ -96,7 +96,7 @@ impl Default for GateRules {
     }
 }
 
-/// The values from which each random trial is generated.
+/// The `[combine]` table, which lists the faults and settings that each random trial picks from.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Combine {
@@ -111,11 +111,12 @@ pub struct Combine {
     pub kms: Vec<KekSource>,
     /// Variants from the store file, or [`DEFAULT_VARIANT`].
     pub variant: Vec<String>,
-    /// Each trial has one to three of these faults. If the operator is listed, three out of four trials include it.
+    /// The faults, of which each trial picks one to three. If the list contains `operator`, three out of four trials
+    /// also have operator steps.
     pub faults: Vec<String>,
     /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.
     pub when: Vec<Table>,
-    /// Calls that the operator never makes.
+    /// The admin calls that operator steps must never make.
     pub without: Vec<String>,
     /// Each trial runs up to four of these workloads.
     pub workload: Vec<String>,

@@ -25,7 +25,7 @@ pub struct FixedTrial {
     since: usize,
 }
 
-/// Reads the fixed plans of a campaign file. They are due before the first random trial.
+/// Reads the fixed plans of a campaign file, and schedules them to run before the first random trial.
 pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
     let mut trials = Vec::new();
     for fixed in &file.plans {
@@ -50,8 +50,9 @@ pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
 impl FixedTrials {
     /// Returns the fixed plan for the next trial, if one is due. Call this once per trial.
     ///
-    /// Shards take turns without communicating. Each shard computes the combined schedule of all shards, and takes its
-    /// own slot in each round. The slot changes from round to round.
+    /// Shards divide the fixed plans among themselves without communicating. Each call computes the next round of the
+    /// global schedule, which has one trial per shard, and returns this shard's trial. A shard's position changes from
+    /// round to round.
     pub fn due(&mut self) -> Option<&FixedTrial> {
         let shards = self.shard.total();
         let shift = stable_hash(&self.started.to_le_bytes()) % u64::from(shards);
@@ -61,7 +62,7 @@ impl FixedTrials {
         self.all.get(round[index as usize]?)
     }
 
-    /// Advances the schedule of all shards by one trial, and returns the index of the plan that is due.
+    /// Advances the global schedule by one trial, and returns the index of the plan that is due, if any.
     fn due_for_all(&mut self) -> Option<usize> {
         let is_due = |trial: &FixedTrial| trial.since + 1 >= trial.every;
         let due = self.all.iter().position(is_due);

@@ -27,13 +27,15 @@ pub struct CampaignNotes {
     pub gave_up: Option<String>,
     /// The IDs of trials that are waiting to be repeated in isolation.
     pub waiting: BTreeSet<String>,
-    /// The values in the campaign file that no trial has covered.
+    /// The faults, settings and plans in the campaign file that no trial has covered.
     pub untried: Untried,
-    /// The values that the store and the host support, but that the campaign file does not use, by kind.
+    /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
+    /// key.
     pub unused: BTreeMap<String, Vec<String>>,
 }
 
-/// Deduplicates repeated trials. Keeps the original trial if its verdict counts, and the repetition otherwise.
+/// Returns one record for each trial and its repetition. The repetition replaces the original trial only if host load
+/// may have affected the original.
 pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     let repeats = trials.iter().filter_map(|one| one.note.repeats.as_deref());
     let repeated: BTreeSet<&str> = repeats.collect();
@@ -72,8 +74,8 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
         let text = format!("{} of {all} trials failed to run", failed.len());
         gaps.push(text + &most(&failed));
     }
-    // One trial is enough to make the campaign inconclusive if it is violated and either still awaits its repetition or
-    // has no finding.
+    // A single violated trial makes the campaign inconclusive if it has not yet been repeated in isolation as
+    // scheduled, or if no finding explains its violation.
     let is_waiting = |trial: &TrialRecord| notes.waiting.contains(&trial.id);
     let violated = trials
         .iter()
@@ -81,7 +83,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     let (waiting, decided): (Vec<&TrialRecord>, Vec<&TrialRecord>) =
         violated.partition(|trial| is_waiting(trial));
     let silent = decided.iter().filter(|trial| trial.sightings.is_empty());
-    let spoilt = "possibly affected by host load, and there was no time to repeat in isolation";
+    let spoilt = "possibly affected by host load, and not repeated in isolation for lack of time";
     let unexplained = "violated, but no finding explains the violation";
     for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
         if count > 0 {

@@ -1,4 +1,4 @@
-//! The values of `kms` in a campaign file.
+//! The `kms` key of a campaign file, which selects where trials keep the key-encryption key.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl KekSource {
         self.0.map_or("file", KmsKind::as_str)
     }
 
-    /// Returns why this host cannot use the source, if it cannot.
+    /// Returns an error message if this source needs a KMS server that is not installed on this host.
     pub fn host_limit(self) -> Option<String> {
         self.0?.find_server().err()
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::CampaignFile;
 
-/// A value from the campaign file, and its kind.
+/// A fault, setting or plan that a campaign file lists, such as the fault `slow-cpu`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Named {
     pub kind: NamedKind,
@@ -93,7 +93,7 @@ pub fn by_kind<'a>(values: impl IntoIterator<Item = &'a Named>) -> BTreeMap<Stri
     all
 }
 
-/// The values that no trial has covered.
+/// The faults, settings and plans in a campaign file that no trial has covered yet.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Untried(BTreeSet<Named>);
@@ -118,7 +118,7 @@ impl Untried {
         Untried(all.collect())
     }
 
-    /// Returns the values for random trials, plus the file's fixed plans.
+    /// Returns everything that a campaign must cover: the values for random trials, and the fixed plans.
     pub fn of(file: &CampaignFile) -> Untried {
         let mut untried = Untried::for_random_trials(file);
         let plans = file.plans.iter().map(|plan| plan.file.display());
@@ -126,7 +126,8 @@ impl Untried {
         untried
     }
 
-    /// Removes the values in `named` that the trial actually covered.
+    /// Marks values as covered by a trial. `named` contains the values that the trial was generated from, and `tried`
+    /// the features that took effect.
     pub fn note(&mut self, named: &BTreeSet<Named>, tried: &Features) {
         let is_done = |one: &Named| named.contains(one) && one.was_tried(tried);
         self.0.retain(|one| !is_done(one));

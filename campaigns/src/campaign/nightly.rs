@@ -196,7 +196,7 @@ impl TrialQueue for CampaignQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
         if !self.backoff.wait().is_zero() {
-            // A running trial may still succeed and reset the backoff.
+            // Wait for the running trials before sleeping, because one of them may succeed and reset the backoff.
             if self.running > 0 {
                 return Ok(NextTrial::Nothing);
             }

@@ -50,7 +50,7 @@ struct Hook {
 }
 
 impl OnNew {
-    /// Starts the worker thread. `work` is the results directory of running trials.
+    /// Starts the worker thread. `dir` contains the campaign file, and `work` is the directory of the running trials.
     pub fn start(command: &str, dir: &Path, work: &Path) -> OnNew {
         let hook = Hook {
             command: command.to_owned(),

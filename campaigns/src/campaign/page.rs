@@ -23,7 +23,7 @@ const SHOWN: usize = 240;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// Returns all tables except the findings and trials tables.
+/// Returns the tables that describe the campaign as a whole, which are all except those that list findings or trials.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
@@ -168,7 +168,8 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns the display name of a plan feature. The stored key `brings` marks events that a plan is expected to cause.
+/// Returns the display name of a plan feature. The prefix `brings`, which marks an event that the plan is expected to
+/// cause, is displayed as `expected`.
 fn feature_name(feature: &str) -> String {
     let event = feature.strip_prefix("brings ");
     event.map_or_else(|| feature.to_owned(), |event| format!("expected {event}"))

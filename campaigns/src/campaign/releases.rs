@@ -39,7 +39,7 @@ pub fn drop_missing_releases(
         values.partition(|value| releases_of(value).iter().all(has_binary));
     ensure!(
         missing.is_empty() || !present.is_empty(),
-        "none of the releases {} has a binary; set `binary` to `RELEASE=PATH` for one of them, or to a plain path",
+        "none of the releases {} has a binary; set `binary` to `RELEASE=PATH` for one of them, or to just `PATH`",
         missing.join(", ")
     );
     file.combine.release = present;

@@ -1,4 +1,5 @@
-//! Repeats trials in isolation if host load may have affected them. Only the repetition counts.
+//! Repeats a trial in isolation if host load may have affected it. The result of the repetition then replaces the
+//! original result.
 
 use std::collections::BTreeSet;
 
@@ -61,8 +62,9 @@ impl CampaignQueue<'_> {
             && trial.sightings.iter().all(is_doubtful)
     }
 
-    /// Returns whether a trial must be repeated in isolation. An inconclusive trial must be. So must a trial with a
-    /// finding that host load could explain, unless [`REPEATS`] trials with that finding have already been repeated.
+    /// Returns whether a trial that ran concurrently with others must be repeated in isolation. This is the case if it
+    /// is inconclusive, or if host load could explain one of its findings and fewer than [`REPEATS`] trials with that
+    /// finding have been repeated.
     pub(super) fn needs_repeat(&self, trial: &TrialRecord) -> bool {
         if trial.verdict == Some(Verdict::Valid) || trial.note.side_by_side == 1 {
             return false;
@@ -85,7 +87,7 @@ impl CampaignQueue<'_> {
         trial.sightings.is_empty() || trial.sightings.iter().any(is_open)
     }
 
-    /// Returns whether a trial is a repetition of a trial whose verdict already counts.
+    /// Returns whether `trial` repeats a trial that is already included in the campaign's results.
     pub(super) fn is_counted(&self, trial: &TrialRecord) -> bool {
         let original = trial.note.repeats.as_ref();
         let mut trials = self.store.trials();

@@ -1,5 +1,5 @@
-//! The data that each campaign shard stores in its session, and functions that aggregate this data over all sessions of
-//! a job.
+//! The data that a campaign shard stores in its session (the record of one process in the share), and functions that
+//! aggregate this data over all sessions of a job.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub struct CampaignWork {
     /// The name of the store.
     pub system: String,
     pub command: String,
-    /// The kind of host.
+    /// The host's hardware: its CPU model, core count and memory size.
     #[serde(default)]
     pub machine: Option<String>,
     /// The number of trials that this session uploaded to the share.
@@ -33,7 +33,7 @@ pub struct CampaignWork {
     pub trials: usize,
     /// The storage limit for the data of all trials in the share, in bytes.
     pub keep: u64,
-    /// All values in the campaign file. `notes` lists the ones that were not covered.
+    /// All faults, settings and plans in the campaign file. `notes` lists the ones that no trial covered.
     #[serde(default)]
     pub words: Untried,
     #[serde(default)]
@@ -120,7 +120,7 @@ fn missing(
     missing
 }
 
-/// Completes the trials' coverage summary with the number of possible combinations, as estimated by the job's shards.
+/// Returns `tried` with the numbers of possible pairs and triples filled in from the estimates of the job's shards.
 pub fn coverage(job: &CampaignJob<'_>, tried: CoverageSummary) -> CoverageSummary {
     let known = || job.sessions.iter().map(|session| &session.work.coverage);
     let pairs = known().map(|coverage| coverage.pairs_possible).max();

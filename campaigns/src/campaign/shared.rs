@@ -73,8 +73,8 @@ impl<'a> OpenShare<'a> {
         })
     }
 
-    /// Returns how much of `time` remains after subtracting the time this shard has spent since its last completed
-    /// session.
+    /// Returns the remainder of the time budget `time` for a shard that is being resumed. The time spent in interrupted
+    /// sessions since the shard last finished is subtracted.
     pub fn time_left(&self, time: Duration) -> Duration {
         let is_own =
             |session: &&ShardSession<_>| self.job.is_resumable && session.part == self.job.part;
@@ -98,7 +98,7 @@ impl<'a> OpenShare<'a> {
     }
 
     /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all
-    /// hosts to `store`. `configured` includes the values in the campaign file that this host cannot test.
+    /// hosts to `store`. `configured` contains all values in the campaign file, even those that this host cannot test.
     pub fn upload(
         self,
         file: &CampaignFile,

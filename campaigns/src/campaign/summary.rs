@@ -13,14 +13,14 @@ use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
 
-/// A finding is considered gone if it did not occur even though its rate predicts at least this many occurrences.
+/// A finding that did not occur is considered gone if its past rate predicted at least this many occurrences.
 const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CampaignSummary {
     /// Violated if any finding is not accepted. If the verdict is inconclusive, `lacks` gives the reasons.
     pub verdict: Verdict,
-    /// The gaps that make the campaign inconclusive, most serious first.
+    /// The reasons why the campaign is inconclusive, most serious first.
     pub lacks: Vec<String>,
     /// Whether the campaign is still running.
     pub under_way: bool,
@@ -39,7 +39,8 @@ pub struct CampaignSummary {
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
     pub coverage: CoverageSummary,
-    /// The values that the store and the host support, but that the campaign file does not use, by kind.
+    /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
+    /// key.
     #[serde(default)]
     pub unused: BTreeMap<String, Vec<String>>,
     /// The trials that were valid when repeated in isolation.
@@ -71,7 +72,7 @@ pub struct ListedShard {
     /// The number of times that the shard was started.
     pub sessions: usize,
     pub trials: usize,
-    /// The kind of host on which the shard last ran.
+    /// The hardware of the host on which the shard last ran.
     pub machine: Option<String>,
     /// The time of the shard's last heartbeat.
     pub seen: Option<Timestamp>,
@@ -94,7 +95,7 @@ pub struct ListedTrial {
     /// The seconds from the start of the cluster to the verdict.
     pub took_s: f64,
     pub verdict: Option<Verdict>,
-    /// False if host load may have affected the trial.
+    /// Whether the trial is included in the campaign's results. It is excluded if host load may have affected it.
     pub counts: bool,
     /// The path of the fixed plan, or else a summary of the faults.
     pub what: String,
@@ -109,7 +110,7 @@ pub struct TrialCounts {
     pub all: usize,
     pub valid: usize,
     pub violated: usize,
-    /// Includes trials that host load may have affected and that were not repeated.
+    /// The number of inconclusive trials, including those that host load may have affected and that were not repeated.
     pub inconclusive: usize,
     /// Trials without a verdict, because keyquake itself failed.
     pub failed: usize,
@@ -126,7 +127,7 @@ pub struct ListedFinding {
     /// The number of trials in this campaign that show the finding.
     pub tonight: usize,
     pub accepted: Option<KnownFinding>,
-    /// Whether the entry has expired.
+    /// Whether the entry in `accepted` has expired.
     pub is_over: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Crashes a node at each disk step of an operation.
+//! Crashes a node at each disk step of a cluster operation, such as a key rotation. A disk step is a file operation,
+//! such as a rename or a sync.
 //!
 //! [`operation`] builds the plans. [`recorded`] lists the steps of a run without a crash, [`sweep`] runs a trial for
 //! each step, and [`page`] prints the results.

@@ -16,10 +16,10 @@ use super::kinds::{ClusterOperation, CrashKind};
 /// A step number that no operation reaches. It keeps the crash trigger from firing during the run that lists the steps.
 const NEVER: u32 = 1_000_000;
 
-/// The time that is added to a run for the entries that follow the crash.
+/// The time by which a run is extended if its plan has operator steps after the crash.
 const FOLLOW_UP_TIME: Duration = Duration::from_secs(3);
 
-/// An operation with a plan that prepares the cluster for it.
+/// A cluster operation to interrupt, and the plan that prepares the cluster and performs the operation.
 pub struct CrashedOperation {
     /// The plan without a crash. Its last entry is the operation.
     plan: Plan,
@@ -123,7 +123,7 @@ impl CrashedOperation {
             event.unwrap_or_default(),
             step.number,
         );
-        // The listing must contain only the steps of the operation itself.
+        // Omit the follow-up steps from the run that lists the disk steps, which must see only the operation itself.
         let follow_up = self.name.follow_up().filter(|_| step.number != NEVER);
         let entry = format!(
             "format = 1\nseed = 1\ntime = \"60s\"\n\
@@ -148,7 +148,8 @@ impl CrashedOperation {
     }
 }
 
-/// Replaces an operation of release 9 with the store's task of the same name, if there is one.
+/// Returns the store file's task with the same name as a key lifecycle operation, if there is one. Otherwise, returns
+/// the operation unchanged.
 fn prefer_task(operation: ClusterOperation, system: SystemName) -> ClusterOperation {
     let name = operation.to_string();
     let maintenance = keyquake_systems::system(system).maintenance(&[]);

@@ -9,7 +9,7 @@ use super::point::CrashPoint;
 /// Returns the table of results. `all` is the number of requested crashes.
 pub fn table(points: &[CrashPoint], all: usize) -> String {
     let mut text =
-        "| step | crash | after | next start | verdict |\n|---|---|---|---|---|\n".to_owned();
+        "| step | crash | crashed after | restart | verdict |\n|---|---|---|---|---|\n".to_owned();
     for point in points {
         let verdict = point.verdict.map_or("none", Verdict::as_str);
         let broken = if point.broken.is_empty() {
@@ -31,7 +31,7 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
     if !missed.is_empty() {
         let _ = writeln!(
             text,
-            "{} missed the target step, so the following remain untested:",
+            "{} missed the target step, so these steps remain untested:",
             missed.len()
         );
     }

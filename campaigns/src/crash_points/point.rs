@@ -66,7 +66,7 @@ impl fmt::Display for CrashPoint {
         let by = self.by.to_string();
         write!(f, "{:>4} {by:<10} {verdict:<12} {}", self.step, self.at)?;
         if !self.hit {
-            write!(f, "\n     the crash missed the step {}", self.wanted)?;
+            write!(f, "\n     the crash missed its target: {}", self.wanted)?;
         }
         if self.verdict != Some(Verdict::Valid) {
             write!(f, "\n     {} {}", self.violated(), self.then)?;

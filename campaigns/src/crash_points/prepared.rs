@@ -6,7 +6,7 @@ use toml::Value;
 
 use super::kinds::ClusterOperation;
 
-/// When the operation starts. Clients pause from the fifth to the eighth second, so that all disk steps belong to the
+/// The start time of the operation. Clients are idle from 5 s to 8 s, so all disk steps in that interval belong to the
 /// operation.
 const QUIET: &str = "5300ms";
 
@@ -108,8 +108,8 @@ impl ClusterOperation {
         }
     }
 
-    /// Returns the plan entries that follow the crash, if any. Rows that a resumed rewrite skips only become unreadable
-    /// when their key is retired.
+    /// Returns the plan entries that follow the crash, if any. After an interrupted rewrite, they resume the rewrite
+    /// and retire the old key, because rows that the rewrite skipped remain readable until then.
     pub(super) fn follow_up(&self) -> Option<String> {
         (*self == ClusterOperation::Rewrite).then(|| {
             [

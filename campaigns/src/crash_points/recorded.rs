@@ -101,8 +101,8 @@ impl CrashRecording {
         Some(entry.start_ns())
     }
 
-    /// Returns whether the node crashed at the step `wanted`. `crash` is the index of the plan entry that follows the
-    /// operation.
+    /// Returns whether the node crashed at the step `wanted`. `crash` is the index of the crash among the plan's
+    /// entries. The operation is the entry before it.
     pub fn is_hit(&self, wanted: &ListedStep, crash: usize) -> bool {
         let crashed = self
             .entry(crash)

@@ -16,7 +16,7 @@ pub type TimedStep = (u64, DiskStep);
 pub struct ListedStep {
     /// The 1-based index among all steps.
     pub number: u32,
-    /// The pattern. Its `number` distinguishes otherwise identical steps.
+    /// The pattern that matches this step. Its `number` field distinguishes otherwise identical steps.
     pub pattern: StepPattern,
     /// Whether the node also performs this step when serving client requests.
     pub is_usual: bool,
@@ -84,9 +84,9 @@ fn is_random(name: &str) -> bool {
     name.len() >= RANDOM_MIN && (is_mixed || is_hex || name.starts_with("tmp"))
 }
 
-/// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. This
-/// requires that all matching steps belong to the operation, and that `wanted` was the node's last step before it went
-/// down.
+/// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. The
+/// node's last step before the crash must match `wanted`, and no matching step may have come from a client write or
+/// from before the operation.
 pub fn is_hit(
     wanted: &ListedStep,
     steps: &[TimedStep],

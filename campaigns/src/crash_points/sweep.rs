@@ -138,7 +138,7 @@ impl TrialQueue for Sweep<'_> {
         let is_late =
             !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
         let is_load_induced = is_late || may_be_load_induced(point.verdict, anomalies);
-        // A violation is a bug regardless of where the node crashed.
+        // Don't retry a trial that found a real violation, even if its crash missed the target step.
         let is_bug = point.verdict == Some(Verdict::Violated) && !is_load_induced;
         let is_missed = !point.hit && !is_bug && *alone < ALONE;
         Some(CrashRun {

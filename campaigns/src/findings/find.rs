@@ -10,7 +10,8 @@ use keyquake_trials::TrialRecord;
 use super::store;
 use super::tracked::{TrackedFinding, findings};
 
-/// Returns the finding with this ID in the stored runs. The ID may also refer to a consequence of another finding.
+/// Returns the finding with this ID in the stored runs. The ID may also refer to a consequence, which is a violation
+/// caused by another finding.
 pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
     Ok(find_all(results, id)?.swap_remove(0))
 }
@@ -45,7 +46,8 @@ pub fn find_among(
     Err(unknown(error, id, &known))
 }
 
-/// Keeps only the wanted occurrences in a trial. A wanted consequence becomes a top-level occurrence.
+/// Removes the occurrences in a trial that don't match `is_wanted`. A matching consequence of another finding is
+/// promoted to a top-level occurrence.
 fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool) {
     let all = std::mem::take(&mut trial.sightings)
         .into_iter()

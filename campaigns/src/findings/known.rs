@@ -110,8 +110,8 @@ impl KnownFinding {
         }
     }
 
-    /// Returns whether the entry refers to a signature. Two signatures may share a short ID, so if `what` hashes to the
-    /// entry's ID, `what` must match the signature too.
+    /// Returns whether the entry refers to `signature`. The IDs must match. Because short IDs can collide, `what` must
+    /// also match, provided that it is the signature from which the entry's ID was derived.
     fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
         self.id == signature.id() && (own.id() != self.id || own == *signature)
@@ -162,8 +162,9 @@ impl KnownFinding {
     }
 }
 
-/// Returns whether `is_wanted` holds for any of the following: the defect's current signature, its signature in the
-/// last release, or all the signatures that older versions assigned to its findings.
+/// Returns whether a defect matches `is_wanted` under its current name or an older one. It matches if its current
+/// signature does, if its signature in keyquake's last release does, or if all the signatures that still older versions
+/// gave to its findings do.
 fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = occurrence.former.as_deref().unwrap_or_default();
     is_wanted(&occurrence.signature)
@@ -254,7 +255,7 @@ impl KnownFindings {
                 Reverse(*at),
             )
         })?;
-        // Entries that differ only in their circumstances share one line in lists.
+        // Map entries that differ only in their circumstances to the first of them, so that the finding is listed once.
         let is_alike = |known: &KnownFinding| {
             (&known.id, &known.because, known.until)
                 == (&longest.id, &longest.because, longest.until)

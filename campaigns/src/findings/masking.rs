@@ -9,8 +9,8 @@ use keyquake_trials::{TrialRecord, is_outcome};
 use super::common::OCCURRENCES_MIN;
 use super::tracked::TrackedFinding;
 
-/// The confidence threshold. A feature qualifies only if, were it irrelevant, the trials without it would have shown
-/// the finding with at least this probability.
+/// The confidence needed to conclude that a finding requires a feature. The probability that all trials without the
+/// feature missed the finding by chance must be below `1 - SURE`.
 const SURE: f64 = 0.95;
 /// A cap on the estimated rate of a finding, because estimates from small samples are unreliable.
 const MOST_OFTEN: f64 = 0.9;
@@ -26,7 +26,7 @@ pub struct RequiredFeature {
     without: usize,
 }
 
-/// Returns the feature that a finding most likely requires, given the trials on its store.
+/// Returns the plan feature that a finding most likely requires. `trials` contains the trials on the same store.
 pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<RequiredFeature> {
     // Records from other hosts may have no features.
     let trials: Vec<&TrialRecord> = trials
@@ -98,7 +98,7 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     (!trials.iter().any(takes_none)).then(|| {
         format!(
             "no plan feature explains this finding yet, but every trial took snapshots; set `snapshot-every = \
-             [{NO_SNAPSHOTS}]` in [combine] to check whether it depends on them"
+             [{NO_SNAPSHOTS}]` in [combine] to check whether the finding depends on snapshots"
         )
     })
 }

@@ -77,7 +77,7 @@ impl TrialStore {
         Ok(())
     }
 
-    /// Deletes trial data until the rest is at most `keep` bytes and the disk has space for new trials.
+    /// Deletes trial data until at most `keep` bytes remain and the disk has space for new trials.
     pub fn free_space(&mut self, keep: u64) -> anyhow::Result<()> {
         let sizes = || self.trials().filter_map(|trial| trial.data_bytes);
         let free = statvfs(&self.results).map_or(u64::MAX, |disk| {

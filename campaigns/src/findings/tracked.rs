@@ -18,8 +18,8 @@ pub struct TrackedFinding {
     pub signature: Signature,
     pub title: String,
     pub severity: Severity,
-    /// The minimal sets of circumstances in which the finding occurred. A set is omitted if it is a superset of
-    /// another.
+    /// The circumstances in which the finding occurred, such as "during a fault", as one set per combination. A set is
+    /// omitted if it is a superset of another.
     pub circumstances: Vec<Circumstances>,
     /// The signatures that earlier versions gave to the finding and its consequences.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -84,7 +84,7 @@ impl TrackedFinding {
     }
 }
 
-/// The findings that trials have shown in isolation, which rules out host load as the cause.
+/// The findings that occurred in a trial that ran in isolation, which rules out host load as their cause.
 pub struct ConfirmedFindings<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
 
 impl<'a> ConfirmedFindings<'a> {
@@ -97,8 +97,8 @@ impl<'a> ConfirmedFindings<'a> {
         ConfirmedFindings(shown.collect())
     }
 
-    /// Returns whether an occurrence is confirmed. A timing-related finding must have occurred in isolation on the
-    /// same kind of host, or on a host of unknown kind.
+    /// Returns whether host load is ruled out as the cause of an occurrence. For a timing-related finding, this
+    /// requires that it also occurred in isolation, on the same or unknown hardware.
     pub fn has(&self, trial: &TrialRecord, occurrence: &FindingOccurrence) -> bool {
         let host = trial.machine.as_deref();
         let is_shown = |host| self.0.contains(&(&occurrence.signature, host));
@@ -113,7 +113,7 @@ impl<'a> ConfirmedFindings<'a> {
     }
 }
 
-/// The number of trials whose verdict counts, by store.
+/// The number of trials on each store, excluding those that host load may have affected.
 pub type TrialsByStore = BTreeMap<String, usize>;
 
 pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsByStore {
@@ -127,7 +127,7 @@ pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsBySt
     all
 }
 
-/// Returns the findings of all trials whose verdict counts, most severe first.
+/// Returns the findings of all trials, most severe first. Trials that host load may have affected are skipped.
 pub fn findings<'a>(trials: impl Iterator<Item = &'a TrialRecord> + Clone) -> Vec<TrackedFinding> {
     findings_among(trials.clone(), &by_store(trials))
 }

@@ -20,7 +20,7 @@ pub struct Baseline {
     pub builds: Vec<String>,
     /// The performance under each plan, keyed by the plan's name in the gate file.
     pub plans: BTreeMap<String, Speed>,
-    /// The kind of host on which each plan ran.
+    /// The hardware of the host on which each plan ran.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub machines: BTreeMap<String, String>,
 }
@@ -39,13 +39,13 @@ impl Baseline {
         }
     }
 
-    /// Returns the baseline for a result, or `None` if there is none or it was measured on a different kind of host.
+    /// Returns the baseline for a result, or `None` if there is none or it was measured on different hardware.
     pub fn before(&self, result: &GateResult) -> Option<&Speed> {
         let before = self.plans.get(&result.name);
         before.filter(|_| !self.is_from_other_host(result))
     }
 
-    /// Returns whether the baseline for a result was measured on a different kind of host.
+    /// Returns whether the baseline for a result was measured on different hardware.
     pub fn is_from_other_host(&self, result: &GateResult) -> bool {
         let kinds = self
             .machines

@@ -8,7 +8,8 @@ use super::previous::decision::{ComparisonResult, Decision, Occurrences, decisio
 use super::previous::samples::PlanSamples;
 use crate::findings::known::KnownFindings;
 
-/// A finding of the candidate, with the worst result among its violations and plans.
+/// A finding of the candidate build, compared with the previous release. If it was compared more than once, for
+/// different violations or plans, this holds the worst result.
 #[derive(Clone, Debug, Serialize)]
 pub struct ComparedFinding {
     pub id: String,
@@ -31,8 +32,8 @@ pub struct ComparedFinding {
 /// Returns the compared findings: regressions first, and then by severity.
 pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFinding> {
     let today = clock::local().date();
-    // A few trials on a busy host are not enough to report a timing-related finding. Gates without a comparison apply
-    // the same rule.
+    // Omit an undecided finding that host load may explain, as a gate without a previous release does. A few trials on
+    // a busy host are not enough evidence.
     let counts = |one: &Decision<'_>| one.result != ComparisonResult::Undecided || !one.may_be_load;
     let finding = |one: Decision<'_>| ComparedFinding {
         id: one.sighting.signature.id(),
@@ -62,7 +63,7 @@ pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFin
 }
 
 impl ComparedFinding {
-    /// Returns the title with the circumstances.
+    /// Returns the finding's title, followed by the circumstances in which it occurred.
     pub fn headline(&self) -> String {
         let circumstances = self.circumstances.iter().map(|one| format!(", {one}"));
         format!("{}{}", self.title, String::from_iter(circumstances))
@@ -82,11 +83,11 @@ impl ComparedFinding {
         );
         if previous.shown > 0 && candidate.median_extent != previous.median_extent {
             text += &format!(
-                " (median extent {}, previously {})",
+                " (median number of affected locations, writes or keys: {}, previously {})",
                 candidate.median_extent, previous.median_extent
             );
         } else if self.is_known_from_another_plan() {
-            text += ", where a different plan triggers it";
+            text += ", which shows it only under a different plan";
         }
         text
     }

@@ -64,7 +64,8 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
             done.push(result.clone());
         }
     }
-    // Trials that an interrupted session never reached are reported as a problem with the shard, not with their plans.
+    // Take the missing trials only from sessions that finished. An interrupted session is reported once, as a problem
+    // with its shard, instead of once per plan.
     let completed = last.iter().filter(|one| one.is_done);
     let missing: Vec<(String, String)> =
         completed.flat_map(|one| one.work.missing.clone()).collect();
@@ -75,7 +76,8 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
         all.any(|one| one == name)
     };
     let mut baseline = outline.baseline.clone();
-    // Drop the plans that an unfinished shard has not run. That shard is reported separately.
+    // Remove the plans that have not run yet from the baseline, so that they are not reported as missing from the gate
+    // file. Their unfinished shard is reported separately.
     baseline
         .plans
         .retain(|name, _| was_run(name) || !outline.names(name));

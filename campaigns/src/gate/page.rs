@@ -73,7 +73,7 @@ fn sections(report: &GateReport) -> [Section; 5] {
         };
         let (now, before) = (speed(line.speed), speed(line.before));
         let before = if line.is_other_machine {
-            "measured on a different kind of host".to_owned()
+            "measured on different hardware".to_owned()
         } else {
             before
         };

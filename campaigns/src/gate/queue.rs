@@ -40,7 +40,8 @@ pub struct GateTrial {
     pub part: Option<JobShard>,
     /// The result of the first attempt, if this trial is a repetition in isolation.
     first: Option<GateResult>,
-    /// Replacement plans, which are tried one at a time if this random trial is incomplete.
+    /// Replacement plans for a random trial. The next one runs whenever the trial is incomplete, for example because it
+    /// ended early or a fault had no effect.
     pub spares: Vec<GeneratedPlan>,
 }
 
@@ -57,7 +58,7 @@ impl GateTrial {
 pub struct GateQueue<'a> {
     pub trials: PlannedTrials<GateTrial>,
     pub baseline: &'a Baseline,
-    /// A build fails the gate if it is slower than the baseline by this factor.
+    /// A build fails the gate if it is slower than the baseline by more than this factor.
     pub slower: f64,
     pub until: Instant,
     pub results: &'a Path,
@@ -86,7 +87,8 @@ pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateT
     plans.chain(guards).collect()
 }
 
-/// Random trials rarely trigger any given startup guard, so without this plan a broken guard could go unnoticed.
+/// Returns a trial of the built-in plan that triggers each startup guard. Random trials rarely trigger any given guard,
+/// so without this plan a broken one could go unnoticed.
 fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     ensure!(
         keyquake_systems::system(file.system).has_rollout(),
@@ -264,7 +266,7 @@ impl TrialQueue for GateQueue<'_> {
             && clock::now() + next.plan.time + TRIAL_OVERHEAD <= self.until
         {
             print_timestamped(format_args!(
-                "{name} is incomplete; another trial replaces it"
+                "{name} is incomplete; running another random trial instead"
             ));
             result.is_replaced = true;
             self.trials.push(next);

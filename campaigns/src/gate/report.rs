@@ -152,10 +152,10 @@ pub struct GateLine {
     pub speed: Option<Speed>,
     /// The performance of the last release.
     pub before: Option<Speed>,
-    /// The kind of host on which the trial ran.
+    /// The hardware of the host on which the trial ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
-    /// Whether the baseline was measured on a different kind of host, so that it cannot be compared.
+    /// Whether the baseline was measured on different hardware, so that it cannot be compared.
     pub is_other_machine: bool,
 }
 
@@ -192,7 +192,8 @@ impl GateReport {
             problems.retain(|one| one.kind != ProblemKind::Undecided);
         }
         problems.extend(findings.unexplained(done));
-        // If a violation already blocks the release, don't report the trial that it cut short as a second problem.
+        // A violation can end its trial early. If a violation already blocks the release, don't also report the
+        // incomplete trial.
         let is_blocked = problems
             .iter()
             .any(|one| one.kind.verdict() == Verdict::Violated);
@@ -322,7 +323,8 @@ struct GateFindings {
     open: BTreeSet<String>,
     /// The findings that are not accepted.
     problems: Vec<Problem>,
-    /// The IDs of the entries that accepted a finding without restricting its circumstances.
+    /// The IDs of the findings that were accepted by an entry without `circumstances`, which applies in all
+    /// circumstances.
     broad: BTreeSet<String>,
 }
 
@@ -427,7 +429,8 @@ fn with_uncompared(plans: &[PlanSamples], done: &[GateResult]) -> Vec<PlanSample
     plans
 }
 
-/// Returns `None` if the finding does not block the release.
+/// Returns the problem for a finding that was compared with the previous release, or `None` if the finding does not
+/// block the release.
 fn compared_problem(finding: &ComparedFinding, rules: &GateRules, advice: &str) -> Option<Problem> {
     let (kind, result, details) = match finding.result {
         ComparisonResult::Regression => (

@@ -19,7 +19,7 @@ pub struct GateResult {
     pub plan: String,
     pub trial: TrialRecord,
     pub speed: Option<Speed>,
-    /// Whether another random trial was run instead, because this one is incomplete.
+    /// Whether this random trial was incomplete, and was therefore replaced by another.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replaced: bool,
 }

@@ -1,4 +1,4 @@
-//! The data that a gate's shard stores in its session.
+//! The data that a gate's shard uploads to the share as part of its session.
 
 use std::path::PathBuf;
 

@@ -27,10 +27,10 @@ impl NamedPlan {
     }
 }
 
-/// A plan with a seeded bug, or a plan without one.
+/// A row of the matrix: a plan, and the seeded bug to enable, if any.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
-    /// `None` for the store without bugs, which must be valid.
+    /// The bug to enable. If it is `None`, the run must be valid.
     pub bug: Option<SeededBug>,
     pub plan: NamedPlan,
 }
@@ -135,8 +135,8 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
     Ok(rows)
 }
 
-/// Returns a trial for each run of these rows. The first run of every row comes first, so that early results cover
-/// all rows.
+/// Returns `runs` trials for each row. Every row runs once before any row runs again, so that early results cover all
+/// rows.
 pub fn cells(rows: &[Row], runs: u32) -> anyhow::Result<Vec<Trial<Cell>>> {
     let mut cells = Vec::new();
     for number in 0..runs {

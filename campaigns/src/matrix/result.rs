@@ -40,8 +40,8 @@ impl CellRun {
     pub fn of(trial: &Trial<Cell>, finished: FinishedTrial) -> CellRun {
         let took_s = finished.took.as_secs_f64();
         match finished.run {
-            // A run whose cluster lost its majority also ends early, but unlike a stopped run, it has a result that
-            // explains why.
+            // Use `was_stopped` to detect an interrupted run. A run also ends early if its cluster loses its majority,
+            // but such a run has a meaningful result.
             Ok(run) => {
                 let result = (!finished.was_stopped).then(|| CellResult::of(trial, &run, took_s));
                 let is_unexpected = result.as_ref().is_some_and(|one| !one.reason.is_empty());

@@ -1,8 +1,8 @@
-//! Determines when the evidence for a finding first existed, on the history's clock.
+//! Determines how far into a run the first evidence of a violation appeared, on the history's clock.
 //!
-//! An anomaly involving operations exists once the last of those operations completes. An unexpected step outcome
-//! exists once it is recorded, and an exit once the node exits. Lost writes become visible after all keys are read
-//! back. Disk findings and outages have no such timestamp, so they use the duration of the entire run.
+//! For an anomaly among client operations, this is when the last of them completed. For an unexpected step outcome or
+//! node exit, it is the time of that event, and for lost writes it is the end of the final reads. Findings on disk and
+//! outages have no such timestamp, so the duration of the entire run is used.
 
 use elle_rs::history::FaultStep;
 use keyquake_findings::FindingContext;
@@ -35,7 +35,8 @@ pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f6
     Some(first_ns.saturating_sub(timeline.main_ns?) as f64 / 1e9)
 }
 
-/// Returns the times of the events that violate an invariant by themselves.
+/// Returns the times of the events that directly violate the invariant `id`: unexpected step outcomes, node exits and
+/// failed recoveries.
 fn event_times(timeline: &Timeline, id: &str) -> Vec<u64> {
     let outcomes = timeline
         .outcomes

@@ -14,9 +14,9 @@ const BY_CHANCE: f64 = 0.01;
 
 /// The probability of each build being the first with the bug.
 pub struct Bisection {
-    /// The joint distribution over the first build with the bug and the rate of the finding. The last element
-    /// represents the case where no build has the bug. With so few trials, assuming a single rate would make the result
-    /// overconfident.
+    /// The joint probability distribution of two unknowns: the first build with the bug (outer index), and the rate at
+    /// which the finding reproduces (inner index). The last element represents the case where no build has the bug.
+    /// With so few trials, assuming a single rate would make the result overconfident.
     probabilities: Vec<[f64; LIKELY_RATES.len()]>,
 }
 

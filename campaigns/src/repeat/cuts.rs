@@ -39,7 +39,8 @@ pub enum Cut {
     Clients,
     /// Limits each workload to one key.
     Keys,
-    /// Uses a steady load of small values, without dedicated readers or relays.
+    /// Switches to a steady load of small values, and removes the dedicated readers and the relays (clients that read
+    /// each write back through another node).
     SpecialLoad,
 }
 
@@ -65,8 +66,8 @@ pub fn cuts(plan: &Plan) -> Vec<Cut> {
     all.filter(|cut| without(plan, &[*cut]).is_some()).collect()
 }
 
-/// Splits a long schedule into quarters, and returns one group of cuts per quarter that removes it. Returns nothing for
-/// a short schedule.
+/// Splits a long schedule into quarters, and returns, for each quarter, the cuts that remove its entries. Returns
+/// nothing for a short schedule.
 pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     let entries: Vec<_> = (0..plan.faults.len()).map(Cut::Entry).collect();
     if entries.len() <= FEW {
@@ -96,7 +97,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
                 let name = plan.faults[at].details.keys().nth(detail)?;
                 let fault = &mut next.faults[at];
                 fault.details.remove(name);
-                // Some details are required.
+                // Reject the cut if the fault requires this option.
                 (fault.kind.describe)(&fault.details).ok()?;
             }
             Cut::Next(at) => {

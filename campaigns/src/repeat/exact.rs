@@ -22,8 +22,8 @@ pub struct ExactFinding {
     pub at: Option<Duration>,
 }
 
-/// Runs the plans with up to `most` seeds, split evenly between them, until a run shows the finding. Then repeats
-/// that run to verify it. Returns `None` if no run shows the finding.
+/// Tries up to `most` seeds in total, divided evenly among `plans`, until a run shows the finding. Then repeats that
+/// run to verify that it is deterministic. Returns `None` if no run shows the finding.
 pub fn reproduce_exactly(
     session: &mut Session,
     plans: &[&Plan],

@@ -14,7 +14,7 @@ pub const WORK_DIR: &str = ".repeat";
 /// Separates the plan from the job name in a key. No plan contains such a line.
 const JOB: &str = "\njob ";
 
-/// Returns the ledger key, which consists of the finding and the plan without its `[must]`.
+/// Returns the ledger key, which consists of the finding and the plan without its `[must]` table.
 fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     let plan = Plan {
         must: None,

@@ -6,14 +6,16 @@ use std::ops::AddAssign;
 use keyquake_plan::Frequency;
 use serde::{Deserialize, Serialize};
 
-/// The probability of each of the two kinds of error in a test.
+/// The false positive rate and the false negative rate of the sequential test.
 pub const ERROR: f64 = 0.05;
-/// The test's two hypotheses, as fractions of the original rate: a rate that is still useful, and one that is useless.
+/// The two hypotheses of the sequential test, as fractions of the original reproduction rate: the finding still
+/// reproduces often enough, or it reproduces too rarely.
 const USEFUL: f64 = 0.8;
 const USELESS: f64 = 0.2;
 /// The z-score of a 95 % confidence interval.
 const DEVIATE: f64 = 1.96;
-/// The bounds for an estimated rate. With a more extreme rate, a single trial would decide a test.
+/// The range to which an estimated rate is clamped. With a more extreme rate, a single trial would decide the
+/// sequential test.
 const RATES: (f64, f64) = (0.05, 0.95);
 
 /// The maximum number of trials for reproducing a finding with a known rate.
@@ -111,8 +113,8 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Wald's sequential test of whether a finding still occurs at a useful rate. It stops as soon as there is enough
-/// evidence.
+/// Wald's sequential test of whether a finding still reproduces nearly as often as before. It stops as soon as there is
+/// enough evidence.
 #[derive(Clone, Copy, Debug)]
 pub struct UsefulRate {
     useful: f64,
@@ -128,7 +130,7 @@ impl UsefulRate {
         }
     }
 
-    /// Returns whether the rate is useful, or `None` if more trials are needed.
+    /// Returns whether the finding still reproduces often enough, or `None` if more trials are needed.
     pub fn decide(self, tally: Tally) -> Option<bool> {
         let missed = f64::from(tally.trials - tally.shown);
         let evidence = f64::from(tally.shown) * (self.useful / self.useless).ln()

@@ -141,10 +141,14 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
             let text = "no trial finished".to_owned();
             return (text, Some(Verdict::Inconclusive));
         }
-        Expected::Shows => ("the finding must reproduce", "does", tally.shown > 0),
+        Expected::Shows => (
+            "expected the finding to reproduce",
+            "it did",
+            tally.shown > 0,
+        ),
         Expected::Valid => {
             let are_valid = tally.valid == tally.trials;
-            ("every trial must be valid", "is", are_valid)
+            ("expected all trials to be valid", "they were", are_valid)
         }
     };
     let not = if is_satisfied { "" } else { " not" };

@@ -1,4 +1,4 @@
-//! The data that a replay's shard stores in its session.
+//! The data that a replay's shard uploads to the share as part of its session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::share::session::ShardWork;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplayWork {
     pub outline: ReplayOutline,
-    /// The name of the run, finding or plan on this host.
+    /// The run, finding or plan to replay, as the user specified it on this host.
     pub subject: String,
     /// The number of trials that were running when the finding originally occurred, including the one that found it.
     pub subject_side_by_side: u32,
@@ -29,7 +29,7 @@ pub struct ReplayWork {
 /// The definition of the entire replay, which all shards must agree on.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplayOutline {
-    /// The plan, which names the finding in `[must]`.
+    /// The plan as TOML. Its `[must]` table names the finding.
     pub plan: String,
     /// The total number of trials over all shards.
     pub times: u32,

@@ -1,8 +1,9 @@
 //! Finds the smallest plan that still reproduces a finding.
 //!
-//! First, each cut is tried in a single trial, and these trials run concurrently. The cuts that preserve the finding
-//! are then applied together if a sequential test confirms the result. Otherwise, each half of them is tried
-//! recursively. A long schedule is first cut by quarters, because its trials are slow.
+//! A cut is one simplification of the plan. First, each cut is tried in a single trial, and these trials run
+//! concurrently. The cuts that preserve the finding are then applied together, and a sequential test checks that the
+//! result still reproduces it. If it does not, the cuts are split in half, and each half is tried recursively. A long
+//! schedule makes trials slow, so shrinking starts by removing whole quarters of it.
 
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub struct Shrinking<'a> {
     pub trials: &'a mut dyn PlanRunner,
     /// The smallest plan so far.
     pub plan: Plan,
-    /// The tally of the trials that selected the plan. Its rate is biased upward, because plans that got lucky are more
-    /// likely to be selected.
+    /// The results of the trials on which `plan` was selected. They overestimate its reproduction rate, because plans
+    /// that got lucky are more likely to be selected.
     pub tally: Tally,
     pub seen_at: Option<Duration>,
     /// Whether the trials are exact runs, which can be reproduced from a seed.
@@ -77,7 +78,8 @@ impl Shrinking<'_> {
         Ok(true)
     }
 
-    /// Selects the short plan if it shows the finding in at least half of its trials, and otherwise the original plan.
+    /// Measures the initial reproduction rate. Starts from `short`, the truncated plan, if it shows the finding in at
+    /// least half of its trials, and otherwise from `original`.
     fn find_rate(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         if let Some(short) = short {
             self.plan = short;
@@ -91,7 +93,8 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Selects the short plan if it shows the finding with at least one seed, and otherwise the original plan.
+    /// Searches for a seed that shows the finding. Starts from `short`, the truncated plan, if there is such a seed for
+    /// it, and otherwise from `original`.
     fn find_seed(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         let short = short.map(|plan| (plan, SEEDS));
         for (plan, most) in short.into_iter().chain([(original, FIRST_SEEDS)]) {
@@ -171,7 +174,7 @@ impl Shrinking<'_> {
         }
     }
 
-    /// Adopts `plan` if it shows the finding at a useful rate, and returns whether it did.
+    /// Adopts `plan` if it shows the finding often enough, and returns whether it did.
     fn take(&mut self, plan: Plan, test: StillShown) -> anyhow::Result<bool> {
         let needs_more = |tally: Tally, under_way: u32| {
             // Do not start another trial if the running trials could already decide the test.

@@ -63,7 +63,7 @@ impl Subject {
         Subject::of_kept(path.display().to_string(), Plan::read(path)?)
     }
 
-    /// Returns the subject of a plan that names its finding in `[must]`.
+    /// Returns the subject for a plan whose `[must]` table names a finding.
     pub fn of_kept(name: String, plan: Plan) -> anyhow::Result<Subject> {
         let must = plan.must.clone().with_context(|| {
             format!(
@@ -129,7 +129,8 @@ impl Subject {
         }
     }
 
-    /// Returns a name that is the same on all hosts: the plan's path, or else the finding's ID.
+    /// Returns a name for the subject that is the same on all hosts: the path if the subject is a plan file, and
+    /// otherwise the finding's ID.
     pub fn file_name(&self) -> &Path {
         Path::new(match self.run {
             None => &self.name,

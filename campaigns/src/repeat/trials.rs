@@ -156,7 +156,8 @@ impl TrialQueue for Round<'_> {
         };
         self.failures = 0;
         if self.trials.until_found && self.trials.found > 0 {
-            // This trial finished at the same time as the one that showed the finding, so discard it.
+            // Another trial has already shown the finding, and this one finished before it could be stopped. Discard
+            // it.
             return remove(&run_dir);
         }
         let shows = record.find(&self.trials.wanted).is_some();

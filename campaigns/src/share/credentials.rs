@@ -1,6 +1,7 @@
 //! Determines where the credentials of a bucket come from, before any request is sent.
 
-/// The sets of environment variables that keep `object_store` from querying the instance metadata service.
+/// The sets of environment variables that provide credentials. If any set is complete, `object_store` does not query
+/// the instance metadata service.
 const EXPLICIT: [&[&str]; 4] = [
     &["AWS_ACCESS_KEY_ID"],
     &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
@@ -23,7 +24,7 @@ pub enum CredentialSource {
 }
 
 impl CredentialSource {
-    /// `variable` returns the value of an environment variable.
+    /// Determines the source from the environment. `variable` returns the value of an environment variable.
     pub fn of(variable: impl Fn(&str) -> Option<String>) -> CredentialSource {
         let is_set = |name: &&str| variable(name).is_some_and(|value| !value.is_empty());
         if EXPLICIT.iter().any(|names| names.iter().all(is_set)) {

@@ -6,7 +6,7 @@ use keyquake_trials::Shard;
 /// The variable with the number of shards, for schedulers that do not provide it.
 const SHARDS: &str = "KEYQUAKE_SHARDS";
 
-/// The environment of a process.
+/// Reads the environment variables that job schedulers set.
 pub struct SchedulerVariables<V>(V);
 
 impl SchedulerVariables<fn(&str) -> Option<String>> {
@@ -72,7 +72,8 @@ impl<V: Fn(&str) -> Option<String>> SchedulerVariables<V> {
             let host = self.value("HOSTNAME")?;
             Some(host.strip_suffix(&format!("-{index}"))?.to_owned())
         };
-        // Only periodic and dispatched jobs get a new ID each time, such as `nightly/periodic-1700000000`.
+        // Use Nomad's job ID only for periodic and dispatched jobs, as in `nightly/periodic-1700000000`. Other jobs
+        // have the same ID every time they run.
         let of_nomad = || self.value("NOMAD_JOB_ID").filter(|id| id.contains('/'));
         id.or_else(of_kubernetes).or_else(of_nomad)
     }

@@ -101,11 +101,13 @@ impl SharedJob {
     /// Checks that a shard has completed. `uploaded` is an error if some of its results are not in the share.
     ///
     /// # Errors
-    /// If the job is missing results of this shard. The resulting exit code lets a scheduler rerun the shard.
+    /// Fails if any results of this shard are missing from the share. The resulting exit code lets a scheduler rerun
+    /// the shard.
     pub fn check_end(&self, uploaded: anyhow::Result<()>, is_done: bool) -> anyhow::Result<()> {
         let JobShard { job, shard } = &self.part;
         let result = uploaded.and_then(|()| {
-            // A process without a job identity cannot be resumed, so stopping it by hand is not an error.
+            // A process that was given neither a shard nor a job cannot be resumed, so stopping it early is not an
+            // error.
             ensure!(
                 is_done || !self.is_resumable,
                 "the shard was stopped before it finished"

@@ -84,7 +84,7 @@ pub fn read_job<W: ShardWork>(
     Ok(found)
 }
 
-/// The sessions that count towards the result of a job.
+/// The sessions from which the result of a gate or replay is computed.
 pub struct PlannedShards<'a, W> {
     /// The sessions that are compatible with the latest session.
     pub job: Job<'a, W>,
@@ -96,7 +96,7 @@ pub struct PlannedShards<'a, W> {
 }
 
 impl<'a, W: ShardWork> PlannedShards<'a, W> {
-    /// Selects the sessions that count, given all sessions of one job, oldest first.
+    /// Selects the sessions to merge. `all` contains all sessions of one job, oldest first.
     ///
     /// # Panics
     /// If `all` is empty.
@@ -150,7 +150,8 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
 /// Returns each release that was tested with more than one binary within a job, along with a message. The verdict of
 /// such a job does not apply to any single build.
 ///
-/// A build consists of releases joined by `+`, a space, and the digest of their binary.
+/// Each item of `builds` has the form `RELEASE+RELEASE DIGEST`: the releases that use a binary, and that binary's
+/// digest.
 pub fn mixed_builds<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {
     let mut digests: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (releases, digest) in builds.filter_map(|build| build.split_once(' ')) {

@@ -46,8 +46,8 @@ impl ShareQuota {
         }
     }
 
-    /// Returns whether a trial's data is worth uploading, which it is if there is space or if the trial is the shortest
-    /// one for a finding. Any other data would soon be evicted.
+    /// Returns whether to upload a trial's data. It is uploaded if the share has space for it, or if this is the
+    /// shortest trial that shows some finding. Any other data would soon be evicted.
     pub fn wants(&self, trial: &TrialRecord) -> bool {
         let largest = self.data.values().max().copied().unwrap_or_default();
         if self.bytes() + largest <= self.keep {

@@ -32,7 +32,8 @@ pub struct SharedResults<W> {
 pub struct DamagedObject {
     pub name: String,
     pub why: String,
-    /// Whether the name follows keyquake's naming scheme for objects. If it does, some results are missing.
+    /// Whether the name follows keyquake's naming scheme for objects. If so, the object held results, which are now
+    /// missing.
     pub is_ours: bool,
 }
 
@@ -77,7 +78,7 @@ impl<W: ShardWork> SharedResults<W> {
         let prefix = [W::KIND.folder()].into_iter().chain(job);
         let objects = share_store.list(&Vec::from_iter(prefix).join("/"))?;
         let mut names: Vec<String> = objects.into_iter().map(|object| object.name).collect();
-        // Gates store their runs next to their sessions.
+        // Skip the run archives that gates store next to their sessions.
         names.retain(|name| W::KIND == JobKind::Campaign || is_session::<W>(name));
         let mut results = Self::default();
         for names in names.chunks(BATCH) {

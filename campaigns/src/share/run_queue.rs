@@ -7,8 +7,8 @@ use keyquake_trials::TrialRecord;
 
 use super::archive::RunPart;
 
-/// An archive is set aside after this many failed uploads. The session must upload successfully between attempts, so an
-/// outage of the whole share counts only once.
+/// The number of failed uploads after which an archive is no longer retried. An attempt is made only once the session
+/// object has been uploaded again, so an outage of the whole share causes only one failure.
 const FAILURES: u32 = 3;
 
 pub struct PendingArchive {
@@ -40,7 +40,7 @@ impl RunQueue {
         self.pending.remove(position)
     }
 
-    /// Requeues an archive whose upload failed, or sets it aside.
+    /// Requeues an archive whose upload failed, or marks it as rejected after `FAILURES` failures.
     pub fn failed(&mut self, mut archive: PendingArchive) {
         archive.failures += 1;
         if archive.failures < FAILURES {
@@ -50,12 +50,12 @@ impl RunQueue {
         }
     }
 
-    /// Gives each archive that was set aside one more attempt.
+    /// Gives each rejected archive one more attempt.
     pub fn retry_rejected(&mut self) {
         self.pending.extend(self.rejected.drain(..));
     }
 
-    /// Returns the number of runs that are not completely uploaded yet, excluding those that were set aside.
+    /// Returns the number of runs that are not completely uploaded yet, excluding rejected archives.
     pub fn len(&self) -> usize {
         self.pending.len()
     }

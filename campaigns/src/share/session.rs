@@ -20,7 +20,7 @@ const HEARTBEAT_TIMEOUT: SignedDuration = SignedDuration::from_secs(5 * 60);
 pub trait ShardWork: Clone + Send + Serialize + DeserializeOwned + 'static {
     const KIND: JobKind;
 
-    /// Returns the definition of the job. Sessions with different outlines cannot be merged.
+    /// Returns the definition of the job. Sessions whose definitions differ cannot be merged.
     fn outline(&self) -> &impl Serialize {
         &()
     }

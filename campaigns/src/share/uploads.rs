@@ -52,7 +52,8 @@ pub struct Uploader<W> {
     results: PathBuf,
     /// The temporary file for the archive of a run.
     packed: PathBuf,
-    /// `None` for gates and replays, which have few enough trials to store them in the session.
+    /// The trial records to upload. It is `None` for gates and replays, which have so few trials that the session
+    /// itself holds them.
     ledger: Option<SharedLedger>,
     /// Whether the session or the records changed since their last upload.
     is_changed: bool,
@@ -181,8 +182,8 @@ impl<W: ShardWork> Uploader<W> {
                 self.results.display()
             ));
         }
-        // Upload the `is_done` flag last. Once a session is marked as done, rerunning the campaign gives it its full
-        // time budget again.
+        // Upload the `is_done` flag last. Once it is set, rerunning the shard starts over with the full time budget
+        // instead of resuming.
         (self.session.is_done, self.is_changed) = (is_done, true);
         self.flush()
     }
@@ -284,8 +285,8 @@ impl<W: ShardWork> Uploader<W> {
         let uploaded = self.upload_archive(&archive.trial, archive.part);
         if uploaded.is_err() {
             self.runs.failed(archive);
-            // Upload the session before retrying, so that an outage of the whole share costs each archive only one
-            // attempt.
+            // Force an upload of the session before the next attempt. If the whole share is down, that upload fails
+            // first, so the outage does not use up this archive's attempts.
             self.is_changed = true;
         }
         uploaded

@@ -5,8 +5,8 @@ use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
 
-/// Splits `RELEASE=WHAT` into its parts. An argument without a release is returned as `WHAT`. An `=` that follows a `/`
-/// is part of the path or image name.
+/// Splits `RELEASE=WHAT` into the release and the path or image name. The release is `None` if the argument has no such
+/// prefix. An `=` that follows a `/` is part of the path or image name.
 pub fn split_release(spec: &str) -> (Option<&str>, &str) {
     let named = spec
         .split_once('=')
@@ -37,7 +37,7 @@ fn add(
     let (release, what) = split_release(spec);
     ensure!(
         !what.is_empty() && release != Some(""),
-        "invalid {option} {spec}: expected RELEASE=…, or a plain value, which applies to all other releases"
+        "invalid {option} {spec}: expected RELEASE=…, or a value without RELEASE= for all other releases"
     );
     let is_new = binaries.add(release, source(what));
     let releases = release.map_or("all other releases".to_owned(), |one| {

@@ -9,8 +9,8 @@ use crate::features::{Feature, Features};
 use crate::record::TrialRecord;
 use crate::shard::Shard;
 
-/// Returns whether a feature is the expected outcome of a step. There are too many outcomes to combine them with all
-/// other features.
+/// Returns whether a feature describes the expected outcome of an operator step. Such features are excluded from pairs
+/// and triples, because there are too many of them.
 pub fn is_outcome(feature: &str) -> bool {
     feature.contains(':')
 }
@@ -31,9 +31,10 @@ pub struct Coverage {
     /// The features that form pairs and triples, in index order.
     combined: Vec<&'static Feature>,
     outcomes: Vec<&'static Feature>,
-    /// Indexed by [`pair_at`]. Each trial updates many pairs, so they are stored contiguously.
+    /// The counts of each pair, indexed by [`pair_at`]. They are stored contiguously, because each trial updates many
+    /// pairs.
     pairs: Vec<Tried>,
-    /// Indexed by [`triple_at`].
+    /// The counts of each triple, indexed by [`triple_at`].
     triples: Vec<TriedTriple>,
 }
 
@@ -60,7 +61,7 @@ struct TriedTriple {
 struct FeatureStats {
     /// Whether any plan had the feature.
     is_known: bool,
-    /// `None` if the feature forms no pairs.
+    /// The feature's index in pairs and triples, or `None` if it is not part of any.
     index: Option<FeatureIndex>,
     /// The number of sampled plans that have the feature.
     sampled: u32,
@@ -95,8 +96,8 @@ impl Default for Coverage {
 }
 
 impl Coverage {
-    /// Returns an empty coverage tracker for a shard. The other shards cover the remaining combinations concurrently,
-    /// without any communication.
+    /// Returns an empty coverage tracker that prefers the combinations assigned to `shard`. The other shards cover the
+    /// remaining combinations concurrently, without any communication.
     pub fn of_shard(shard: Shard) -> Coverage {
         Coverage {
             shard,
@@ -288,7 +289,8 @@ impl Coverage {
         let index = self.combined.len();
         of_feature.index = Some(index);
         self.combined.push(feature);
-        // The new length is the position of the first combination that includes the next feature.
+        // Grow both lists to hold every combination with the new feature. They end where the combinations with the next
+        // feature would start.
         let pairs = pair_at([0, index + 1]);
         self.pairs.resize(pairs, Tried::default());
         let triples = triple_at([0, 1, index + 1]);

@@ -16,7 +16,8 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// How often the engine checks, while all slots are in use, whether a trial has entered a long-running check.
+/// How often the engine polls, while it is at its concurrency limit, for a trial whose checker has been running long
+/// enough to free its slot.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A plan to run, with the metadata that its command needs.
@@ -82,9 +83,10 @@ pub trait TrialQueue {
     fn done(&mut self, trial: Trial<Self::About>, result: Self::Result) -> anyhow::Result<()>;
 }
 
-/// Runs all trials of a queue. On an error, the running trials are stopped before this returns. A trial with a
-/// long-running check no longer needs a cluster, so it frees its slot for another trial, unless the width is
-/// fixed.
+/// Runs all trials of a queue. On an error, the running trials are stopped before this returns.
+///
+/// A trial no longer needs its cluster once the checker is running. If checking takes a long time, another trial may
+/// therefore start in its place, unless `width` is fixed.
 pub fn run_all<Q: TrialQueue>(
     queue: &mut Q,
     mut width: Width,
@@ -183,9 +185,9 @@ pub fn run_all<Q: TrialQueue>(
     })
 }
 
-/// Returns whether another trial may start. `checking` is the number of running trials that are in a long-running
-/// check. While a trial is waiting to run in isolation, others may start only if all running trials are in such a
-/// check.
+/// Returns whether another trial may start. `checking` is the number of running trials that are only waiting for a slow
+/// checker. While a trial is waiting to run in isolation, others may start only if all running trials are in that
+/// state.
 fn has_capacity(width: usize, running: usize, checking: usize, is_one_waiting: bool) -> bool {
     let are_all_checking = checking > 0 && running <= checking;
     (!is_one_waiting || are_all_checking) && running < width + checking.min(width)

@@ -1,5 +1,5 @@
-//! Sets of features, which are labels for what a plan combines. Many trials share the same features, so the labels
-//! are interned.
+//! Sets of features. A feature is a label for one property of a plan, such as a fault or a release. Many trials share
+//! the same features, so the labels are interned.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind of
-//! event that the plan causes. Labels for expected step outcomes are marked with a colon, because there are too many of
-//! them to combine with all other features.
+//! event that the plan causes. Labels for the expected outcomes of steps contain a colon, which excludes them from pair
+//! and triple coverage. There are too many of them to combine with all other features.
 
 use std::collections::BTreeSet;
 
@@ -61,7 +61,7 @@ pub fn features(plan: &Plan) -> Features {
     }
     for fault in &plan.faults {
         let kind = if fault.kind.step { "step" } else { "fault" };
-        // For a step that sends a call, the call is more specific than the step's name.
+        // If a step sends an admin call, use the call's name, which is more specific than the step's.
         let call = fault.details.get("call").and_then(|call| call.as_str());
         add(kind, call.unwrap_or(fault.kind.name));
         if let Some(when) = &fault.when {

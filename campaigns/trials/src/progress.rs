@@ -19,7 +19,7 @@ const EVERY: Duration = Duration::from_secs(1);
 const FIRST: Duration = Duration::from_secs(2);
 /// When stderr is not a terminal, a status line is printed after this long without output.
 const SILENT: Duration = Duration::from_secs(60);
-/// A trial whose check takes longer than this no longer blocks other trials.
+/// If checking a trial takes longer than this, another trial may start in its place.
 const LONG: Duration = Duration::from_secs(20);
 
 /// The progress display for the trials of one command.
@@ -131,7 +131,7 @@ impl TrialProgress {
         (shown.results, shown.last_logged) = (results, Instant::now());
     }
 
-    /// Returns the number of trials with a long-running check.
+    /// Returns the number of trials whose checker has been running for longer than `LONG`.
     pub fn long_checks(&self) -> usize {
         let shown = self.shown();
         let checking = shown

@@ -66,8 +66,8 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     }))
 }
 
-/// Prefixes signatures with the store's name, because different stores never have the same bug. The exception is stores
-/// that support a rollout: they have the same design, so they share signatures and get no prefix.
+/// Prefixes signatures with the store's name, so that the findings of different stores are never merged. Stores that
+/// support the staged encryption rollout get no prefix, because they share one design and can have the same bugs.
 fn of_store(system: SystemName, occurrences: Vec<FindingOccurrence>) -> Vec<FindingOccurrence> {
     if keyquake_systems::system(system).has_rollout() {
         return occurrences;

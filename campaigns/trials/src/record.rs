@@ -22,8 +22,8 @@ pub struct TrialNote {
     pub format: u32,
     /// The number of concurrent trials, including this one.
     pub side_by_side: u32,
-    /// Whether the verdict counts. If host load could explain the verdict, the trial is repeated in isolation and
-    /// does not count.
+    /// Whether the verdict is included in the campaign's results. It is excluded if host load could explain it, and the
+    /// trial is then repeated in isolation.
     pub counts: bool,
     /// The ID of the trial that this trial repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,7 +88,7 @@ pub struct TrialRecord {
     /// The reason for an inconclusive verdict.
     pub lacks: Option<String>,
     /// Whether the trial ended early, completed too few operations, or injected a fault that had no effect. The
-    /// findings of such a trial count, but the absence of other findings proves nothing.
+    /// findings of such a trial are still reported, but the absence of other findings proves nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
     /// The features of the plan.
@@ -102,7 +102,8 @@ pub struct TrialRecord {
     pub entries: usize,
     /// The duration of each phase in milliseconds.
     pub phases: BTreeMap<String, u64>,
-    /// The kind of host that ran the trial, if known. Timings are compared only between hosts of the same kind.
+    /// The hardware of the host that ran the trial, if known. Timings are compared only between hosts with the same
+    /// hardware.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
     /// The size on disk in bytes, or `None` once the data was deleted.
@@ -175,15 +176,15 @@ impl TrialRecord {
         matches!(self.verdict, Some(Verdict::Valid | Verdict::Violated))
     }
 
-    /// Returns the features that the trial covered. Returns `None` unless the trial's verdict counts and is either
-    /// valid or violated.
+    /// Returns the features that the trial covered. Returns `None` if the trial is neither valid nor violated, or if
+    /// host load may have affected it.
     pub fn tried(&self) -> Option<&Features> {
         let tried = self.tried.as_ref().unwrap_or(&self.features);
         (self.is_decided() && self.note.counts).then_some(tried)
     }
 
-    /// Returns whether the findings are named by their cause and have circumstances. This is false for records from
-    /// earlier versions.
+    /// Returns whether the record uses the current format for findings, which identifies each by its root cause and
+    /// stores its circumstances. This is false for records from earlier versions.
     pub fn names_causes(&self) -> bool {
         self.sightings.iter().all(|one| !one.violations.is_empty())
     }

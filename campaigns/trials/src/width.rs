@@ -109,7 +109,8 @@ impl Width {
 fn next(now: usize, running: usize, busy: f64, free_memory: f64) -> usize {
     match (busy, free_memory) {
         _ if busy > TOO_BUSY || free_memory < FREE_MEMORY => now.saturating_sub(1).max(1),
-        // The host is also idle while a trial runs in isolation, so its load is no reason to widen.
+        // If fewer trials ran than allowed, for example because one ran in isolation, low load does not show that the
+        // host can handle more.
         _ if running < now => now,
         _ if busy < NOT_BUSY && free_memory > 2.0 * FREE_MEMORY => (now + 1).min(MOST),
         _ => now,

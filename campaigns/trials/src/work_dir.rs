@@ -51,7 +51,7 @@ impl WorkDir {
         self.root.join(LEDGER)
     }
 
-    /// Returns the results directory for running trials.
+    /// Returns the directory in which trials are stored while they run.
     pub fn results(&self) -> PathBuf {
         self.root.join("now")
     }

@@ -1,4 +1,5 @@
-//! Caches the samples of a build under the build's digest, so that a later gate can resume where this one stopped.
+//! Caches the trial results (samples) of a build under the build's digest, so that a later gate can resume an
+//! unfinished comparison.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -24,7 +25,8 @@ pub struct SampleCache {
 }
 
 impl SampleCache {
-    /// Returns `None` if the build has no digest: a binary from the `PATH` or an image tag can change at any time.
+    /// Returns the cache of a build, or `None` if no digest identifies the build. That is the case for a binary from
+    /// the `PATH` and for an image tag, which can change at any time.
     pub fn of(results: &Path, binaries: &Programs) -> anyhow::Result<Option<SampleCache>> {
         let mut digests = digests(binaries)?;
         let is_tag = |source: &ImageSource| matches!(source, ImageSource::Named(name) if !name.contains("sha256:"));

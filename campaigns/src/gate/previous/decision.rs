@@ -10,16 +10,17 @@ use serde::Serialize;
 use super::samples::{BuildSample, PlanSamples};
 use crate::repeat::rate::{Tally, UsefulRate};
 
-/// The test needs many trials to decide on a rare bug. After this many trials, it is enough that the previous release
-/// has also shown the bug.
+/// The number of trials per build after which an undecided test of a rare bug is stopped. The bug is then considered
+/// pre-existing if the previous release has shown it at all.
 const TRIALS_FOR_RARE: usize = 8;
 /// While the test is undecided, the candidate is considered no worse as long as it has at most twice as many
 /// occurrences as the previous release, plus this margin.
 const TOLERATED_LEAD: usize = 2;
-/// A violation is more widespread if its median extent has grown by this factor.
+/// A violation has become more widespread if its median extent (the number of affected locations, writes or keys) has
+/// grown by this factor.
 const WIDER_FACTOR: u64 = 3;
-/// The number of occurrences that each build needs before a violation is considered more widespread. The chance that 5
-/// extents all exceed 5 others by coincidence is 1 in 252.
+/// The number of occurrences that each build needs before a violation is considered more widespread. With 5 each, the
+/// probability that the candidate has the 5 largest extents by chance is 1 in 252.
 const WIDER_OCCURRENCES: usize = 5;
 
 /// The result of a comparison, best first.
@@ -58,7 +59,7 @@ pub struct Decision<'a> {
     pub previous: Occurrences,
 }
 
-/// Compares every violation of the candidate.
+/// Compares each violation of the candidate build with the previous release.
 pub fn decisions(plans: &[PlanSamples]) -> Vec<Decision<'_>> {
     let mut all: Vec<Decision<'_>> = Vec::new();
     for plan in plans {
@@ -133,7 +134,8 @@ fn decide<'a>(
         _ if plan.is_same_build => (PreExisting, false),
         _ if is_wider => (Regression, false),
         Some(false) => (Regression, false),
-        // A single occurrence on the candidate may have a large extent by chance, so require at least two.
+        // Keep testing a violation that seems more widespread. Require two occurrences, because a single one may affect
+        // many keys by chance.
         _ if seems_wider && candidate.len() > 1 => (Undecided, true),
         Some(true) => (PreExisting, false),
         // A bug that has become much worse must not pass just because there were too few trials.

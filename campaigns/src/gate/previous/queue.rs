@@ -30,7 +30,7 @@ pub struct ComparedBuilds {
 }
 
 impl ComparedBuilds {
-    /// Fails if a binary can't be read.
+    /// Looks up the sample caches of both builds. Fails if a binary can't be read.
     pub fn new(results: &Path, candidate: &Programs, previous: Programs) -> anyhow::Result<Self> {
         let of_previous =
             SampleCache::of(results, &previous).context("invalid previous release")?;
@@ -161,7 +161,8 @@ impl<'a> ComparisonQueue<'a> {
                 failures: [0; 2],
             });
         }
-        // A rare bug of the previous release may have appeared only in an earlier gate, under another plan.
+        // Add the previous release's cached samples from all plans, because a rare bug may have appeared only in an
+        // earlier gate, under another plan.
         let cache = builds.caches[Side::Previous as usize].as_ref();
         let previous = cache.map(SampleCache::examples).unwrap_or_default();
         if !previous.is_empty() && !queue.samples.is_empty() {
@@ -189,8 +190,7 @@ impl TrialQueue for ComparisonQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<ComparisonTrial>> {
         let decisions = decisions(&self.samples);
-        // A regression settles the verdict. Stop here, because the author needs the verdict more urgently than the
-        // remaining comparisons.
+        // One regression is enough to fail the gate, so report it now instead of finishing the other comparisons.
         if decisions
             .iter()
             .any(|one| one.result == ComparisonResult::Regression)

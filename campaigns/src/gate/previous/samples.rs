@@ -14,7 +14,7 @@ pub struct BuildSample {
 }
 
 impl BuildSample {
-    /// Returns `None` for a trial that is neither valid nor violated.
+    /// Returns the sample for a trial, or `None` if the trial is neither valid nor violated.
     pub fn of(trial: &TrialRecord) -> Option<BuildSample> {
         trial.is_decided().then(|| BuildSample {
             run: trial.id.clone(),
@@ -23,8 +23,8 @@ impl BuildSample {
         })
     }
 
-    /// Returns all violations, including consequences, so that accepting or explaining a cause cannot hide a new
-    /// effect.
+    /// Returns all violations, including those that are consequences of another finding. Otherwise, a new consequence
+    /// of an accepted or pre-existing finding would go unnoticed.
     pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &Violation)> {
         let all = self
             .sightings
@@ -38,7 +38,8 @@ impl BuildSample {
         })
     }
 
-    /// Returns the extent of a violation in this trial, or 0 if the violation did not occur.
+    /// Returns the number of locations, writes or keys that a violation affected in this trial, or 0 if it did not
+    /// occur.
     pub fn extent(&self, violation: &Violation) -> u64 {
         let all = self.violations().map(|(_, one)| one);
         all.filter(|one| one.covers(violation))
