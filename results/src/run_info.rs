@@ -82,7 +82,7 @@ pub struct NodeInfo {
 pub struct NetworkInfo {
     /// `namespace`, `loopback` or `container`.
     pub kind: String,
-    /// A sentence that explains which faults this kind of network ruled out, and why.
+    /// A sentence that explains which faults could not be injected on this kind of network, and why.
     #[serde(default)]
     pub cost: Option<String>,
 }

@@ -67,7 +67,8 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
         .iter_mut()
         .filter(|campaign| campaign.job.is_none())
     {
-        // Copying a summary can move its modification time past the start of the next campaign, so clamp the time.
+        // A campaign cannot have finished after the next one started, but the modification time of a copied summary may
+        // suggest so.
         campaign.finished = campaign.finished.min(next);
         next = campaign.started;
     }

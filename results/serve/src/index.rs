@@ -57,7 +57,7 @@ type Version = [Option<SystemTime>; 3];
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether loading of the run's trial record is finished, so that no further attempt is needed.
+    /// Whether the run's trial record needs no further attempt to load it.
     is_complete: bool,
 }
 

@@ -32,7 +32,7 @@ pub struct Overview {
 
 pub struct CampaignTrials {
     pub campaign: StoredCampaign,
-    /// The number of valid or violated trials that count toward the campaign's results.
+    /// The number of valid or violated trials, excluding those that host load may have affected.
     pub decided: usize,
 }
 
@@ -41,7 +41,8 @@ pub struct FindingHistory {
     pub listed: ListedFinding,
     /// The trial counts, in the order of [`Overview::campaigns`].
     pub shown: Vec<usize>,
-    /// For each release, the number of trials that hit the finding and the total number of counted trials.
+    /// For each release, the number of trials that hit the finding and the total number of trials, excluding those that
+    /// host load may have affected.
     pub releases: BTreeMap<String, (usize, usize)>,
 }
 
@@ -111,7 +112,7 @@ fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
 struct Trials<'a> {
     trials: &'a [&'a TrialRecord],
     by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
-    /// The number of counted trials in each campaign.
+    /// The number of valid or violated trials in each campaign, excluding those that host load may have affected.
     decided: Vec<usize>,
     /// The start time of the latest campaign.
     latest: Timestamp,
@@ -187,7 +188,7 @@ impl<'a> Trials<'a> {
         found.into_iter().map(history).collect()
     }
 
-    /// Counts the trials by the release of their cluster, skipping trials that do not count.
+    /// Counts the trials by the release of their cluster, skipping those that host load may have affected.
     fn releases<'t>(
         &self,
         trials: impl Iterator<Item = &'t TrialRecord>,

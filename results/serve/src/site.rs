@@ -93,7 +93,7 @@ impl Site {
 
     /// Refreshes the index. The runs are published first, and their findings follow once they have been loaded.
     pub fn read(&self) {
-        // Clears the flag even after an error or a panic, so that the next request can retry.
+        // This guard resets `is_reading` even after an error or a panic, so that the next request can retry.
         struct Reading<'a>(&'a Site);
         impl Drop for Reading<'_> {
             fn drop(&mut self) {

@@ -73,8 +73,8 @@ fn written(suite: TestSuite) -> String {
     let mut report = Report::new("keyquake");
     report.add_test_suite(suite);
     match report.to_string() {
-        // Jenkins' xUnit schema does not allow `skipped` on the root element. The first occurrence in the text belongs
-        // to that element.
+        // Jenkins' xUnit schema does not allow `skipped` on the root element. The root element comes first, so remove
+        // only the first occurrence of the attribute.
         Ok(text) => text.replacen(" skipped=\"0\"", "", 1),
         // Writing to memory should never fail. If it does, return invalid XML, so that CI cannot mistake it for a
         // pass.

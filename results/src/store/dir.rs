@@ -17,8 +17,8 @@ use crate::run_info::{RUN_FORMAT, RunInfo};
 /// The version of `verdict.json` that this code writes, and the newest that it can read.
 pub const VERDICT_FORMAT: u32 = 1;
 
-/// The subdirectories that use most of the disk space. Together with `history.kqh` and its facts file, they are the
-/// run's data. All other files are its results.
+/// The subdirectories that use most of the disk space. Together with `history.kqh` and its facts file, they make up the
+/// run's data, which can be deleted to free space. All other files are the run's results, which are kept.
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,8 +202,8 @@ impl RunDir {
         self.path.join("audit.json")
     }
 
-    /// Returns the path of `disk-steps.json`, which records the nodes' file operations if the plan waited for such an
-    /// operation.
+    /// Returns the path of `disk-steps.json`, which records the nodes' file operations if the plan has a trigger on a
+    /// file operation.
     fn disk_steps_json(&self) -> PathBuf {
         self.path.join("disk-steps.json")
     }
@@ -212,7 +212,7 @@ impl RunDir {
         write_json(&self.disk_steps_json(), steps)
     }
 
-    /// Reads `disk-steps.json`, or returns `None` if the plan did not wait for a file operation.
+    /// Reads `disk-steps.json`, or returns `None` if the plan has no trigger on a file operation.
     pub fn read_disk_steps(&self) -> Result<Option<DiskSteps>, StoreError> {
         let path = self.disk_steps_json();
         if !path.exists() {
@@ -271,7 +271,7 @@ impl RunDir {
         let text = self.read(
             &self.run_json(),
             "run.json",
-            "only the history is left; use `keyquake check` to check it",
+            "its history can still be checked with `keyquake check`",
         )?;
         parse(&self.run_json(), &text, RUN_FORMAT)
     }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The version of the file that this code writes, and the newest that it can read.
 pub const DISK_STEPS_FORMAT: u32 = 1;
 
-/// All file operations since the plan first started waiting for a file operation.
+/// The file operations of all nodes, recorded from the time at which the plan's first trigger on a file operation was
+/// armed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSteps {
     /// The version of the file format. See [`DISK_STEPS_FORMAT`].

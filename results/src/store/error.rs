@@ -49,7 +49,7 @@ pub enum StoreError {
         file: &'static str,
         hint: &'static str,
     },
-    /// Too many runs have the same ID.
+    /// No unique ID is available, because too many runs have the same start time and seed.
     #[error("failed to find an unused name for run {id} in {}", root.display())]
     Crowded {
         id: String,

@@ -69,7 +69,7 @@ fn finding_link(id: &str, depth: usize) -> Markup {
     html! { a.id href={ (up(depth)) "findings/" (segment(id)) ".html" } { (id) } }
 }
 
-/// Renders notices about any data that is not reflected in the findings on a page.
+/// Renders notices if runs are still loading, or if the file of accepted findings could not be read.
 fn notes(overview: &Overview) -> Markup {
     html! {
         @if overview.unread > 0 {

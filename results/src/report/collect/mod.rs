@@ -96,7 +96,7 @@ impl Collected {
                 other => frame.push(other),
             }
         }
-        // Pages show only the text of these events, so their facts are not loaded.
+        // Pages show only the text of these events, so skip loading the structured details (facts) of each.
         all.events = Timeline::of(&frame, &Facts::default());
         for (position, history) in objects.iter().enumerate() {
             operations.start_history(position);

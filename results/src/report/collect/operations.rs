@@ -91,8 +91,8 @@ pub(super) struct Entry<'a> {
     pub node: Option<u16>,
     pub error: Option<&'a str>,
     pub operation: OpKind,
-    /// Whether a client performed the operation. A history may also contain synthetic entries for the model, such as an
-    /// expiry.
+    /// Whether a client performed the operation. A history may also contain synthetic entries that only the checker's
+    /// model needs, such as an expiry.
     pub is_client: bool,
 }
 
@@ -238,7 +238,8 @@ impl<'a> OneHistory<'a> {
 }
 
 fn count(all: &mut Collected, entry: &Entry<'_>, open: Option<&Open>) {
-    // A completion without an invocation is still counted. SELF-HISTORY reports it.
+    // A completion without an invocation is still counted. The SELF-HISTORY invariant reports it as an error in the
+    // history.
     let operation = open.map_or(&entry.operation, |open| &open.operation);
     let workload = operation.workload();
     all.totals.add(entry.kind);

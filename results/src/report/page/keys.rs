@@ -1,5 +1,5 @@
-//! The chart of keys over time. Below the faults, each node has a lane that shows its processes, its sidecar state,
-//! and the times at which it refused to start or halted.
+//! The chart of encryption keys over time. Below the faults, each node has a lane that shows its processes, its sidecar
+//! state, and the times at which it refused to start or halted.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
 use maud::{Markup, html};
@@ -10,7 +10,7 @@ use super::timeline::TimeChart;
 use crate::report::describe::{shortened, timestamp};
 
 const LANE: f64 = 56.0;
-/// The vertical offsets of the two bars in a lane.
+/// The vertical offsets of the process bar and the sidecar bar within a node's lane.
 const PROCESS: f64 = 6.0;
 const SIDECAR: f64 = 28.0;
 /// The maximum number of table rows. A run of several hours has thousands of process starts.

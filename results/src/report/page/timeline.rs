@@ -21,8 +21,8 @@ const TEXT_SIZE: f64 = 11.0;
 /// The smallest distance between grid lines.
 const GRID_SPACING: f64 = 32.0;
 
-/// The maximum number of faults that get a bar in the report, since more would be indistinguishable. All faults are
-/// shaded regardless.
+/// The maximum number of faults that get a bar in the report, since more would be indistinguishable. The background is
+/// still shaded for every fault.
 pub(super) const FAULTS_SHOWN: usize = 200;
 /// The number of rows of fault names in the report.
 const REPORT_ROWS: usize = 3;

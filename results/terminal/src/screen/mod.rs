@@ -87,8 +87,8 @@ impl<T: Into<String>> From<T> for TonedText {
 }
 
 impl Screen {
-    /// Returns a screen for stdout, or `None` if stdout is not a terminal. `CLICOLOR_FORCE` makes any output count as
-    /// a terminal.
+    /// Returns a screen for stdout, or `None` if stdout is not a terminal. If `CLICOLOR_FORCE` is set, stdout is always
+    /// treated as a terminal.
     pub fn of_output() -> Option<Screen> {
         let output = io::stdout();
         let has_colours = AutoStream::choice(&output) != ColorChoice::Never;
