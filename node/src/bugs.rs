@@ -1,4 +1,4 @@
-//! Seeded bugs. Each one violates a named invariant and is disabled by default. They exist to prove that the suite
+//! Seeded bugs. Each one violates a named invariant and is disabled by default. They exist to prove that keyquake
 //! detects such bugs.
 
 use std::str::FromStr;
@@ -156,7 +156,7 @@ bugs! {
     StateBeforeSidecar "state-before-sidecar" breaks "ROL-RESTART":
         "a rotation is written to the state 50 ms before the sidecar, so a node killed in between refuses to start",
     HaltLeavesMark "halt-leaves-mark" breaks "ROL-RECOVER":
-        "a halt leaves a marker file that blocks every later startup",
+        "a node that halts leaves a marker file that blocks every later startup",
     CapabilityForgetsLearners "capability-forgets-learners" breaks "ROL-CAPABLE":
         "before a cutover, the leader checks that all voters support encryption, but does not check learners",
     CapabilityTrustsSilence "capability-trusts-silence" breaks "ROL-CAPABLE":
@@ -183,7 +183,7 @@ bugs! {
     StartsOnOtherCutover "starts-on-other-cutover" breaks "ROL-REFUSE":
         "a node starts although its sidecar and its snapshot have different cutover indexes",
     EpochTruncated "epoch-truncated" breaks "ROL-REFUSE":
-        "a request's local_epoch that exceeds 16 bits is truncated instead of rejected",
+        "a local_epoch that exceeds 16 bits is truncated instead of causing the request to be rejected",
     CutsOverWithoutKeys "cuts-over-without-keys" breaks "ROL-REFUSE":
         "enable-raft-envelope succeeds before bootstrap and has no effect",
     BarrierLosesWrite "barrier-loses-write" breaks "ROL-BARRIER":
@@ -209,7 +209,8 @@ bugs! {
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
         "a duplicate rotation request that arrives after a newer rotation makes its key active again",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
-        "a node that returns to an earlier release resumes with the sidecar that it had under that release",
+        "a node that is rolled back to an earlier release uses the outdated sidecar from when it last ran that \
+         release",
     LogDirNotSynced "log-dir-not-synced" breaks "DUR":
         "the log moves to a new directory without an fsync of the parent directory",
     TornEntryAccepted "torn-entry-accepted" breaks "CONV":
@@ -262,16 +263,17 @@ bugs! {
     LaterLeadersSlow "later-leaders-slow" breaks "AVAIL":
         "every leader except the cluster's first delays each response by 150 ms",
     ReconnectedNodeLate "reconnected-node-late" breaks "AVAIL":
-        "once a node's connection to a leader has failed, it delays every forwarded command by 40 ms",
+        "after a node's connection to a leader has failed once, the node delays every forwarded command by 40 ms",
     SlowCommandInLog "slow-command-in-log" breaks "ENC-PLAIN":
         "once values are encrypted, a node logs commands that take more than a second, including their values",
     ConnectionsNeverFreed "connections-never-freed" breaks "AVAIL":
-        "a node leaks connections that clients close during a command, and stops accepting new ones after 200 leaks",
+        "a node leaks each connection that a client closes during a command, and stops accepting connections after \
+         200 leaks",
     RemovedMemberCounts "removed-member-counts" breaks "AVAIL":
         "a node keeps counting a removed member toward quorums until it restarts",
     SnapshotSentAgain "snapshot-sent-again" breaks "CONV":
-        "when a member needs a second snapshot, for example after a disk replacement, the leader resends the file \
-         of the first",
+        "when a member needs a second snapshot, for example after a disk replacement, the leader sends the first \
+         snapshot's file again",
     OldSidecarAccepted "old-sidecar-accepted" breaks "ROL-REFUSE":
         "a node starts with an outdated sidecar as long as its log still contains the missing rotation, and never \
          reapplies that rotation",
@@ -293,8 +295,8 @@ bugs! {
     LockNeverCleared "lock-never-cleared" breaks "AVAIL":
         "a command waits forever for a transaction's lock, even if the coordinator is gone",
     ReadsPassLocks "reads-pass-locks" breaks "GROUP-ATOMIC":
-        "reads ignore locks, so they see a committed transaction in its last group before the other groups have \
-         applied it",
+        "reads ignore locks, so they see a transaction's writes in the group that committed it before the other \
+         groups have applied theirs",
     GroupsReadInTurn "groups-read-in-turn" breaks "GROUP-ORDER":
         "a read-only transaction takes no locks and reads the groups one after another",
     SplitMovesKeys "split-moves-keys" breaks "LIN":
@@ -323,8 +325,8 @@ bugs! {
         "a rewrap replaces the whole key set with the one that the leader read 500 ms earlier, so a concurrent \
          rotation is lost",
     RewrapLiftsIndex "rewrap-lifts-index" breaks "RWR-SAME":
-        "a node skips a rotation entry instead of waiting for the KMS if a rewrap follows, and the rewrap then makes \
-         its sidecar look up to date although the rotated key is missing",
+        "if a rewrap follows a rotation, a node skips the rotation instead of waiting for the KMS, so its sidecar \
+         looks up to date but lacks the new key",
     RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
         "a rewrap omits the inactive keys",
     StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
@@ -333,14 +335,14 @@ bugs! {
         "rewrite and retirement consider only the live rows, and ignore older versions in snapshots, journals and the \
          log",
     RetireSkipsOffline "retire-skips-offline" breaks "RET-GONE":
-        "retirement ignores unreachable members, whose data is still encrypted with the key",
+        "a key is retired without checking unreachable members, whose data is still encrypted with it",
     RetireAcceptsActiveKey "retire-accepts-active-key" breaks "RET-REFUSE":
         "the leader accepts a request to retire the active key",
     RetiredKeyReturns "retired-key-returns" breaks "RET-ID":
         "a late duplicate of a rotation reactivates a retired key",
     CursorBeforeRows "cursor-before-rows" breaks "RET-READ":
-        "the rewrite job commits its progress 100 ms before the rewritten rows, so a crash leaves them under the old \
-         key, and retirement does not check for such rows",
+        "the rewrite job commits its progress 100 ms before the rewritten rows, so a crash leaves rows encrypted \
+         with the old key, which can then be retired anyway",
     RewriteDropsExpiry "rewrite-drops-expiry" breaks "RWT-SAME":
         "the rewrite job removes the expiry of each row that it rewrites",
     RewriteRevivesRows "rewrite-revives-rows" breaks "RWT-SAME":

@@ -1,6 +1,6 @@
 //! The log entry format: `0x01 ‖ proposal id BE64 ‖ payload`. The first byte of the payload is the opcode.
 //!
-//! After the cutover, the payload is wrapped in a Raft envelope.
+//! After the Raft cutover, the payload is wrapped in a Raft envelope.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
@@ -31,16 +31,16 @@ pub enum Payload {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum EntryError {
     /// The entry is shorter than its header or has an unknown version.
-    #[error("entry data has no known header ({0} bytes)")]
+    #[error("entry data ({0} bytes) has an invalid header")]
     Header(usize),
     /// The opcode is unknown.
     #[error("entry has unknown opcode 0x{0:02x}")]
     Opcode(u8),
     /// The opcode belongs to a later release.
-    #[error("opcode 0x{0:02x} is of a later release")]
+    #[error("opcode 0x{0:02x} requires a later release")]
     Reserved(u8),
     /// The command is not valid protobuf.
-    #[error("entry's command does not decode: {0}")]
+    #[error("entry has a malformed command: {0}")]
     Command(String),
     /// The encryption entry is malformed.
     #[error(transparent)]

@@ -1,5 +1,5 @@
 //! The reference store: a replicated key-value store with elastickv's flags and wire protocols, and with seeded bugs
-//! for the suite to find.
+//! for keyquake to find.
 //!
 //! The layers are `flags` → `start` (wiring) → `api`/`resp` (clients) → `groups` (routing by key) → `consensus` (one
 //! thread per group, the log, raft-rs) → `fsm` (the state machine). `transport` carries Raft messages between nodes.

@@ -32,7 +32,7 @@ async fn invalid_arguments_are_rejected_with_a_reason() {
             1,
             "--raftJoinAsLearner needs --raftJoinMembers",
         ),
-        (&["--raftEngine", "hashicorp"], 1, "only etcd is known"),
+        (&["--raftEngine", "hashicorp"], 1, "only etcd is supported"),
     ] {
         let mut cluster = Cluster::new(1);
         cluster.start_with(0, args);
@@ -110,7 +110,10 @@ async fn every_release_accepts_all_elastickv_flags() {
         cluster.leader().await;
         let log = cluster.log(0);
         assert!(log.contains(&format!("release={release}")), "{log}");
-        let warnings = log.lines().filter(|l| l.contains("without effect")).count();
+        let warnings = log
+            .lines()
+            .filter(|l| l.contains("unsupported flags"))
+            .count();
         assert_eq!(warnings, 1, "{log}");
         assert!(
             !log.contains("kekFile") && log.contains("pprofAddress"),

@@ -137,7 +137,7 @@ impl RaftLog {
             let entry: Entry = message_of(&item.value()?)?;
             if entry.index != first + self.terms.len() as u64 {
                 return Err(LogError::Damaged(format!(
-                    "entry {} follows entry {}",
+                    "entries are not consecutive: entry {} follows entry {}",
                     entry.index,
                     first + self.terms.len() as u64 - 1
                 )));

@@ -97,7 +97,7 @@ pub fn apply(
                 wrapped: wrapped.clone(),
             };
             match state.key(key.id) {
-                // This is a late duplicate, which must not reactivate an old key.
+                // This entry is a late duplicate of an earlier rotation, which must not reactivate an old key.
                 Some(known) if *known == key => {
                     change.state = super::seeded::put_back(state, known);
                     if let Some(next) = &mut change.state {
@@ -187,7 +187,9 @@ fn knows(encryption: &Encryption, entry: &KeyEntry) -> Result<(), ApplyError> {
         encryption.can_hold_keys().or_else(halt)?;
     }
     if release < stage {
-        return halt(format!("entry is of release {stage}, this is {release}"));
+        return halt(format!(
+            "entry requires release {stage}, but this node runs {release}"
+        ));
     }
     Ok(())
 }
@@ -226,7 +228,8 @@ fn check_same_keys(
     Ok(())
 }
 
-/// Applies a registration entry (`0x03`). The node halts unless the row is new or has a higher epoch.
+/// Applies a writer registration entry (opcode `0x03`). The node halts unless the registry row is new or has a higher
+/// epoch.
 fn register_once(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

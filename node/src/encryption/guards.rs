@@ -160,7 +160,7 @@ fn check_agreement(sidecar: Option<&Sidecar>, inputs: &GuardInputs<'_>) -> Resul
     Ok(())
 }
 
-/// Refuses to start if the release does not support a phase that is already active.
+/// Refuses to start if the release does not support the storage or Raft log encryption that is already enabled.
 fn check_release(release: Release, sidecar: &Sidecar) -> Result<(), GuardError> {
     let too_old = |text| refuse("ErrReleaseTooOld", "--release", text);
     if sidecar.storage_envelope_active && release < Release::Stage6D {
@@ -257,8 +257,8 @@ fn check_epochs(sidecar: &Sidecar, last_seen: &[(u32, u16)]) -> Result<(), Guard
     Ok(())
 }
 
-/// Returns the active keys whose epoch is incremented at each startup. Nothing is encrypted with the Raft key before
-/// the Raft cutover, so its epoch stays 0 until then. elastickv's guards skip it too.
+/// Returns the active keys whose epoch is incremented at each startup. The Raft key is omitted before the Raft cutover,
+/// as in elastickv's guards, because it encrypts nothing and its epoch stays 0 until then.
 pub(super) fn active(sidecar: &Sidecar) -> Vec<(u32, &SidecarKey)> {
     let mut ids = vec![sidecar.active.of(Purpose::Storage)];
     if sidecar.raft_envelope_cutover_index != 0 {

@@ -328,7 +328,7 @@ impl Encryption {
     pub fn adopt_from_snapshot(&self, state: &State) -> Result<(), AdoptError> {
         if state.needs_release_9 && self.release < Release::Stage9 {
             return Err(AdoptError::CannotHold(format!(
-                "snapshot is of release 9, this is {}",
+                "snapshot requires release 9, but this node runs {}",
                 self.release
             )));
         }

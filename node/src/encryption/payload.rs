@@ -26,7 +26,7 @@ pub const ROWS_MAX: usize = 16_384;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Purpose {
-    /// Values in the LSM.
+    /// Values in the state database.
     Storage,
     /// Proposal payloads in the Raft log.
     Raft,
@@ -66,12 +66,12 @@ pub enum KeyEntry {
         /// The proposer's registry row for the new key.
         row: WriterRow,
     },
-    /// Starts phase 1, in which values are encrypted.
+    /// Enables storage encryption (phase 1), so that stored values are encrypted.
     EnableStorage {
         /// The proposer's registry row for the active storage key.
         row: WriterRow,
     },
-    /// Starts phase 2, in which all later log entries are encrypted.
+    /// Enables Raft log encryption (phase 2), so that all later log entries are encrypted.
     EnableRaft {
         /// The proposer's registry row for the active Raft key.
         row: WriterRow,

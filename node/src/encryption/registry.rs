@@ -32,7 +32,7 @@ pub fn node_id(full_node_id: u64) -> u16 {
 }
 
 impl Slot {
-    /// Returns the slot of a row.
+    /// Returns the slot in which a registry row is stored.
     pub fn of(row: &WriterRow) -> Self {
         Self {
             dek_id: row.dek_id,

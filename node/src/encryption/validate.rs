@@ -1,5 +1,5 @@
-//! Validates encryption requests on the leader before they are proposed. It filters out requests that no replica
-//! could apply and late duplicates that would roll something back.
+//! Validates encryption requests on the leader before they are proposed. It filters out requests that no replica could
+//! apply and late duplicates that would undo a later change.
 
 use std::collections::BTreeMap;
 

@@ -73,7 +73,7 @@ impl Fsm {
     }
 
     /// Returns true if a command has to wait for encryption keys. This happens if its values must be encrypted but this
-    /// node has not applied the cutover yet, or this process is not registered for any key.
+    /// node has not applied the storage cutover yet, or this process is not registered for any key.
     pub fn waits_for_keys(&self, command: &Command) -> bool {
         (command.must_seal && !self.encryption.has_storage_cutover())
             || (self.seals() && self.encryption.storage_key().is_none())
@@ -129,7 +129,7 @@ impl Fsm {
         let state = self.keys();
         let writer = |slot| self.writer(slot);
         let change = encryption::apply(&self.encryption, &state, writer, entry, index)?;
-        // Triggers can wait for this log line to inject a fault between the disk writes that follow.
+        // A plan can use this log line as a trigger, to inject a fault between the disk writes that follow.
         tracing::info!(index, "applying an encryption entry");
         let sidecar_later =
             matches!(entry, KeyEntry::Rotate { .. }) && bugs::acts(Bug::StateBeforeSidecar);
@@ -208,7 +208,7 @@ impl Fsm {
             return Err(ApplyError::Fsm(FsmError::Snapshot(
                 SnapshotError::Damaged {
                     path: self.files.path(index),
-                    what: "its header and its rows differ in the cutover index",
+                    what: "its header and its rows have different cutover indexes",
                 },
             )));
         }

@@ -1,7 +1,7 @@
 //! Re-encrypts rows with the active storage key, and determines whether this node still needs an older key.
 //!
-//! The job's progress is stored in two metadata rows. They are local to the node, and installing a snapshot deletes them,
-//! because the snapshot may contain rows under an older key.
+//! The job's progress is stored in two metadata rows. They are local to the node, and installing a snapshot deletes
+//! them, because the snapshot may contain rows encrypted with an older key.
 
 use std::ops::Bound;
 use std::sync::PoisonError;
@@ -92,7 +92,7 @@ impl Fsm {
         Ok(is_done && !is_deferred)
     }
 
-    /// Returns the row with its body under the active key and a fresh nonce, or `None` for a tombstone.
+    /// Returns the row with its body re-encrypted with the active key and a fresh nonce, or `None` for a tombstone.
     fn encrypt_again(
         &self,
         key: &[u8],
@@ -119,7 +119,7 @@ impl Fsm {
         Ok(Some((key.to_vec(), [&header[..], &envelope].concat())))
     }
 
-    /// Durably records that no journal or log contains data under the keys that are now inactive.
+    /// Durably records that no journal or log contains data encrypted with the keys that are now inactive.
     pub(super) fn mark_purged(&self) -> Result<(), FsmError> {
         let state = self.keys();
         let inactive = state.keys.iter().filter(|key| !state.is_active(key.id));
@@ -151,7 +151,7 @@ impl Fsm {
         for item in self.rows().iter() {
             let (key, value) = item.into_inner()?;
             if key_of(&key, &value) == Some(key_id) {
-                return Ok(Some("a row is encrypted with it".to_owned()));
+                return Ok(Some("a row is encrypted with this key".to_owned()));
             }
         }
         // A snapshot from another node may have arrived since the job finished.
@@ -165,7 +165,7 @@ impl Fsm {
             while let Some((key, value)) = file.next_row()? {
                 if key_of(&key, &value) == Some(key_id) {
                     return Ok(Some(format!(
-                        "the snapshot at index {index} is encrypted with it"
+                        "the snapshot at index {index} has data encrypted with this key"
                     )));
                 }
             }

@@ -151,7 +151,7 @@ pub fn lock(key: &[u8]) -> Vec<u8> {
     [b"!txn|lock|", key].concat()
 }
 
-/// Returns the user key of a transaction's prepared part.
+/// Returns the user key of the row that stores a prepared transaction's locked keys and staged writes.
 pub fn prepared(timestamp: u64) -> Vec<u8> {
     [&b"!txn|prepared|"[..], &timestamp.to_be_bytes()].concat()
 }

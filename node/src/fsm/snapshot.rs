@@ -349,7 +349,7 @@ impl RowReader {
         } else if &magic == HEADER_2 && second {
             let length = u16::from_be_bytes(self.array()?);
             if !HEADER_2_BYTES.contains(&length) {
-                return Err(self.damaged("its header has an impossible length"));
+                return Err(self.damaged("its header has an invalid length"));
             }
             self.clock = u64::from_be_bytes(self.array()?);
             self.cutover = u64::from_be_bytes(self.array()?);
@@ -358,10 +358,10 @@ impl RowReader {
                 self.array::<1>()?;
             }
         } else {
-            return Err(self.damaged("its header is of no kind this release knows"));
+            return Err(self.damaged("this release does not support its header format"));
         }
         if &self.array::<8>()? != STREAM {
-            return Err(self.damaged("its rows are of no kind this release knows"));
+            return Err(self.damaged("this release does not support its row format"));
         }
         self.array::<8>().map(drop)
     }
@@ -369,7 +369,7 @@ impl RowReader {
     fn array<const N: usize>(&mut self) -> Result<[u8; N], SnapshotError> {
         let mut bytes = [0; N];
         let Some(left) = self.left.checked_sub(N as u64) else {
-            return Err(self.damaged("it is cut short"));
+            return Err(self.damaged("it is truncated"));
         };
         self.left = left;
         self.exact(&mut bytes)?;
@@ -400,7 +400,7 @@ impl RowReader {
     fn item(&mut self) -> Result<Vec<u8>, SnapshotError> {
         let mut length = [0; 8];
         if self.left < 8 {
-            return Err(self.damaged("a row is cut short"));
+            return Err(self.damaged("a row is truncated"));
         }
         self.exact(&mut length)?;
         let length = u64::from_le_bytes(length);

@@ -114,7 +114,7 @@ impl<'a> View<'a> {
         self.saw_recent_expiry.get()
     }
 
-    /// Returns the longest body that was written, if any. That body is assumed to be a user's value rather than
+    /// Returns the longest body among this view's writes, if any. That body is assumed to be a user's value rather than
     /// metadata.
     pub fn longest_body(&self) -> Option<&[u8]> {
         let bodies = self.writes.values().flatten().map(|value| &value.body[..]);

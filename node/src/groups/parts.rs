@@ -13,7 +13,7 @@ use crate::wire::{Book, Command, Del, Exists, Replies, Reply, Step, command::Bod
 /// The steps of a command, by group.
 pub(super) struct Parts {
     pub(super) steps: BTreeMap<u64, Vec<Step>>,
-    /// For each of the command's steps, the group that owns each of its single-key steps.
+    /// The group of each single-key step, listed separately for each step of the original command.
     sub_ops: Vec<Vec<u64>>,
     is_batch: bool,
 }

@@ -34,7 +34,9 @@ impl Ranges {
                 None => start.is_empty(),
             };
             if !follows || (!end.is_empty() && end <= start) {
-                return Err(format!("range '{text}' does not go on from the one before"));
+                return Err(format!(
+                    "range '{text}' is empty, leaves a gap or overlaps another range"
+                ));
             }
             ranges.push(RouteDescriptor {
                 route_id,
@@ -46,7 +48,7 @@ impl Ranges {
         if ranges.last().is_some_and(|last| last.end.is_empty()) {
             Ok(Ranges(ranges))
         } else {
-            Err("the last range must have no end".to_owned())
+            Err("the last range must have an empty end key".to_owned())
         }
     }
 

@@ -27,7 +27,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The marker file that `halt-leaves-mark` writes.
 const MARK: &str = "halted";
 
-/// The leader's response about this node's epochs.
+/// The leader's response to a query for this node's registered epochs.
 enum RegistryResponse {
     /// The node's last registered epoch for each key.
     Rows(Vec<(u32, u16)>),

@@ -39,7 +39,7 @@ pub(super) fn check(flags: &Flags) -> Result<Vec<InitialMembers>, StartError> {
     }
     if flags.raft_engine != ENGINE {
         return usage(format!(
-            "--raftEngine '{}': only etcd is known",
+            "--raftEngine '{}': only etcd is supported",
             flags.raft_engine
         ));
     }
@@ -81,14 +81,14 @@ pub(super) fn check(flags: &Flags) -> Result<Vec<InitialMembers>, StartError> {
 
 fn several_groups(flags: &Flags) -> Result<Vec<InitialMembers>, String> {
     if !flags.raft_bootstrap_members.is_empty() || !flags.raft_join_members.is_empty() {
-        return Err("with --raftGroups, --raftGroupPeers names the members".to_owned());
+        return Err("with --raftGroups, list the members in --raftGroupPeers".to_owned());
     }
     let own =
         peers::parse_list(&flags.raft_groups).map_err(|text| format!("--raftGroups: {text}"))?;
     let group = |(group, Peer { id, address }): (u64, Peer)| {
         if id != group.to_string() {
             return Err(format!(
-                "--raftGroups: the groups must be 1, 2, … in this order, not {id}"
+                "--raftGroups: groups must be numbered 1, 2, … in order; found {id}"
             ));
         }
         let mut lists = flags.raft_group_peers.split(';');
@@ -128,7 +128,7 @@ pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> 
         Ok(engine) if engine.trim() == ENGINE => {}
         Ok(engine) => {
             let text = format!(
-                "{} is of another engine: '{}'",
+                "{} names a different Raft engine: '{}'",
                 dir.display(),
                 engine.trim()
             );
@@ -183,7 +183,7 @@ pub(super) fn open(
         return Ok((log, fsm, false));
     }
     if initial.members.is_empty() {
-        let text = "etcd raft refuses to self-bootstrap: the data folder is empty; give \
+        let text = "etcd raft refuses to self-bootstrap: the data directory is empty; pass \
                     --raftBootstrapMembers, --raftBootstrap or --raftJoinMembers";
         return Err(StartError::Usage(text.to_owned()));
     }
@@ -193,7 +193,7 @@ pub(super) fn open(
         .map(|peer| (peers::raft_id(&peer.id), peer.clone()))
         .collect();
     if members.len() != initial.members.len() {
-        let text = "two members' raftIds have one hash; choose a different raftID";
+        let text = "two members' raftIds have the same hash; choose a different raftID";
         return Err(StartError::Usage(text.to_owned()));
     }
     if initial.joins {

@@ -47,7 +47,7 @@ pub enum StartError {
     Usage(String),
     /// An address cannot be bound.
     #[error(
-        "failed to listen on {address} (--{flag}): {source}; choose another, or end the process that has it"
+        "failed to listen on {address} (--{flag}): {source}; choose another address, or stop the process using it"
     )]
     Listen {
         address: String,
@@ -56,7 +56,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The data directory is unusable.
-    #[error("data folder {path}: {source}")]
+    #[error("data directory {path}: {source}")]
     Disk {
         /// The affected file or directory.
         path: PathBuf,
@@ -148,7 +148,7 @@ fn snapshot_count() -> u64 {
 fn announce(flags: &Flags) {
     tracing::info!(release = %flags.release, raft_id = flags.raft_id, "node starting");
     if !flags.unused.is_empty() {
-        tracing::info!("flags accepted without effect: {}", flags.unused.join(", "));
+        tracing::info!("ignoring unsupported flags: {}", flags.unused.join(", "));
     }
     for bug in &flags.bugs {
         tracing::warn!("seeded bug {} is on", bug.name());

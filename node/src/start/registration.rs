@@ -14,9 +14,9 @@ use crate::consensus::{Input, Node};
 use crate::encryption::Encryption;
 use crate::transport::connect;
 
-/// How often a registered process checks for new keys.
+/// How often to check for new keys while this process is registered for all active ones.
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The retry interval of an unregistered process.
+/// The delay between registration attempts.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// The timeout for the call to the leader.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,8 +63,8 @@ pub(super) async fn keep(node: Node, encryption: Arc<Encryption>) -> StartError 
     }
 }
 
-/// Skips registration and pretends that the rows exist. This applies to `seals-unregistered`, and to
-/// `learner-without-rows` on a node that is not a voter.
+/// Marks this process as registered without adding its rows to the writer registry. This applies to
+/// `seals-unregistered`, and to `learner-without-rows` on a node that is not a voter.
 fn skips_registration(node: &Node, encryption: &Encryption, missing: &[(u32, u16)]) -> bool {
     let status = node.status();
     let voters = &status.membership.state.voters;
@@ -111,5 +111,5 @@ async fn register(
     };
     tokio::time::timeout(REGISTER_TIMEOUT, call)
         .await
-        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer from the leader")))
+        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response from the leader")))
 }

@@ -62,7 +62,7 @@ impl EtcdRaft for RaftService {
             complete = chunk.r#final;
         }
         if !complete {
-            return Err(Status::aborted("snapshot cut short"));
+            return Err(Status::aborted("snapshot transfer is incomplete"));
         }
         let finished = tokio::task::spawn_blocking(move || file.finish(true)).await;
         finished

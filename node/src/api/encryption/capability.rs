@@ -41,7 +41,7 @@ fn release_of(build: &str) -> Option<Release> {
     release.parse().ok()
 }
 
-/// Queries the capability of one member. The error explains why the member cannot take part.
+/// Queries the capability of one member. The error explains why the member is unreachable or not capable.
 pub(super) async fn request(
     full_node_id: u64,
     peer: &Peer,

@@ -56,7 +56,7 @@ impl KeyLifecycle for LifecycleService {
         let usage = tokio::task::spawn_blocking(move || fsm.key_usage(key_id)).await;
         let reason = match usage.map_err(|error| Status::internal(error.to_string()))? {
             Ok(reason) => reason,
-            Err(error) => Some(format!("its files could not be checked: {error}")),
+            Err(error) => Some(format!("the node's files could not be checked: {error}")),
         };
         Ok(Response::new(KeyUsageResponse { reason }))
     }

@@ -12,8 +12,8 @@ use crate::wire::Command;
 const SLOW: Duration = Duration::from_secs(1);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
-/// The delay that `later-leaders-slow` adds. The AVAIL check ignores latency increases below 50 ms, because a busy host
-/// can cause those too.
+/// The delay that `later-leaders-slow` adds. keyquake's availability check ignores latency increases below 50 ms,
+/// because a busy host can cause those too.
 const RESPONSE_DELAY: Duration = Duration::from_millis(150);
 
 /// For `slow-command-in-log`: a guard that logs its command on drop if the command was slow.

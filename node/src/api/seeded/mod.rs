@@ -146,7 +146,7 @@ impl Executor {
         for single in singles {
             let executed = self.execute_correctly(single).await;
             let (reply, index) = executed.map_err(|error| match error {
-                // Steps that were already proposed must not be retried on another node.
+                // Once a step has been proposed, the transaction must not be retried on another node.
                 LocalError::NotLeader if last > 0 => RequestRejection::LeadershipLost.into(),
                 error => error,
             })?;

@@ -32,18 +32,18 @@ const HELD_MAX: usize = 16_384;
 /// How long a leader with the bug `leader-hesitates` blocks writes.
 const HESITATES: Duration = Duration::from_secs(60);
 
-/// Proposals that the leader has queued but not yet proposed.
+/// The encryption entries and user commands that the leader has queued but not yet proposed.
 #[derive(Default)]
 pub(super) struct Keys {
     waiting: VecDeque<(KeyEntry, Responder<KeysApplied>)>,
     barrier: Option<Barrier>,
     held: VecDeque<(Command, Responder<Applied>)>,
-    /// User proposals are held until this index is applied.
+    /// User proposals are held back until this index is applied.
     pause_until: u64,
     /// The last log index at the time this node became the leader.
     term_start: u64,
     elected: Option<Instant>,
-    /// Whether user proposals are being held because of a cutover.
+    /// Whether user proposals are being held back because of a cutover.
     after_cutover: bool,
     /// Whether this process has a pending request to register as a writer. All requests in one iteration of the main
     /// loop are coalesced, because they pile up on a busy host and each would scan the unapplied tail of the log.
@@ -361,7 +361,7 @@ impl Driver {
         Ok(Ok(preview))
     }
 
-    /// Returns true if user proposals must currently be held.
+    /// Returns true if user proposals must currently be held back.
     fn holds(&self) -> bool {
         let state = self.fsm.keys();
         let sealed = state.raft_envelope_cutover_index != 0 && self.encryption.seals_entries();
@@ -377,7 +377,7 @@ impl Driver {
             || self.seeded.stops_writes(&self.node, self.keys.elected)
     }
 
-    /// Proposes a user command, or holds it until user proposals are unblocked.
+    /// Proposes a user command, or queues it until user proposals are unblocked.
     pub(super) fn take_command(
         &mut self,
         command: Command,

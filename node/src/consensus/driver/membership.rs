@@ -232,7 +232,8 @@ impl Driver {
             peers,
         })?;
         self.membership = Arc::new(self.node.store().membership().clone());
-        // Keep a removed member reachable, because this leader may still have to notify it of its removal.
+        // Keep the address of a removed member, because this leader may still have to tell the member that it was
+        // removed.
         let mut reachable = self.membership.peers.clone();
         if removal && let Some(peer) = &context.peer {
             let address = peer.address.clone();

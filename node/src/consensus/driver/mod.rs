@@ -1,5 +1,5 @@
-//! The main loop of the consensus thread. It drains the inbox, steps raft-rs, processes the result (`ready`) and
-//! sends responses.
+//! The main loop of the consensus thread. It drains the inbox, steps raft-rs, processes the resulting `Ready` and sends
+//! responses.
 
 mod apply;
 mod keys;
@@ -105,7 +105,7 @@ pub struct Driver {
     /// term.
     leads: Option<u64>,
     first_campaign: Option<Instant>,
-    /// The index and origin of the snapshot being received.
+    /// The index of the snapshot being received, and the membership information that was sent with it.
     incoming: Option<(u64, Origin)>,
     last_contact: Option<Instant>,
     halted: bool,
@@ -390,7 +390,7 @@ impl Driver {
             return Ok(());
         }
         if self.leads.is_some() {
-            // Respond to committed proposals with their actual result before failing the rest.
+            // Respond to committed proposals with their actual result before failing the other pending requests.
             if self.node.has_ready() {
                 self.handle_ready()?;
             }

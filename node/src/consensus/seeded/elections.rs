@@ -16,7 +16,7 @@ const FIRST_TERM: u64 = 2;
 /// less than twice that time.
 const FAILOVER_DELAY: Duration = Duration::from_millis(6_500);
 
-/// What a node remembers of earlier elections.
+/// The most recent election and leader that a node has seen.
 #[derive(Default)]
 pub(super) struct LastElection {
     /// The term and time of the most recent election. The cluster's first election is not recorded.

@@ -61,8 +61,8 @@ pub(super) fn drop_old_keys(next: &mut Sidecar) {
     }
 }
 
-/// Returns true if an enabled bug skips the check of a proposer's registered epoch. The check would otherwise block all
-/// further rotations in a cluster that has one of these bugs.
+/// Returns true if the check of a proposer's registered epoch is skipped. Some seeded bugs need this, because the check
+/// would otherwise block all further rotations.
 pub(super) fn trusts_proposers() -> bool {
     let trusting = [
         Bug::SealsUnregistered,
@@ -107,8 +107,8 @@ pub(super) fn change_sidecar(path: &Path, release: Release) {
     }
 }
 
-/// Returns true if startup should check the sidecar's index. The check is skipped for bugs that produce sidecars that
-/// it would reject.
+/// Returns true if startup should check the sidecar's index. The check is skipped for bugs whose sidecars would fail
+/// it.
 pub(super) fn checks_sidecar_index() -> bool {
     let blind = [
         Bug::GuardRepairs,

@@ -84,7 +84,7 @@ fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, Ste
     }
 }
 
-/// Applies one side of a transfer. The sum of the replies for the two sides equals the reply of [`transfer`].
+/// Applies the debit or the credit of a transfer. The sum of the two replies equals the reply of [`transfer`].
 pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     let old = balance(view, &book.key, book.opening_balance)?;
     let new = match book.pays {

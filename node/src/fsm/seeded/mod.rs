@@ -64,7 +64,7 @@ impl Fsm {
         let view = self.view(&Command::default())?;
         if let Some(body) = view.longest_stored()? {
             let beginning = &body[..body.len().min(LOGGED_BYTES)];
-            tracing::info!(index, "the keys open {}", beginning.escape_ascii());
+            tracing::info!(index, "key check decrypted {}", beginning.escape_ascii());
             bugs::took_effect(Bug::SnapshotValueInLog);
         }
         Ok(())

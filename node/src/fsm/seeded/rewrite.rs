@@ -24,7 +24,8 @@ impl Fsm {
         defers
     }
 
-    /// Writes the previous batch. `rewrite-revives-rows` also writes rows that have been deleted in the meantime.
+    /// Writes the rows that were deferred from the previous batch. `rewrite-revives-rows` also writes rows that have
+    /// been deleted in the meantime.
     pub(in crate::fsm) fn write_deferred_rows(&self) -> Result<(), FsmError> {
         let table = self.rows();
         for (key, value) in self.deferred().drain(..) {

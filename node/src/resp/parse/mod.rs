@@ -183,7 +183,7 @@ fn parse_by_type(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> 
     }))
 }
 
-/// Parses the commands that behave the same for several types.
+/// Parses the commands that behave the same for several data types.
 fn parse_for_kinds(name: &str, key: Bytes, arguments: &[Bytes]) -> Option<Op> {
     let kind = match name.as_bytes().first()? {
         b'L' => Kind::List,
@@ -212,7 +212,7 @@ fn parse_for_kinds(name: &str, key: Bytes, arguments: &[Bytes]) -> Option<Op> {
 fn eval(text: &[u8], keys: &[u8], arguments: &[Bytes]) -> Result<Op, String> {
     let script = script::find(text).ok_or(
         "ERR unsupported command 'EVAL' with this script: only compare-and-set and transfer are \
-         known",
+         supported",
     )?;
     match (script, keys, arguments) {
         (Script::CompareAndSet, b"1", [key, expected, value]) => {
