@@ -10,8 +10,8 @@ use serde_json::Value;
 use keyquake_test_support::recorded::unpack;
 use keyquake_test_support::{Scene, anomalies_of, verdict_of};
 
-/// A run with both cutovers, two rotations and two kills under load, and a snapshot every 50 entries. Its values date
-/// from before phase 1, from between the phases, and from after phase 2.
+/// A run with both cutovers, two rotations and two kills under load, and a snapshot every 50 entries. It wrote values
+/// before the storage cutover, between the two cutovers, and after the Raft cutover.
 const CUTOVERS: &str = "valid-cutovers";
 
 /// Returns a test directory that contains one recorded run, and the directory of that run.

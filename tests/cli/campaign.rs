@@ -1,4 +1,5 @@
-//! `keyquake campaign` without trials: rejected input and dry runs. `tests/fake_runner` has the tests with trials.
+//! Tests of `keyquake campaign` that run no trials: rejected input and dry runs. `tests/fake_runner` has the tests with
+//! trials.
 
 use keyquake_test_support::Scene;
 

@@ -29,7 +29,7 @@ fn operator_steps_require_a_release_with_known_rules() {
         assert_eq!(output.code, 2);
         assert!(output.stderr.contains(fragment), "{fragment}");
     }
-    // The nodes of an external store are only rolled to releases that have a binary.
+    // The nodes of an external store are upgraded or downgraded only to releases for which a binary was given.
     let output = scene.run(
         &[
             &[

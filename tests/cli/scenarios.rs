@@ -179,7 +179,7 @@ fn repository_defaults_apply_to_a_scenario_but_do_not_override_a_plan() {
     assert!(printed(&scene, &["6a-to-6b"]).contains(r#"system = "elastickv""#));
     let overridden = printed(&scene, &["6a-to-6b", "--system", "reference"]);
     assert!(overridden.contains(r#"system = "reference""#));
-    // The default binary may stand in for one release, but not for both.
+    // The default binary may be used for one of the two releases, but not for both.
     let run = ["run", "--scenario", "6a-to-6b"];
     assert_rejected(&scene, &run, &["release 6a or 6b"]);
     let run = ["run", "--plan", &reference, "--binary", "6a=old"];

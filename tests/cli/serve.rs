@@ -15,7 +15,7 @@ use keyquake_test_support::mixed_results::{self, IntactRuns, NEWER_FORMAT};
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A server for the runs of a scene. It is killed when dropped.
+/// A `keyquake serve` process for the runs in a test directory. It is killed when dropped.
 struct Server {
     child: Child,
     port: u16,

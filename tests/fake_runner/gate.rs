@@ -95,7 +95,8 @@ pub fn an_accepted_bug_passes_and_hides_no_other_bug(cli: &FakeCli) {
 
 pub fn an_acceptance_expires(cli: &FakeCli) {
     write_gate_with_accepted_bug(cli);
-    // In every time zone, the first time is before the expiry date and the second is after it.
+    // Regardless of the time zone, the first of these timestamps is before the acceptance expires and the second is
+    // after it.
     cli.set_time("2099-12-31T00:00:00Z");
     assert_eq!(cli.run(GATE).code, 0);
     cli.set_time("2100-01-03T00:00:00Z");

@@ -11,7 +11,7 @@ use crate::fake_cli::FakeCli;
 const COMMAND: &str =
     "campaign campaign.toml --time 10m --parallel 1 --seed 1 --until-found --json";
 
-/// Records its environment and its standard input, using only shell builtins.
+/// An `on-new` command that records its environment and its standard input, using only shell builtins.
 const RECORD: &str = r#"
 echo "$KEYQUAKE_FINDING|$KEYQUAKE_FOLDER|$KEYQUAKE_SENTENCE" >> notified
 while IFS= read -r line; do echo "$line"; done > report.md

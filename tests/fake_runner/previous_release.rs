@@ -11,7 +11,7 @@ const GATE: &str = "gate gate.toml --previous-binary old --json";
 const ACCEPT_ALL: &str = "findings accept --all --reason issue-1 --known known.toml";
 const LEAK: &str = "F-r2r9";
 
-/// Writes a gate with two plans, and two builds that produce these recordings.
+/// Writes a gate with two plans, and two fake binaries for which the fake runner returns the given recordings.
 fn write_gate(cli: &FakeCli, candidate: &str, previous: &str, rules: &str) {
     cli.write("new", &format!("recording {candidate}\nnew\n"));
     cli.write("old", &format!("recording {previous}\nold\n"));

@@ -212,7 +212,7 @@ pub fn a_stopped_replay_must_run_again(cli: &FakeCli) {
     assert_eq!(merged.json()["trials"], 2);
 }
 
-/// Shards of different versions can use one share, so the object names and fields must not change.
+/// Shards of different versions can upload to the same location, so the object names and fields must not change.
 pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
     let id = store_finding(cli);
     let plan = add_plan(cli, "plan.toml", "matrix/nothing-happens.toml", None);

@@ -85,7 +85,8 @@ fn dump_dom(scene: &Scene, file: &Path) -> CommandOutput {
 
 /// Renders pages at the width of a phone, runs `script` on each one's `document`, and returns their states.
 ///
-/// The paths are relative to the scene. Each page gets a frame, because Chromium's window is at least 500 px wide.
+/// The paths are relative to the test directory. Each page gets a frame, because Chromium's window is at least 500 px
+/// wide.
 ///
 /// # Panics
 /// If anything is logged to the browser's console.

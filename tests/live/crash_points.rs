@@ -25,7 +25,7 @@ mod slow {
         let rest = rest.join().expect("its last lines");
         let tried = tried.expect("a crash").expect("a line");
         assert!(tried.contains(" valid "), "{tried}");
-        // Some steps were not tried, so the result is inconclusive.
+        // Some crash points were not tested, so the result is inconclusive.
         assert_eq!(output.code, 3, "{}{rest:?}", output.stdout);
         let row = output.stdout.lines().find(|line| line.contains("| kill |"));
         let row = row.expect("a row of the table");

@@ -24,7 +24,7 @@ fn a_run_in_containers_is_valid_and_cleans_up() {
     assert!(!run_dir.join("agents").exists());
 }
 
-/// Saves a node's files, adds a member, and triggers a pause and a power loss.
+/// A plan that saves a node's files, adds a member, and triggers a pause and a power loss.
 const STEPS_AND_TRIGGERS: &str = r#"
 format = 1
 seed = 1

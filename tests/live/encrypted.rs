@@ -112,7 +112,7 @@ fn rolling_restarts_turn_encryption_flags_on_and_off() {
     }
 }
 
-/// Runs a plan that starts unencrypted on 5d and finishes on 6f with both envelopes enabled.
+/// Runs a plan that starts unencrypted on 5d and finishes on 6f with storage and Raft log encryption enabled.
 fn live(plan: &str, args: &[&str]) {
     let scene = Scene::new();
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join(plan);
@@ -168,7 +168,8 @@ fn evidence(dir: &Path, name: &str) -> Vec<String> {
     marks.map(str::to_owned).collect()
 }
 
-/// Kills the leader 20 ms after a rotation is requested. The seeded bug is exposed only during a window of 50 ms.
+/// A plan that kills the leader 20 ms after a rotation is requested. The seeded bug is exposed only during a window of
+/// 50 ms.
 const IN_THE_WINDOW: &str = r#"
 format = 1
 seed = 1

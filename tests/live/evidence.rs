@@ -11,7 +11,7 @@ fn evidence(dir: &Path) -> Value {
     serde_json::from_slice(&text).expect("JSON")
 }
 
-/// Rotates the storage key twice and the Raft key once.
+/// A plan that rotates the storage key twice and the Raft key once.
 const ROTATIONS: &str = r#"
 format = 1
 seed = 1
@@ -88,8 +88,8 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
-/// The store accepts phase 2 before phase 1. Values may then be plaintext in the tables, but not in the log. A
-/// request that is resent later is accepted and has no effect.
+/// The store allows Raft log encryption (phase 2) to be enabled before storage encryption (phase 1). Values may then be
+/// plaintext in the tables, but not in the log. A request that is resent later is accepted and has no effect.
 #[test]
 fn phase_2_alone_leaves_plaintext_in_the_tables() {
     const PLAN: &str = r#"

@@ -15,7 +15,7 @@ fn full() -> File {
         .expect("/dev/full")
 }
 
-/// Returns the exit code for the verdict that the scene's only run has stored. On a slow host the verdict may be
+/// Returns the exit code for the verdict of the only run in the test directory. On a slow host the verdict may be
 /// inconclusive. A run that crashed has no verdict.
 fn stored_code(scene: &Scene) -> i32 {
     let text = std::fs::read(scene.run_dir().join("verdict.json"));

@@ -4,7 +4,7 @@ use keyquake_test_support::{CommandOutput, Scene, require_binary, verdict_of};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Runs `keyquake store check`. The logs that it keeps after a failure are written to the scene.
+/// Runs `keyquake store check`. The logs that it keeps after a failure are written to the test directory.
 fn store_check(scene: &Scene, file: &str) -> CommandOutput {
     let mut command = scene.keyquake(&["store", "check", file]);
     command.env("TMPDIR", scene.dir.path());
@@ -30,7 +30,7 @@ fn a_single_redis_keeps_acknowledged_writes_after_a_kill() {
     }
 }
 
-/// Compacts etcd's old revisions, kills the node, and then adds a second member.
+/// A plan that compacts etcd's old revisions, kills the node, and then adds a second member.
 const COMPACTED: &str = r#"
 format = 1
 seed = 1

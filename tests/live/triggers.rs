@@ -54,7 +54,7 @@ fn missed_triggers_are_inconclusive() {
     }
 }
 
-/// Pauses a follower while a key is rotated.
+/// A plan that pauses a follower while a key is rotated.
 const AWAY: &str = r#"
 format = 1
 seed = 1

@@ -61,7 +61,7 @@ fn a_saved_plan_runs_again() {
     assert_eq!(executed, plan.stdout);
 }
 
-/// Flips a bit in a field of the Raft log's journal that no checksum covers.
+/// A plan that flips a bit in the Raft log's journal, in a field that no checksum covers.
 const WRONG_BIT: &str = r#"
 format = 1
 seed = 11

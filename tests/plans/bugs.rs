@@ -9,8 +9,8 @@ use libtest_mimic::Trial;
 
 use crate::plan_file;
 
-/// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so they are only in
-/// the slow tier.
+/// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so only `./test --slow`
+/// tests them.
 const OFTEN_MISSED: [&str; 4] = [
     "back-off-grows",
     "connections-never-freed",
@@ -18,10 +18,10 @@ const OFTEN_MISSED: [&str; 4] = [
     "torn-entry-accepted",
 ];
 
-/// Bugs that need a power loss or a failing disk. The live tier runs them in addition to one bug per invariant.
+/// Bugs that need a power loss or a failing disk. `./test --live` runs them in addition to one bug per invariant.
 const DISK_BUGS: [&str; 2] = ["sidecar-not-synced", "failed-sync-ignored"];
 
-/// The bugs that the live tier also runs in containers. One disables a startup guard, and the other allows a cutover
+/// The bugs that `./test --live` also runs in containers. One disables a startup guard, and the other allows a cutover
 /// although a member is not configured for encryption.
 const CONTAINER_BUGS: [&str; 2] = ["guard-skips-kek", "capable-without-flag"];
 
@@ -73,7 +73,7 @@ pub fn tests() -> Vec<Trial> {
     tests
 }
 
-/// Returns the bug and plan that represent each invariant in the live tier. For each invariant, this is the shortest
+/// Returns the bug and plan that represent each invariant in `./test --live`. For each invariant, this is the shortest
 /// plan that does not need FUSE.
 fn one_per_invariant(rows: &[Row]) -> BTreeMap<&str, (&str, &str)> {
     let mut candidates: Vec<_> = rows

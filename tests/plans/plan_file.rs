@@ -28,7 +28,7 @@ pub fn in_containers(path: &str) -> Option<Plan> {
     })
 }
 
-/// Writes `plan` into the scene and returns its path.
+/// Writes `plan` to the test directory and returns its path.
 pub fn write(scene: &Scene, plan: &Plan) -> String {
     scene.file("plan.toml", plan.to_toml().expect("a plan is TOML"))
 }

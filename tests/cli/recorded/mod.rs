@@ -165,7 +165,7 @@ struct Recomputed {
     summary: String,
 }
 
-/// Rechecks the only run in a scene.
+/// Rechecks the only run in the test directory.
 fn recompute(scene: &Scene, run: &Path) -> Recomputed {
     // `findings` and `serve` read the stored verdict, so replace it with the one that `report` computes.
     remove_derived_files(run);
@@ -243,7 +243,7 @@ fn remove_derived_files(run: &Path) {
     }
 }
 
-/// Returns the text of the web pages of a scene with one run.
+/// Returns the text of the web pages for a test directory that contains one run.
 fn site_text(scene: &Scene, run: &Path, findings: &Value) -> String {
     assert_eq!(scene.run(&["serve", "--write", "site"]).code, 0);
     let mut pages = vec![
@@ -262,7 +262,7 @@ fn site_text(scene: &Scene, run: &Path, findings: &Value) -> String {
     texts.join("\n")
 }
 
-/// Compares text with its snapshot, after replacing the scene's path with `$TMP`.
+/// Compares text with its snapshot, after replacing the test directory's path with `$TMP`.
 fn assert_text(scene: &Scene, file: &str, actual: &str) {
     let path = scene.dir.path().to_str().expect("a UTF-8 path");
     assert_snapshot(file, &actual.replace(path, "$TMP"));

@@ -1,4 +1,4 @@
-//! `keyquake merge`: a campaign shard uploads its results to a share, and another host merges them.
+//! `keyquake merge`: a campaign shard uploads its results to a shared directory, and another host merges them.
 
 use std::fs;
 use std::path::{Path, PathBuf};

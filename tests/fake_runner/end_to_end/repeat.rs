@@ -66,7 +66,8 @@ fn replay(cli: &impl Cli, id: &str) {
 }
 
 fn shrink(cli: &impl Cli, id: &str) {
-    // The default concurrency depends on the host, and affects how the 40 trials are spent.
+    // The default concurrency depends on the host, and affects which candidate plans are tried within the limit of 40
+    // trials.
     let shrink = format!("shrink {id} --trials 40 --parallel 6 --out small.toml");
     assert_eq!(cli.run(&shrink).code, 0);
     let plan = cli.read("small.toml");

@@ -16,7 +16,7 @@ pub enum As {
 }
 
 impl Lab {
-    /// Returns the name and suffrage of every member.
+    /// Returns the name and role (voter or learner) of every member.
     pub async fn members(&self, node: usize) -> Vec<(String, String)> {
         let mut raft = self.cluster.admin(node).await;
         let request = RaftAdminConfigurationRequest {};

@@ -1,5 +1,5 @@
-//! A cluster with a release and encryption flags for each node, and helpers to operate it. They create keys, send
-//! admin calls, read files and append log entries.
+//! A cluster with a release and encryption flags for each node, and helpers that create keys, send admin calls, read
+//! files and append log entries.
 
 pub mod call;
 pub mod disk;

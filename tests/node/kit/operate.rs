@@ -109,7 +109,8 @@ impl Lab {
         })
     }
 
-    /// Builds the cutover call for the envelope of `purpose`, with the leader as the proposer.
+    /// Builds the cutover call that enables storage or Raft log encryption, depending on `purpose`, with the leader as
+    /// the proposer.
     pub async fn enable_call(&self, purpose: Purpose) -> Call {
         let (id, epoch) = self.proposer(purpose).await;
         match purpose {

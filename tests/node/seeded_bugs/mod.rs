@@ -1,6 +1,6 @@
-//! Tests that detect seeded bugs without using keyquake's checkers. They cover a few bugs as a cross-check of
-//! keyquake's findings, the two bugs that only a power loss would expose, and the bugs that depend on precise timing.
-//! The detection matrix (`docs/matrix.toml`) runs all bugs.
+//! Tests that detect seeded bugs without using keyquake's checkers. They cover three groups: a few bugs that
+//! cross-check keyquake's findings, the two bugs that only a power loss would expose, and the bugs that depend on
+//! precise timing. The detection matrix (`docs/matrix.toml`) runs all bugs.
 
 mod clocks;
 mod deletions;

@@ -1,5 +1,5 @@
 //! Properties that must hold at any point of the rollout: restarts, log replays and leadership changes work, and every
-//! call terminates. Other files cover catching up by snapshot, late requests and membership.
+//! admin call returns. Other files cover catching up by snapshot, late requests and membership.
 
 use std::fs;
 use std::time::Duration;

@@ -10,8 +10,8 @@ use crate::kit::{Kek, Lab, Setup, together};
 
 const SIDECAR: &str = "--encryptionSidecarPath";
 
-/// Returns a stopped single-node cluster that has been restarted once and has been through every phase that its release
-/// supports.
+/// Returns a stopped single-node cluster that has been restarted once and has been through every encryption phase that
+/// its release supports.
 async fn stopped(setup: Setup) -> Lab {
     let mut lab = Lab::snapshotting(1, setup).await;
     lab.write("clear", 3).await;

@@ -13,7 +13,8 @@ const SECOND: Refused = Refused::precondition(&["cluster already bootstrapped"])
 /// The rejection for an epoch or a member that is not in the registry.
 const UNREGISTERED: Refused = Refused::precondition(&["registered", "not a member"]);
 
-/// Returns three nodes in phase 2. Each has been restarted once, so that its epoch is above 0.
+/// Returns a three-node cluster with storage and Raft log encryption enabled. Each node has been restarted once, so
+/// that its epoch is above 0.
 async fn restarted_cluster() -> Lab {
     let mut lab = Lab::started(3, ALL).await;
     lab.enter_phase_2().await;

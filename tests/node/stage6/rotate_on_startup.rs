@@ -1,6 +1,6 @@
 //! The properties of `--encryption-rotate-on-startup` that a plan cannot express. A leader rotates the keys before it
 //! serves requests, and no node waits forever for a leader. `docs/plans/rollout/rotate-on-startup-by-all.toml` covers
-//! the rest.
+//! the other properties.
 
 use crate::kit::{Lab, Setup, together};
 

@@ -46,7 +46,7 @@ impl Scene {
         }
     }
 
-    /// Builds a `keyquake` command that runs in this scene and stores its results there.
+    /// Builds a `keyquake` command that runs in this test directory and stores its results there.
     pub fn keyquake(&self, args: &[&str]) -> Command {
         let mut command = Command::new(binary());
         command

@@ -12,7 +12,7 @@ pub const NEWER_FORMAT: &str = "20260103T000000.000Z-s1";
 
 /// The IDs of the two intact runs.
 pub struct IntactRuns {
-    /// Shows the seeded bug `stale-read`, with encryption, a counter workload and a pause.
+    /// The run that exposes the seeded bug `stale-read`, with encryption, a counter workload and a pause.
     pub violated: String,
     pub valid: String,
 }

@@ -15,7 +15,7 @@ pub fn registers(time: &str, faults: &str, cluster: &str) -> String {
     )
 }
 
-/// Writes a plan in which n2 is rolled from 6a to `release` while the other nodes run 6b, and returns its path.
+/// Writes a plan in which n2 is upgraded from 6a to `release` while the other nodes run 6b, and returns its path.
 pub fn write_roll_to(scene: &Scene, release: &str) -> String {
     let text = format!(
         r#"
