@@ -1,4 +1,4 @@
-//! A cluster of nodes, together with their network and heal journal.
+//! A cluster of nodes, together with their network and the heal journal, which lists the resources to clean up.
 
 mod clocks;
 mod freeze;
@@ -36,9 +36,11 @@ pub enum ClusterError {
     Journal(#[from] JournalError),
     #[error(transparent)]
     Disk(#[from] DiskError),
-    #[error("node specs must be at positions 0, 1, 2, … of a network of the same size: {0}")]
+    #[error(
+        "the node specs must have the positions 0, 1, 2, …, one for each node of the network: {0}"
+    )]
     Specs(String),
-    #[error("failed to write the heal journal: keyquake is shutting down")]
+    #[error("the operation on the cluster was aborted because keyquake is shutting down")]
     Ending,
 }
 
@@ -224,7 +226,7 @@ impl Cluster {
         let mut locked = self.node(node)?.lock().await;
         if spec.index != node || spec.id != locked.spec.id {
             let text = format!(
-                "a spec for {} at {} was given to {} at {node}",
+                "the spec for {} at position {} was given to {} at position {node}",
                 spec.id, spec.index, locked.spec.id
             );
             return Err(ClusterError::Specs(text));

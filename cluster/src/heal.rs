@@ -1,4 +1,4 @@
-//! Cleans up after runs that died.
+//! Cleans up after runs that died, using their [heal journals](crate::journal).
 //!
 //! Only journals whose owner is dead are touched.
 
@@ -197,7 +197,7 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read ({text:?}), so all resources with the run's marker are cleaned up instead"
+            "line {number} can't be read ({text:?}), so all resources that belong to the run are cleaned up instead"
         ));
     }
     let wanted =

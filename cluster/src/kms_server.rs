@@ -1,5 +1,5 @@
-//! Starts and stops the KMS server of a run. The server runs like a node, so it is in the heal journal and exits with
-//! the suite.
+//! Starts and stops the KMS server of a run. The server is started in the same way as a node, so it exits together with
+//! keyquake and is covered by the cleanup after a crash.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -60,7 +60,7 @@ impl KmsServer {
         };
         let loopback = Arc::new(Network::Loopback {
             nodes: 1,
-            why: "the KMS server has no links".to_owned(),
+            why: "the KMS server is not part of the nodes' network".to_owned(),
         });
         let runtime =
             private.run(|| ProcessRuntime::new(loopback.clone(), journal.marker(), started))?;

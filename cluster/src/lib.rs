@@ -13,7 +13,7 @@
 //!    cluster.
 //! 4. [`Cluster::shutdown`] and then [`journal::Journal::finish`] tear it down.
 //!
-//! None of these resources outlives the suite, no matter how the suite is killed. Nodes die with the thread that forked
+//! None of these resources outlives keyquake, no matter how it is killed. Nodes die with the thread that forked
 //! them, and only file descriptors keep the namespaces alive.
 
 mod cgroup;

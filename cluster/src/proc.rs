@@ -6,7 +6,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-/// The fields of `/proc/<pid>/stat` that the suite needs.
+/// The fields of `/proc/<pid>/stat` that keyquake needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stat {
     /// The state code, such as `R`, `S`, `D`, `T` or `Z`.

@@ -35,7 +35,7 @@ pub struct Launch {
     /// A path, or a name to look up in `PATH`.
     pub program: PathBuf,
     pub args: Vec<String>,
-    /// Variables to set in addition to the suite's own environment.
+    /// Variables to set in addition to keyquake's own environment.
     pub env: Vec<(String, String)>,
     /// The commands of companion processes, which start, pause and exit together with the node.
     pub beside: Vec<Vec<String>>,

@@ -236,8 +236,8 @@ global_asm!(
     "jmp r11",
     ".Lprocess_clock_end:",
     ".balign 8",
-    // A table for `code()`: the distance back to the start of the code, then the offsets of each function and of the
-    // end.
+    // A table that `code()` reads. It holds the distance back to the start of the code, followed by the offset of each
+    // function and the offset of the end of the code.
     ".globl process_clock_places",
     ".hidden process_clock_places",
     "process_clock_places:",
@@ -296,6 +296,6 @@ pub fn target_of(head: &[u8; JUMP]) -> Option<u32> {
     (*head == jump_to(address)).then_some(address)
 }
 
-/// The length of an encoded jump. It must end before [`GO_SYSCALL`] because the kernel may restart a system call
+/// The length of an encoded jump. The jump must end before [`GO_SYSCALL`] because the kernel may restart a system call
 /// there.
 pub const JUMP: usize = 9;

@@ -31,8 +31,8 @@ const STOP_AGAIN: Duration = Duration::from_millis(1);
 /// The number of stack bytes per thread to search for functions that a signal has interrupted.
 const STACK: usize = 64 << 10;
 const SYSCALL: [u8; 2] = [0x0F, 0x05];
-/// How much a monotonic clock that is ahead is slowed down, as a fraction of elapsed time, until it matches the host's
-/// clock again.
+/// How much to slow down a monotonic clock that is ahead, as a fraction of elapsed time. The slowdown lasts until the
+/// clock matches the host's again.
 const RETURN_RATE: f64 = 0.5;
 
 /// Checks that clocks can be changed on this host by trying it on a forked child.

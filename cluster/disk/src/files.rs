@@ -70,7 +70,7 @@ impl Files {
         self.held.join(number.to_string())
     }
 
-    /// Resets the state after an unmount, when the kernel has dropped all nodes.
+    /// Resets the state after an unmount, when the kernel no longer references any inode.
     pub fn unmounted(&self) {
         self.open.clear();
         self.nodes.forget_all();

@@ -167,7 +167,7 @@ impl Node {
     }
 }
 
-/// All nodes that the kernel references, by inode number.
+/// All inodes that the kernel references, by inode number.
 #[derive(Debug)]
 pub struct Nodes {
     pub root: Arc<Node>,

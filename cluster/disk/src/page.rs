@@ -122,8 +122,8 @@ impl Page {
         Ok(())
     }
 
-    /// Returns whether the page started out as a hole or past the end of the file, and has been changed only by writes
-    /// since.
+    /// Returns whether the page was a hole or lay past the end of the file at the last sync, and only writes have
+    /// changed it since.
     pub fn is_new(&self) -> bool {
         let is_write = |version: &Version| version.by == PageChange::Written;
         self.durable.is_none() && self.versions.iter().all(is_write)

@@ -104,7 +104,7 @@ impl Files {
                 Ok(()) => return Ok(Ok(())),
                 Err(reason) => {
                     reasons +=
-                        &format!("with the journal committed up to change {journal}: {reason}\n")
+                        &format!("if the journal was committed up to change {journal}: {reason}\n")
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Detects the cgroup version and the directory in which this process can create cgroups.
 //!
-//! Cgroups are created under the suite's own cgroup, so that limits on the suite (from a container or a CI job) also
+//! Cgroups are created under keyquake's own cgroup, so that limits on keyquake (from a container or a CI job) also
 //! apply to its nodes. In cgroup v2, a cgroup that contains processes cannot enable controllers for its children, so
 //! the nearest ancestor that can enable them is used instead.
 

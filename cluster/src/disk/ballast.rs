@@ -1,4 +1,4 @@
-//! Fills a node's disk with a ballast file.
+//! Fills a node's disk with ballast, a file whose only purpose is to take up space.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

@@ -59,11 +59,11 @@ impl fmt::Display for FailureKind {
             Self::ReadFails => f.write_str("reads that failed"),
             Self::WriteFails => f.write_str("writes that failed"),
             Self::SyncFails => f.write_str("syncs that failed"),
-            Self::NoSpace => f.write_str("writes without space"),
+            Self::NoSpace => f.write_str("writes that failed with ENOSPC"),
             Self::ShortWrite => f.write_str("short writes"),
-            Self::SyncLies => f.write_str("syncs that did nothing"),
+            Self::SyncLies => f.write_str("syncs that falsely reported success"),
             Self::FlippedBit(_) => f.write_str("reads with a flipped bit"),
-            Self::SlowSync(delay) => write!(f, "syncs that took {} s longer", delay.as_secs_f64()),
+            Self::SlowSync(delay) => write!(f, "syncs delayed by {} s", delay.as_secs_f64()),
         }
     }
 }

@@ -52,7 +52,7 @@ pub enum DiskError {
         "the disk of {0} does not support power loss or I/O errors, because no fault in the plan requires them"
     )]
     NoPower(String),
-    #[error("{} has {there} bytes of ballast left of {laid}", path.display())]
+    #[error("the file {}, which fills the disk, has shrunk to {there} bytes from {laid}", path.display())]
     BallastGone {
         path: PathBuf,
         there: u64,

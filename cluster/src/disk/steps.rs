@@ -124,7 +124,7 @@ impl fmt::Display for DiskStep {
     }
 }
 
-/// Observes the steps on one disk and injects failures into them.
+/// Observes the file operations on one disk and injects failures into them.
 #[derive(Default)]
 pub(super) struct DiskSteps {
     pub(super) failures: Failures,

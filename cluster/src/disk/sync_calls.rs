@@ -1,5 +1,5 @@
 //! Intercepts a node's `sync` and `syncfs` calls. Linux does not forward them to FUSE file systems, so the node's
-//! processes get a seccomp filter that hands both calls to the suite.
+//! processes get a seccomp filter that hands both calls to keyquake.
 
 use std::fs;
 use std::io;
@@ -30,7 +30,7 @@ const ARCHITECTURE: u32 = 0;
 const CALL_AT: u32 = 0;
 const ARCHITECTURE_AT: u32 = 4;
 
-/// Builds a filter that notifies the suite of `sync` and `syncfs` calls and allows all other system calls.
+/// Builds a filter that notifies keyquake of `sync` and `syncfs` calls and allows all other system calls.
 fn filter() -> [libc::sock_filter; 7] {
     let step = |code: u32, k: u32, jt, jf| libc::sock_filter {
         code: code as u16,

@@ -1,6 +1,6 @@
 //! The heal journal, which records how to undo each resource before the run creates it.
 //!
-//! Each run has one JSON Lines file, `<dir>/<run>.jsonl`. The first line identifies the owner, which is the suite's
+//! Each run has one JSON Lines file, `<dir>/<run>.jsonl`. The first line identifies the owner, which is keyquake's
 //! process. An `undo` line is synced before a resource is created, and a `done` line is added once it is gone. A run
 //! that finishes cleanly removes its file, so [`crate::heal()`] only has to clean up after dead runs.
 
@@ -97,8 +97,8 @@ pub(crate) struct GroupLeader {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error(
-        "the heal journal {} can't be {done}: {source}; a run cannot start without the journal, so check \
-         its owner and mode, and the free disk space",
+        "the heal journal {} can't be {done}: {source}; a run cannot start without this list of resources to \
+         clean up, so check its owner and mode, and the free disk space",
         path.display()
     )]
     Io {
@@ -106,12 +106,15 @@ pub enum JournalError {
         done: &'static str,
         source: io::Error,
     },
-    #[error("the heal journal {} already exists, so another run with this name is either alive or died without being \
-         healed; run `keyquake heal`", path.display())]
+    #[error(
+        "the heal journal {} (a list of resources to clean up) already exists, so another run with this name is \
+         either still running or died without cleaning up; run `keyquake heal`",
+        path.display()
+    )]
     Exists { path: PathBuf },
     #[error(
-        "cleanup is incomplete, so the heal journal {} is kept (remaining: {left}); run `keyquake heal` after \
-         keyquake has exited",
+        "cleanup is incomplete, so {}, which lists the resources to clean up, is kept (remaining: {left}); run \
+         `keyquake heal` after keyquake has exited",
         path.display()
     )]
     NotDone { path: PathBuf, left: String },

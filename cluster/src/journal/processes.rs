@@ -72,7 +72,7 @@ pub(crate) fn kill_marked(
         }
     }
     kills.failed.push(format!(
-        "new processes with the run marker {marker} keep appearing; search /proc/*/environ for {RUN_VARIABLE}"
+        "new processes of the run {marker} keep appearing; search /proc/*/environ for {RUN_VARIABLE}"
     ));
     Ok(kills)
 }

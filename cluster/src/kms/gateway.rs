@@ -1,6 +1,6 @@
 //! The gateway through which one node reaches the KMS server. KMS faults are injected here.
 //!
-//! A gateway accepts connections only from its node and from the suite, and requires the run's credential.
+//! A gateway accepts connections only from its node and from keyquake, and requires the run's credential.
 
 use std::io;
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use super::key::KmsKey;
 use super::kind::KmsKind;
 
-/// The header that marks the suite's own probes, which are neither counted nor recorded.
+/// The header that marks keyquake's own probes, which are neither counted nor recorded.
 pub(super) const PROBE: &str = "x-keyquake-probe";
 
 /// How the KMS fails for a node.
@@ -134,7 +134,7 @@ impl Gateway {
     }
 }
 
-/// Returns the service's response to a caller without permission.
+/// Returns the response that the KMS would send to a caller without permission.
 fn denial(kind: KmsKind) -> Response<Full<Bytes>> {
     let (status, body) = match kind {
         KmsKind::Vault => (StatusCode::FORBIDDEN, r#"{"errors":["permission denied"]}"#),

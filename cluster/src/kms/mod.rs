@@ -1,6 +1,6 @@
-//! The key management service (KMS) of a run, as the nodes and the faults see it.
+//! The interface of a run's key management service (KMS) to the nodes and to faults.
 //!
-//! The server runs in a private network. Each node reaches it through its own gateway, which listens on the suite's
+//! The server runs in a private network. Each node reaches it through its own gateway, which listens on keyquake's
 //! address in the nodes' network.
 
 mod client;
@@ -31,8 +31,8 @@ pub const KMS_RECORD_FILE: &str = "kms-keys.jsonl";
 /// The prefixes of the environment variables that select a KMS endpoint, credentials or server settings.
 const AMBIENT: [&str; 3] = ["AWS_", "MOTO_", "VAULT_"];
 
-/// The source address of keyquake's own probes. Its address in the nodes' network cannot be used, because Docker would
-/// rewrite that address (masquerading).
+/// The source address of keyquake's own probes. keyquake's address in the nodes' network cannot be used, because Docker
+/// would rewrite it (masquerading).
 const PROBE_SOURCE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// A running KMS. Dropping it closes the gateways.

@@ -1,4 +1,4 @@
-//! A node's network endpoint. For a process, the suite opens the endpoint in the node's namespace. For a container, the
+//! A node's network endpoint. For a process, keyquake opens the endpoint in the node's namespace. For a container, the
 //! agent opens it.
 
 use std::io;

@@ -1,4 +1,4 @@
-//! Moves the suite into its own network namespace, the hub.
+//! Moves keyquake into its own network namespace, the hub.
 //!
 //! The move is first tried in a forked child. On some hosts (Ubuntu 24.04 and later), an unprivileged process can
 //! create a user namespace but gets no capabilities in it. It would then be stuck without even a loopback interface.

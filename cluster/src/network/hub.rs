@@ -1,5 +1,5 @@
-//! The hub is the suite's own network namespace, with one bridge that connects all nodes. A bridge on the host would
-//! be subject to the host's firewall, where Docker drops forwarded packets. The hub has no firewall.
+//! The hub is keyquake's own network namespace, with one bridge that connects all nodes. A bridge on the host would be
+//! subject to the host's firewall, where Docker drops forwarded packets. The hub has no firewall.
 
 use std::net::Ipv4Addr;
 
@@ -8,7 +8,7 @@ use rtnetlink::{LinkBridge, LinkVeth};
 use super::NetworkError;
 use super::netlink::{Mac, Netlink, interface_index, refused};
 
-/// The suite's own address, from which clients connect.
+/// keyquake's own address, from which clients connect.
 pub(super) const HUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 /// The MAC address of the hub's bridge. Bytes 2 and 3 spell "kq".
 pub(super) const HUB_MAC: Mac = [0x02, 0x6b, 0x71, 0, 0, 0xfe];

@@ -79,7 +79,7 @@ impl NetworkKind {
         }
     }
 
-    /// Returns the addresses at which nodes may reach the suite. One of them is assigned to a local interface.
+    /// Returns the addresses at which nodes may reach keyquake. One of them is assigned to a local interface.
     pub(crate) fn suite_addresses(&self) -> Vec<Ipv4Addr> {
         match self {
             NetworkKind::Namespace => vec![hub::HUB_ADDRESS],
@@ -170,8 +170,8 @@ pub enum NetworkError {
     #[error("a container network must be created by the container engine")]
     NoEngine,
     #[error(
-        "some links still drop packets {seconds} s after the network was created: {seen} (the last node listed is \
-         keyquake itself); check whether a firewall applies to new network namespaces"
+        "some links still drop packets {seconds} s after the network was created: {seen} (the highest-numbered \
+         node stands for keyquake itself); check whether a firewall applies to new network namespaces"
     )]
     NotOpen {
         seconds: u64,

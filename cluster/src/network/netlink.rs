@@ -1,4 +1,4 @@
-//! The netlink requests with which the suite configures interfaces, routes and neighbours.
+//! The netlink requests with which keyquake configures interfaces, routes and neighbours.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,8 +1,8 @@
-//! A watchdog process that kills the nodes when the suite dies.
+//! A watchdog process that kills the nodes when keyquake dies.
 //!
 //! `PR_SET_PDEATHSIG` kills a node when its parent dies, but not if the node's binary has file capabilities or a
-//! set-user-ID bit. The guard is a fork of the suite that reads from a pipe. Only the suite keeps the write end open,
-//! so the pipe closes when the suite exits for any reason. Each node writes its PID to the pipe before `exec`.
+//! set-user-ID bit. The guard is a fork of keyquake that reads from a pipe. Only keyquake keeps the write end open, so
+//! the pipe closes when keyquake exits for any reason. Each node writes its PID to the pipe before `exec`.
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -44,7 +44,7 @@ impl Guard {
     pub(super) fn watch(&self, command: &mut Command) -> io::Result<()> {
         let pipe = self.pipe.try_clone()?;
         let report = move || {
-            // Ignore errors. Even if the guard is dead, the kernel may still kill the node when the suite exits.
+            // Ignore errors. Even if the guard is dead, the kernel may still kill the node when keyquake exits.
             let _ = write(&pipe, &getpid().as_raw().to_ne_bytes());
             Ok(())
         };
@@ -69,7 +69,7 @@ struct WatchedNode {
 
 /// The guard's main function, in its own process.
 fn run(inbox: &OwnedFd) -> ! {
-    // Signals sent to the suite's process group or terminal must not kill this process.
+    // Signals sent to keyquake's process group or terminal must not kill this process.
     let _ = setsid();
     close_others(inbox);
     let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None);
@@ -95,11 +95,11 @@ fn run(inbox: &OwnedFd) -> ! {
     for node in nodes.iter().flatten().filter(|node| is_there(&node.leader)) {
         let _ = killpg(node.group, Signal::SIGKILL);
     }
-    // SAFETY: `_exit` terminates this process without running the suite's exit handlers.
+    // SAFETY: `_exit` terminates this process without running keyquake's exit handlers.
     unsafe { libc::_exit(0) }
 }
 
-/// Closes the descriptors inherited from the suite, which would keep the pipes and ports of its other runs open.
+/// Closes the descriptors inherited from keyquake, which would keep the pipes and ports of its other runs open.
 fn close_others(kept: &OwnedFd) {
     const STDERR: RawFd = 2;
     let kept = kept.as_raw_fd();

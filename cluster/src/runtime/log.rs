@@ -13,7 +13,7 @@ use std::time::Instant;
 /// The maximum line length. Longer lines are split.
 pub const LINE_BYTES_MAX: u64 = 64 * 1024;
 
-/// The label that takes the place of the stream name in lines written by the suite itself.
+/// The label that takes the place of the stream name in lines written by keyquake itself.
 const SUITE: &str = "---";
 
 /// One node's log file, shared by its streams.
@@ -59,7 +59,7 @@ impl NodeLog {
         Ok(())
     }
 
-    /// Writes a line on behalf of the suite.
+    /// Writes a line on behalf of keyquake.
     pub fn note(&self, text: &str) {
         self.write(SUITE, text.as_bytes());
     }
@@ -86,7 +86,7 @@ impl NodeLog {
     }
 }
 
-/// Extracts the node's output from a log line. Returns `None` for lines that the suite wrote.
+/// Extracts the node's output from a log line. Returns `None` for lines that keyquake wrote.
 pub(super) fn node_output(line: &str) -> Option<&str> {
     let (_seconds, line) = line.trim_start().split_once(' ')?;
     let (stream, output) = line.split_once(' ')?;

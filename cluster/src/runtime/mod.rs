@@ -29,7 +29,7 @@ pub use tail::LogTail;
 /// How long to wait for a signal to take effect. A thread that is blocked on disk I/O only stops once the I/O
 /// completes.
 pub const EFFECT_SECONDS: u64 = 10;
-/// How long to wait for all threads of a node to stop before retrying.
+/// How long to wait for all threads of a node to stop before the attempt to pause it is repeated.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 

@@ -1,4 +1,4 @@
-//! Runs nodes as child processes of the suite.
+//! Runs nodes as child processes of keyquake.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -38,7 +38,7 @@ const SIGKILL: i32 = Signal::SIGKILL as i32;
 
 /// Runs each node as a child process in its own namespace of `network`.
 ///
-/// Each node is a process group leader, is killed when the suite exits, and has the run's marker in its environment.
+/// Each node is a process group leader, is killed when keyquake exits, and has the run's marker in its environment.
 /// Dropping the runtime kills its nodes.
 pub struct ProcessRuntime {
     network: Arc<Network>,
@@ -93,7 +93,7 @@ impl ProcessRuntime {
         self
     }
 
-    /// Returns the running guard, starting a new one if needed.
+    /// Returns the watchdog process that kills the nodes if keyquake dies, and starts it if it is not running.
     fn guard(&self) -> io::Result<Arc<Guard>> {
         let mut known = self.guard.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(guard) = known.upgrade() {

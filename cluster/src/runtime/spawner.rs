@@ -38,16 +38,16 @@ impl Spawner {
         Ok(Self { jobs })
     }
 
-    /// Spawns `command` as the leader of a new process group that dies with the suite.
+    /// Spawns `command` as the leader of a new process group that dies with keyquake.
     ///
-    /// SIGCHLD and SIGTERM are reset to their default actions, because the suite may have been started with these
+    /// SIGCHLD and SIGTERM are reset to their default actions, because keyquake may have been started with these
     /// signals ignored. A node must be able to wait for its children, and must exit on SIGTERM.
     pub(super) async fn spawn(&self, mut command: Command) -> io::Result<Child> {
         let suite = nix::unistd::getpid();
         command.process_group(0);
         let bind_to_suite = move || {
             set_pdeathsig(Signal::SIGKILL)?;
-            // The suite may have died before `set_pdeathsig` took effect.
+            // keyquake may have died before `set_pdeathsig` took effect.
             if getppid() != suite {
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe));
             }

@@ -8,7 +8,7 @@ use super::log::node_output;
 
 /// Reads the lines that are appended to a node's log after this value is created.
 ///
-/// Lines that the suite wrote, such as start and exit notices, are skipped.
+/// Lines that keyquake wrote, such as start and exit notices, are skipped.
 #[derive(Debug)]
 pub struct LogTail {
     path: PathBuf,

@@ -16,7 +16,7 @@ use crate::link::{Arrives, Fate, ImpairedLink, LinkCounts};
 use crate::packet::{Packet, Segment};
 use crate::reset::reset;
 
-/// The maximum number of queued bytes. Further packets are dropped. TCP flow control keeps traffic below this.
+/// The maximum number of queued bytes. Further packets are dropped. TCP flow control keeps the queue below this limit.
 const WAITING_MAX: usize = 256 << 20;
 
 /// The state of the switch. Endpoints are identified by their position.

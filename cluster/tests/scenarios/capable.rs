@@ -28,7 +28,7 @@ pub fn part_sleep() {
     std::thread::sleep(std::time::Duration::from_secs(1000));
 }
 
-/// Runs a suite with one node that has a file capability, and waits to be killed.
+/// Acts as keyquake, starts one node that has a file capability, and waits to be killed.
 pub fn part_suite() {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -51,7 +51,8 @@ pub fn part_suite() {
     });
 }
 
-/// Starts the suite. Returns the suite's process, the PIDs of the node and its child, and the journal directory.
+/// Starts a helper process that acts as keyquake. Returns that process, the PIDs of the node and its child, and the
+/// journal directory.
 fn suite(dir: &std::path::Path) -> (KillOnDrop, Vec<u32>, PathBuf) {
     let suite = part(&std::env::current_exe().unwrap(), "part_capable_suite")
         .env("TMPDIR", dir)
@@ -70,7 +71,7 @@ fn kill(suite: &mut Child) {
     suite.wait().unwrap();
 }
 
-/// Finds the guard process of a suite.
+/// Finds the watchdog (guard) process that a keyquake process has forked.
 fn guard_of(suite: u32) -> Option<nix::unistd::Pid> {
     let parent = format!(" {suite} ");
     fs::read_dir("/proc").unwrap().flatten().find_map(|entry| {

@@ -63,7 +63,7 @@ pub fn full() {
     let ballast = dir.path().join("disks/n1/ballast");
     fs::write(&ballast, [0; 100]).unwrap();
     let error = disk.still_full(fuller.ballast).unwrap_err().to_string();
-    assert!(error.contains("has 100 bytes of ballast left"), "{error}");
+    assert!(error.contains("has shrunk to 100 bytes"), "{error}");
     disk.relieve().unwrap();
     write("n1/more").unwrap();
     disks.clear(&journal).unwrap();
@@ -108,7 +108,7 @@ pub fn node() {
     });
 }
 
-/// Runs a suite that mounts disks in the host's namespace, as it does with Docker, and then dies.
+/// Acts as keyquake, mounts disks in the host's namespace as in a run with Docker, and then dies.
 pub fn part_disk_suite() {
     let dir = PathBuf::from(std::env::var("KEYQUAKE_TEST_DIR").unwrap());
     let journal = Journal::open(&dir.join("journal"), "test").unwrap();

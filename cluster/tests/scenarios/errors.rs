@@ -261,7 +261,7 @@ pub fn misuse() {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains("a spec for n1 at 4 was given to n1 at 0"),
+            error.contains("the spec for n1 at position 4 was given to n1 at position 0"),
             "{error}"
         );
         let error = fixture.cluster.start(3).await.unwrap_err().to_string();

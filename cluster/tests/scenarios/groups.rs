@@ -118,7 +118,7 @@ pub fn memory() {
             resident * 4096 > MEMORY
         })
         .await;
-        // The suite's own SIGKILL must not be mistaken for an OOM kill.
+        // keyquake's own SIGKILL must not be mistaken for an OOM kill.
         assert_eq!(cluster.kill(0).await.unwrap(), Ending::Signal(9));
         fixture.end().await;
     });
@@ -138,7 +138,7 @@ pub fn no_groups() {
     });
 }
 
-/// Runs a suite that dies while its node is limited.
+/// Acts as keyquake, and dies while its node has a resource limit.
 pub fn part_grouped_suite() {
     let kind = enter_namespace();
     block_on(async {

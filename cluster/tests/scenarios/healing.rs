@@ -1,4 +1,4 @@
-//! Checks that nodes die when the suite is killed, and that `heal` cleans up whatever remains.
+//! Checks that nodes die when keyquake is killed, and that `heal` cleans up whatever remains.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -17,8 +17,8 @@ pub fn lives(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }
 
-/// Runs a suite and waits to be killed. Each node starts a daemon that leaves the process group and would therefore
-/// survive.
+/// Acts as keyquake, starts nodes and waits to be killed. Each node starts a daemon that leaves the process group and
+/// would therefore survive.
 pub fn part_suite() {
     let kind = enter_namespace();
     block_on(async {
