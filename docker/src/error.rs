@@ -82,8 +82,8 @@ pub enum DockerError {
     )]
     NoSubnet,
     #[error(
-        "the agent of {node} did not respond within {seconds} s ({last}){words}; if keyquake runs in a container, \
-         its results directory must be mounted at the same path as on the host"
+        "keyquake's agent container for {node} did not respond within {seconds} s ({last}){words}; if keyquake \
+         runs in a container, its results directory must be mounted at the same path as on the host"
     )]
     NoAgent {
         node: String,

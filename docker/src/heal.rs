@@ -12,7 +12,7 @@ use crate::error::{DockerError, io};
 use crate::labels::MARKER;
 
 /// Healing is complete once no new container or network has appeared for this long. The engine may still be executing a
-/// request that the suite sent just before it died. An idle engine creates a network in about 0.1 s.
+/// request that keyquake sent just before it died. An idle engine creates a network in about 0.1 s.
 const QUIET: Duration = Duration::from_secs(3);
 /// The interval at which the engine is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -28,7 +28,7 @@ pub(crate) async fn remove(
 ) -> Result<Vec<String>, DockerError> {
     let mut undone = remove_containers(engine, marker).await?;
     // Remove the networks after the containers, because a network cannot be removed while in use. At this point, only
-    // the suite's own container can still be connected.
+    // keyquake's own container can still be connected.
     for (id, name) in engine.networks(MARKER, marker).await? {
         undone.extend(remove_network(engine, marker, &id).await?);
         undone.push(format!("network {name}"));

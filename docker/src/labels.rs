@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 pub(crate) const RUN: &str = "keyquake.run";
-/// The run's marker from its heal journal.
+/// The label that holds the run's marker, the string that identifies the run on this host.
 pub(crate) const MARKER: &str = "keyquake.marker";
 /// The node that a container belongs to.
 pub(crate) const NODE: &str = "keyquake.node";
@@ -11,7 +11,7 @@ pub(crate) const NODE: &str = "keyquake.node";
 pub(crate) const ROLE: &str = "keyquake.role";
 /// The role of the container that holds a node's network and runs the agent.
 pub(crate) const PAUSE: &str = "pause";
-/// The digest of the files in an image that the suite has built. It is set on those images and their containers.
+/// The digest of the files in an image that keyquake has built. It is set on those images and their containers.
 pub(crate) const CONTENT: &str = "keyquake.content";
 
 /// The run's name and marker, from which labels and container names are derived.

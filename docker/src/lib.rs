@@ -1,7 +1,7 @@
 //! Runs nodes as containers on a local Docker engine.
 //!
 //! ```text
-//!   suite ──docker.sock──▶ engine            network of the run (a bridge, 10.x.y.0/24)
+//!   keyquake ─docker.sock─▶ engine           network of the run (a bridge, 10.x.y.0/24)
 //!     │                                        │ .1            │ .2
 //!     │ unix sockets in the run directory  ┌───┴────┐      ┌───┴────┐
 //!     └───────────────────────────────────▶│ pause  │      │ pause  │   agent: links, probes,
@@ -15,7 +15,7 @@
 //!
 //! A run calls [`Engine::find`], [`Images::prepare`] and [`Engine::free_subnet`]. [`Containers::start`] then returns
 //! the runtime and network for a `Cluster`, and [`Containers::clear`] removes them at the end. [`ContainerUndoer`]
-//! cleans up after a suite that was killed.
+//! cleans up after a keyquake process that was killed.
 
 pub mod agent;
 mod containers;

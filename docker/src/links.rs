@@ -30,7 +30,7 @@ pub(crate) struct ContainerLinks {
 
 impl ContainerLinks {
     /// Adds a permanent entry for every node to the neighbour tables of all other nodes, so that ARP cannot heal a cut.
-    /// Then waits until all links carry packets and the suite can reach the nodes from its address, `suite`.
+    /// Then waits until all links carry packets and keyquake can reach the nodes from its address, `suite`.
     pub(crate) async fn open(
         agents: Vec<Agent>,
         addresses: Vec<Ipv4Addr>,
@@ -92,7 +92,7 @@ impl ContainerLinks {
         probers.push(&own);
         let nodes = self.node_count();
         let mut needed = Matrix::all_open(nodes + 1);
-        // A firewall may block packets from the nodes to the host, and the suite does not need that direction.
+        // A firewall may block packets from the nodes to the host, and keyquake does not need that direction.
         for node in 0..nodes {
             needed.set(node, nodes, false);
         }
@@ -141,7 +141,7 @@ impl Links for ContainerLinks {
         let set = sender.set_link(*address, receiver.mac, rule).await;
         set.map_err(|source| NetworkError::Io {
             what: format!(
-                "set the link from {} to {} through its agent",
+                "cut or open the link from {} to {}",
                 node_name(from),
                 node_name(to)
             ),

@@ -13,7 +13,7 @@ const POOL_BITS: u32 = 10;
 
 impl Engine {
     /// Returns a /24 subnet that neither the engine nor the host uses. The search starts at a random position, so
-    /// concurrent suites are unlikely to pick the same subnet.
+    /// concurrent runs are unlikely to pick the same subnet.
     pub async fn free_subnet(&self) -> Result<Ipv4Addr, DockerError> {
         let mut taken: Vec<Range> = self
             .subnets()

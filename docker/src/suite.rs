@@ -1,4 +1,4 @@
-//! Detects whether the suite runs directly on the engine's host or in one of its containers.
+//! Detects whether keyquake runs directly on the engine's host or in one of its containers.
 
 use std::fs;
 
@@ -154,7 +154,7 @@ mod tests {
             candidates("", &format!("3:cpu:/docker/{id}\n")).concat(),
             id
         );
-        // The host sees the mounts of all its containers. These must not be mistaken for a sign that the suite runs in
+        // The host sees the mounts of all its containers. These must not be mistaken for a sign that keyquake runs in
         // one.
         let host_mounts =
             format!("99 26 0:44 / /var/lib/docker/containers/{id}/mounts/shm rw - tmpfs shm rw\n");

@@ -1,4 +1,4 @@
-//! The client side of the agent protocol, used by the suite.
+//! The client side of the agent protocol, used by keyquake.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IoSliceMut, Write};

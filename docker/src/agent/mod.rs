@@ -2,7 +2,7 @@
 //!
 //! The pause container owns the node's network and PID namespaces, and the agent is the only binary in it. The agent
 //! does everything that needs privileges or those namespaces. It edits the neighbour table, sends and receives probes,
-//! manages threads (counting, stopping and resuming them), and changes clocks. As a result, the suite needs only the
+//! manages threads (counting, stopping and resuming them), and changes clocks. As a result, keyquake needs only the
 //! Docker socket from the host, and nothing from a node's image.
 //!
 //! Requests and responses are JSON lines on a Unix socket in the run directory.

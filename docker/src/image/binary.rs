@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{DockerError, io};
 
-/// The path of the suite's own executable in its images.
+/// The path of keyquake's own executable in its images.
 pub(crate) const OWN: &str = "/keyquake";
 /// The path of a user-supplied binary inside its image. It is also the default command for images that do not define
 /// one.

@@ -1,4 +1,4 @@
-//! Selects the image for each release. Images are either supplied by the user or built from scratch by the suite.
+//! Selects the image for each release. Images are either supplied by the user or built from scratch by keyquake.
 
 mod archive;
 mod binary;
@@ -15,12 +15,12 @@ use crate::engine::{Engine, ImageFacts};
 use crate::error::{DockerError, io};
 use crate::labels::CONTENT;
 
-/// The repository of the suite's own images. It has one image for the agents, and one per release of the reference
+/// The repository of keyquake's own images. It has one image for the agents, and one per release of the reference
 /// store.
 const OWN_NAME: &str = "keyquake";
 /// The repository of images that are built from a user's static binary.
 const BINARY_REPOSITORY: &str = "keyquake-program";
-/// The label that holds the release of one of the suite's images.
+/// The label that holds the release of one of keyquake's images.
 const RELEASE: &str = "keyquake.release";
 /// How long unused images from other builds are kept after they were tagged.
 const KEPT: Duration = Duration::from_secs(600);
@@ -61,12 +61,12 @@ pub struct Images {
     by_release: BTreeMap<String, Image>,
     other: Option<Image>,
     pub(crate) agent: Image,
-    /// The digest of the files in the suite's own images.
+    /// The digest of the files in keyquake's own images.
     pub(crate) content: String,
 }
 
 impl Images {
-    /// Looks up the user's images, and builds the suite's own images unless the engine already has them.
+    /// Looks up the user's images, and builds keyquake's own images unless the engine already has them.
     pub async fn prepare(engine: &Engine, wanted: &ImageSources) -> Result<Self, DockerError> {
         let mut by_release = BTreeMap::new();
         for (release, source) in &wanted.by_release {
@@ -109,7 +109,7 @@ impl Images {
 }
 
 impl Images {
-    /// Untags and thereby removes the suite's own images. A later run rebuilds them.
+    /// Untags and thereby removes keyquake's own images. A later run rebuilds them.
     pub async fn forget(&self, engine: &Engine) -> Result<(), DockerError> {
         for (_, tags, content) in engine.images_with(CONTENT).await? {
             for tag in tags.iter().filter(|_| content == self.content) {
@@ -162,7 +162,7 @@ async fn from_binary(engine: &Engine, path: &Path) -> Result<Image, DockerError>
     loaded(engine, &tag).await
 }
 
-/// The content of the suite's own images.
+/// The content of keyquake's own images.
 struct SuiteContent {
     layer: Vec<u8>,
     content: String,

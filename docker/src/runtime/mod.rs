@@ -106,7 +106,7 @@ impl ContainerRuntime {
             .env
             .iter()
             .map(|(name, value)| format!("{name}={value}"));
-        // The suite must be able to read and remove the files that the node writes.
+        // keyquake must be able to read and remove the files that the node writes.
         let user = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
         ContainerSpec {
             name: self.labels.name(&spec.id),

@@ -22,11 +22,12 @@ const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
 /// A container that has been started.
 pub(super) struct NodeContainer {
     pub(super) id: String,
-    /// The container's fingerprint. A restart with the same fingerprint reuses the container.
+    /// The parts of the container's spec that can change between starts. A restart reuses the container if they are
+    /// unchanged.
     pub(super) recipe: Vec<String>,
     /// The PID on the engine's host.
     pub(super) pid: u32,
-    /// Whether the suite has sent SIGKILL, which rules out an OOM kill.
+    /// Whether keyquake has sent SIGKILL, which rules out an OOM kill.
     killed: AtomicBool,
     exited: watch::Sender<Option<Ending>>,
 }
@@ -42,7 +43,7 @@ impl NodeContainer {
         }
     }
 
-    /// Records that the suite is about to kill the container.
+    /// Records that keyquake is about to kill the container.
     pub(super) fn expect_kill(&self) {
         self.killed.store(true, Ordering::Relaxed);
     }
@@ -78,8 +79,8 @@ impl NodeContainer {
         self.exited.send_replace(Some(exit_status));
     }
 
-    /// Determines whether a SIGKILL that the suite did not send was an OOM kill. The engine may not find out until
-    /// after the container has exited.
+    /// Determines whether a SIGKILL that keyquake did not send was an OOM kill. The engine may not find out until after
+    /// the container has exited.
     async fn detect_oom(&self, engine: &Engine) -> Ending {
         let deadline = Instant::now() + OOM_WITHIN;
         while Instant::now() < deadline {
@@ -195,7 +196,7 @@ mod tests {
     async fn detects_late_oom_report() {
         let late = watched(false, &[KILLED, KILLED, KILLED, NO_MEMORY]).await;
         assert_eq!(late, (Ending::OutOfMemory, 4));
-        // There is no need to wait for an OOM report after the suite's own kill.
+        // There is no need to wait for an OOM report after keyquake's own kill.
         let ours = watched(true, &[KILLED, NO_MEMORY]).await;
         assert_eq!(ours, (Ending::Signal(9), 1));
     }

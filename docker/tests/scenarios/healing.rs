@@ -1,4 +1,4 @@
-//! Checks that the containers and networks of a killed suite are removed.
+//! Checks that the containers and networks of a run are removed after keyquake has been killed.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,7 +14,7 @@ use crate::stage::{Fixture, block_on, open_journal, own, run_in};
 
 const LEFT: &str = "MARKER ";
 
-/// Runs a suite with two nodes and waits to be killed.
+/// Acts as keyquake, starts two nodes and waits to be killed.
 pub fn part_suite() {
     block_on(async {
         let fixture = Fixture::new(2, "idle").await;
@@ -50,7 +50,7 @@ pub fn killed_suite() {
     suite.wait().unwrap();
     block_on(async {
         let engine = Engine::find().await.unwrap();
-        // Two pause containers, two nodes and a network outlive the suite.
+        // Two pause containers, two nodes and a network outlive keyquake.
         assert_eq!(engine.of_run(&marker).await.unwrap().len(), 5);
     });
     let report = heal_in(&dir);

@@ -53,7 +53,7 @@ pub fn silence() {
         fixture.start(0).await;
         let cut = fixture.cluster.links();
         assert_eq!(fixture.cluster.probe_matrix().await.unwrap(), cut);
-        // The suite reaches every node, even while links between them are cut.
+        // keyquake reaches every node, even while links between them are cut.
         for node in 0..2 {
             let ip = fixture.cluster.spec(node).await.unwrap().addresses.ip;
             let address = SocketAddr::new(ip, PORT);

@@ -121,7 +121,7 @@ pub fn open_journal(dir: &Path) -> Arc<Journal> {
     Arc::new(Journal::open(&dir.join("journal"), &run).unwrap())
 }
 
-/// Returns the spec of a node that plays the role `part`.
+/// Returns the spec of a node that runs the helper program `part`.
 pub fn spec(dir: &Path, run: &RunSpec, index: u16, part: &str) -> NodeSpec {
     let id = node_name(index);
     let data_dir = dir.join("nodes").join(&id);
@@ -148,7 +148,7 @@ pub fn spec(dir: &Path, run: &RunSpec, index: u16, part: &str) -> NodeSpec {
 }
 
 impl Fixture {
-    /// Creates nodes that all play the role `part`, without starting them.
+    /// Creates nodes that all run the helper program `part`, without starting them.
     pub async fn new(nodes: u16, part: &str) -> Self {
         Self::with(nodes, part, &own()).await
     }
