@@ -149,5 +149,5 @@ async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     let setup = running.operator.as_ref()?.setup(&spec).ok();
     let can_serve = setup.is_none_or(|setup| running.rollout.would_serve(node, setup));
     (!can_serve || running.rollout.explains(node))
-        .then(|| "the rollout rules predict that it cannot continue".to_owned())
+        .then(|| "the rollout rules predict that it will halt or refuse to start".to_owned())
 }

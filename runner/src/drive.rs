@@ -263,8 +263,8 @@ fn report_starvation(running: &RunningCluster, host_load: &MachineLoad) {
     let starved = Duration::from_nanos(host_load.starved_ns(0, u64::MAX));
     if starved * 10 > running.recorder.elapsed() {
         running.observer.note(&format!(
-            "the host was overloaded: nodes were starved of CPU time for {} s. An outage in that time makes the run \
-             inconclusive",
+            "the host was overloaded: nodes were starved of CPU time for {} s; an outage during that time makes the \
+             run inconclusive",
             starved.as_secs()
         ));
     }

@@ -31,7 +31,8 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The grace period between asking a node to terminate and killing it.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// A prepared run, with its directory, heal journal and store. [`Environment::start_cluster`] starts the cluster.
+/// A prepared run, with its directory, its store and the journal of resources to clean up.
+/// [`Environment::start_cluster`] starts the cluster.
 pub struct Environment {
     pub plan: Plan,
     pub folder: RunDir,
@@ -179,7 +180,7 @@ impl Environment {
         make().map_err(|error| RunError::of(&path, error).into())
     }
 
-    /// Starts all nodes and waits until the cluster serves.
+    /// Starts all nodes and waits until the cluster serves clients.
     pub async fn start_cluster(&mut self) -> anyhow::Result<Arc<Cluster>> {
         let dir = self.folder.path().canonicalize()?;
         self.disks = disks::make(&self.plan, &dir, &self.specs, &self.journal).await?;

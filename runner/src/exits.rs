@@ -176,7 +176,8 @@ impl RunningCluster {
             self.rollout.halted_by_itself(node, index);
         }
         match &reason {
-            // Without an `Operator` to query the node, its recovery would go unnoticed, so don't mark it as lost.
+            // Without an `Operator`, keyquake cannot query the node and would not notice its recovery, so don't mark
+            // the node as permanently down.
             _ if self.operator.is_none() => {}
             Some(reason) if reason.halted => self.rollout.lose(node, None, &reason.line),
             Some(reason) => self.rollout.crashed(node, &reason.line),
@@ -201,7 +202,8 @@ impl RunningCluster {
     }
 }
 
-/// Returns the facts of an exit. `exit_status` is `None` if the process is still running.
+/// Returns the details of an exit that are recorded in the history. `exit_status` is `None` if the process is still
+/// running.
 fn exit_facts(
     description: &str,
     exit_status: Option<Ending>,

@@ -188,7 +188,7 @@ fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
             plan.cluster.network != NetworkMode::Namespace,
             "the plan requires network namespaces, but they are unavailable: {why}"
         );
-        let text = format!("network: loopback, so no partitions ({why})");
+        let text = format!("network: loopback, so partitions are unavailable ({why})");
         options.observer.note(&text);
     }
     let mut given = options.programs.all();

@@ -61,8 +61,8 @@ impl RunningCluster {
         changed
     }
 
-    /// Returns the unfinished rolls of a node. This includes a roll in progress, which may not have reached the node
-    /// yet.
+    /// Returns the unfinished rolling restarts that target a node. This includes one that is in progress, because it
+    /// may not have reached the node yet.
     fn pending_rolls(&self, node: u16) -> impl Iterator<Item = Roll> {
         let active = self.active.now();
         let steps = (0..).zip(&self.plan.faults);
@@ -115,7 +115,7 @@ fn causes(
             (Some(index), Some(planned)) => {
                 let number = fault_number(index);
                 let (title, starts) = (planned.title(), planned.describe_start());
-                format!("{nodes} lost at step {number} of the plan (`{title}` {starts}): {line}")
+                format!("{nodes} went down permanently at step {number} of the plan (`{title}` {starts}): {line}")
             }
             _ => format!("{nodes} went down unexpectedly: {line}"),
         }
@@ -153,7 +153,7 @@ mod tests {
         let (second, last) = rest.split_once("; ").unwrap();
         assert!(second.starts_with("n3 went down"), "{second}");
         assert!(
-            last.starts_with("n1 lost at step 1 of the plan (`roll"),
+            last.starts_with("n1 went down permanently at step 1 of the plan (`roll"),
             "{last}"
         );
     }

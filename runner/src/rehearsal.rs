@@ -28,8 +28,8 @@ pub fn rehearse(
     for (number, step, roll) in rolls(plan) {
         let named = step.target.named();
         for node in &mut now {
-            // A role such as `leader` is only resolved at run time, so a roll that targets a role is applied to all
-            // nodes.
+            // A role such as `leader` is only resolved at run time, so a rolling restart that targets a role is applied
+            // to all nodes.
             if !named.is_empty() && !named.contains(&node.index) {
                 continue;
             }
@@ -45,8 +45,8 @@ pub fn rehearse(
     Ok(all)
 }
 
-/// Rejects scripts. A roll is verified through the executable that the kernel reports, which for a script is the
-/// interpreter.
+/// Rejects a script that is given in place of a binary. After a rolling restart, keyquake verifies a node's release
+/// from the executable that the kernel reports, and for a script that is the interpreter.
 fn reject_script(node: &NodeSpec) -> anyhow::Result<()> {
     let path = &node.launch.program;
     let mut start = [0; 2];

@@ -146,7 +146,7 @@ impl RunningCluster {
 }
 
 /// Returns the rollout state at the start of the workloads. The rollout model does not cover stores with their own
-/// release names, so for them only the outcomes that the plan specifies are expected.
+/// release names. For such a store, the expected outcomes come from the plan alone.
 fn rollout(environment: &Environment) -> Rollout {
     let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
     let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();

@@ -113,7 +113,7 @@ async fn read_error(
     }
 }
 
-/// Returns the log line that explains why a node does not serve.
+/// Returns the log line that explains why a node does not serve clients.
 async fn failure_log_line(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
     match &running.operator {

@@ -22,7 +22,7 @@ impl Plan {
         let level = self.cluster.encryption;
         ensure!(
             system.has_rollout() || [Encryption::Off, Encryption::Storage].contains(&level),
-            "{} only supports disk encryption on or off, not encryption `{level}`; use `storage`",
+            "{} does not support encryption `{level}`, because its disk encryption is either on or off; use `storage`",
             self.cluster.system
         );
         let maintenance = system.maintenance(&[]);
@@ -110,7 +110,8 @@ fn check_releases(plan: &Plan) -> anyhow::Result<()> {
             .with_context(refused)?;
         let named = step.target.named();
         for (position, state) in (0..).zip(&mut states) {
-            // A role such as `leader` can resolve to any node, so a roll that targets a role is applied to all nodes.
+            // A role such as `leader` can resolve to any node, so a rolling restart that targets a role is applied to
+            // all nodes.
             if !named.is_empty() && !named.contains(&position) {
                 continue;
             }

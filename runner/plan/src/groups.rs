@@ -9,7 +9,8 @@ use super::checks::place;
 use super::{ClusterPlan, Encryption, Plan};
 
 /// The reason why the log can't be encrypted with several groups.
-const NO_RAFT_CUTOVER: &str = "the store rejects the raft cutover with more than one Raft group";
+const NO_RAFT_CUTOVER: &str =
+    "the store cannot enable Raft log encryption with more than one Raft group";
 
 impl ClusterPlan {
     /// Returns the assignment of keys to groups.

@@ -236,8 +236,8 @@ impl Plan {
     /// Checks whether the cluster has encryption keys at any time during the run.
     pub fn needs_keys(&self) -> bool {
         let turns = |step: &PlannedFault| {
-            // A roll that changes flags or tampers with files may refer to the KEK or sidecar, so the run must create
-            // them.
+            // A rolling restart that changes flags or tampers with files may refer to the KEK or sidecar, so the run
+            // must create those files.
             let names =
                 |roll: Roll| roll.flags != FlagChange::default() || !roll.tampers.is_empty();
             CallRequest::of(step).is_some() || Roll::of(step).is_some_and(names)
@@ -372,8 +372,8 @@ impl Plan {
         }
         ensure!(
             self.cluster.runtime.is_process() || !self.faults.iter().any(hits_clients),
-            "links to clients cannot be impaired with containers, because clients use the host's network; remove \
-             `with`, or use the `process` runtime"
+            "links to clients cannot be impaired when the nodes run in containers, because clients use the host's \
+             network; remove `with`, or use the `process` runtime"
         );
         let ports: BTreeSet<_> = self.faults.iter().filter_map(proxied_port).collect();
         ensure!(

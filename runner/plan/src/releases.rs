@@ -16,7 +16,7 @@ impl ClusterPlan {
 }
 
 impl Plan {
-    /// Returns the releases that nodes start on or are rolled to, sorted by name.
+    /// Returns every release that a node runs, either initially or after a rolling restart, sorted by name.
     fn releases(&self) -> BTreeSet<String> {
         let initial =
             (0..self.all_nodes()).map(|node| self.cluster.initial_release(node).to_owned());

@@ -15,7 +15,7 @@ use super::Shared;
 use super::copy::Copier;
 use super::requests::Reason;
 
-/// The limits on the evidence of one run.
+/// The maximum size of one run's evidence in bytes. [`COLLECTIONS_MAX`] limits how often evidence is collected.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
 /// The maximum number of times that findings can trigger evidence collection. The first few times are sufficient.
@@ -153,7 +153,7 @@ impl Collector {
         if full && !self.full {
             self.full = true;
             self.shared.lost(format!(
-                "everything after the first {count} collections ({bytes} bytes), because the run reached its \
+                "all evidence after the first {count} collections ({bytes} bytes), because the run reached its \
                  evidence limit"
             ));
         }

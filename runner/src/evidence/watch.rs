@@ -1,5 +1,5 @@
-//! Records changes to the sidecars and to the nodes' processes. Both are polled every few milliseconds, at the cost
-//! of one `stat` per file.
+//! Records changes to the nodes' processes and to their sidecars, the files that hold their wrapped keys. Both are
+//! polled every few milliseconds, at the cost of one `stat` per file.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
         let mut index = shared.index();
         if index.loads.len() >= LOADS_MAX {
             drop(index);
-            return shared.lost(format!("processes after the first {LOADS_MAX}"));
+            return shared.lost(format!("node process starts after the first {LOADS_MAX}"));
         }
         index.loads.push(ProcessLoad {
             node: node.id.clone(),

@@ -1,4 +1,4 @@
-//! The guest process that runs the job.
+//! The guest process that runs the job, which is the work that the host has sent to the VM.
 
 use std::io::{self, Read, Write};
 
@@ -15,7 +15,8 @@ pub struct GuestJob {
 impl GuestJob {
     /// Signals that this process is ready and waits for the job's input.
     pub fn receive() -> anyhow::Result<GuestJob> {
-        let mailbox = Mailbox::in_guest().context("failed to find the mailbox")?;
+        let mailbox =
+            Mailbox::in_guest().context("failed to map the memory shared with the host")?;
         io::stdout().write_all(&[0])?;
         io::stdout().flush()?;
         io::stdin().read_exact(&mut [0])?;

@@ -44,7 +44,8 @@ pub fn first_process() -> ExitCode {
 fn run() -> anyhow::Result<()> {
     setup::set_up()?;
     random::add(0)?;
-    let mut mailbox = Mailbox::in_guest().context("failed to find the mailbox")?;
+    let mut mailbox =
+        Mailbox::in_guest().context("failed to map the memory shared with the host")?;
     let mut job = Command::new(BINARY)
         .args([SUBCOMMAND, "job"])
         .stdin(Stdio::piped())

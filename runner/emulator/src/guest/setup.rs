@@ -54,6 +54,6 @@ pub fn run_before_all_others() -> anyhow::Result<()> {
     let priority = libc::sched_param { sched_priority: 50 };
     // SAFETY: the kernel only reads the priority.
     let set = unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &priority) };
-    nix::errno::Errno::result(set).context("failed to raise the priority")?;
+    nix::errno::Errno::result(set).context("failed to set real-time priority")?;
     Ok(())
 }

@@ -40,8 +40,8 @@ impl ExpectedEvents {
         ]
     }
 
-    /// Returns the score of a plan. A plan with a few events of every kind scores higher than a plan with many events
-    /// of one kind.
+    /// Returns the plan's score, which is used to choose between candidate plans. A plan with a few events of every
+    /// kind scores higher than a plan with many events of one kind.
     fn worth(&self) -> f64 {
         self.counts().iter().map(|(_, count)| count.sqrt()).sum()
     }

@@ -31,8 +31,8 @@ pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     }
 }
 
-/// Returns when to run the operator step that accompanies a fault. This is normally just before the fault, but during a
-/// KMS fault, which only affects the steps that it overlaps.
+/// Returns when to run the operator step that accompanies a fault. The step normally runs just before the fault. With a
+/// KMS fault, it runs during the fault, because the fault would otherwise not affect it.
 fn step_time(fault: &PlannedFault) -> Duration {
     if fault.kind.needs_kms {
         fault.at + fault.hold / 4
@@ -41,7 +41,8 @@ fn step_time(fault: &PlannedFault) -> Duration {
     }
 }
 
-/// Inserts a step for each fault: a split, a leadership transfer in a group, or a change of the storage key.
+/// Inserts one operator step for each fault. The step splits a key range, transfers the leadership of a group, or
+/// changes the storage key.
 pub fn with_steps(
     faults: Vec<PlannedFault>,
     cluster: &ClusterPlan,
@@ -68,7 +69,7 @@ pub fn with_steps(
             _ => Some(Call::RotateStorage),
         };
         let call = call.filter(|call| !without.contains(call));
-        // Schedule the storage cutover as the first step, so that values are still written after it.
+        // Enable storage encryption in the first step, so that clients still write values afterwards.
         let is_turn = level == Encryption::Keys || rng.once_in(3);
         let step = if let Some(call) = call.filter(|_| is_turn) {
             level = Encryption::Storage;

@@ -55,9 +55,9 @@ pub struct HostCapabilities<'a> {
     pub power: bool,
 }
 
-/// Generates the plan for a seed, as one candidate among the plans of many seeds.
+/// Generates the plan for a seed, for a caller that compares the plans of many seeds.
 ///
-/// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and this plan prefers the rare
+/// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and the generator prefers rare
 /// ones. If no faults are requested, all faults that the host supports are used. `binaries` provides the releases of an
 /// external store.
 pub fn candidate_plan(

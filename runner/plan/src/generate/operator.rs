@@ -23,8 +23,8 @@ pub(super) fn supports_lifecycle(cluster: &ClusterPlan) -> bool {
     cluster.encryption != Encryption::Off && (0..cluster.nodes).all(is_recent)
 }
 
-/// Returns the state of the cluster before the first step. An external store can only be rolled to releases that have
-/// a binary or image.
+/// Returns the state of the cluster before the first step. The nodes of an external store can only be restarted on
+/// releases that have a binary or image.
 pub(super) fn initial_cluster(
     cluster: &ClusterPlan,
     binaries: &Programs,
@@ -54,8 +54,8 @@ pub(super) fn initial_cluster(
         releases.dedup();
         releases
     };
-    // Only roll to a release newer than the default if a node already starts on one at least as new. Otherwise, adding
-    // a release would change the plans of existing seeds.
+    // Exclude releases that are newer than both the default release and every node's initial release. Otherwise, adding
+    // a release to keyquake would change the plans of existing seeds.
     let newest = setups
         .iter()
         .map(|setup| setup.release)

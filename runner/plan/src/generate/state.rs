@@ -1,5 +1,5 @@
-//! Varies the state of a trial's store at the time that faults hit it: which workloads are running, and whether the
-//! store is empty or saturated.
+//! Varies the state that the store is in when a trial's faults are injected. This covers which workloads are running,
+//! and whether the store is empty or saturated.
 
 use std::time::Duration;
 

@@ -21,10 +21,10 @@ const KEY: [u8; 32] = *b"keyquake swarm   ________ plan 1";
 const FIRST_AT: (u64, u64) = (500, 2_400);
 /// The range of brief fault durations, most of which are too short for an election.
 const BRIEF: (u64, u64) = (300, 900);
-/// The range of long fault durations. A majority must recover within this time, and the affected node may need a
-/// snapshot afterwards.
+/// The range of long fault durations. They give a majority enough time to recover, and the affected node may fall so
+/// far behind that it needs a snapshot.
 const LONG: (u64, u64) = (9_000, 12_000);
-/// The time between the faults of an episode.
+/// The range of delays between the faults of one episode (a group of related faults).
 const SOON: (u64, u64) = (0, 500);
 /// The time reserved for a maintenance task that the store file defines.
 const TASK_TAKES: u64 = 1_000;
@@ -111,7 +111,7 @@ pub fn generate(
     schedule
 }
 
-/// Returns when the last fault or step of an episode is planned to finish, in milliseconds.
+/// Returns when the last of these faults or steps is planned to finish, in milliseconds.
 fn healed_at(episode: &[PlannedFault]) -> u64 {
     let (mut start, mut end) = (Duration::ZERO, Duration::ZERO);
     for entry in episode {
