@@ -164,7 +164,8 @@ impl<'a> Chooser<'a> {
         if let Some(when) = &choice.when {
             plan = triggered(&plan, when)?;
         }
-        // A fault that did not fit must not make this trial inconclusive, because a later trial covers it.
+        // A fault that did not fit into the plan must not make this trial inconclusive, because a later trial
+        // covers it.
         plan.untried.clear();
         plan.check().context("the generated plan is invalid")?;
         Ok(plan)
@@ -293,8 +294,8 @@ fn pick_kek_source(
     pick(rng, &combine.kms)
 }
 
-/// Returns the faults in the campaign file, minus those that the store promises to survive by default but not in this
-/// variant.
+/// Returns the faults in the campaign file, except those that the store promises to survive in its default
+/// configuration but not in this variant.
 fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
     let mut excluded = unpromised(file.system, variant);
     // Keep the faults that even the default variant does not promise to survive, because the user listed them

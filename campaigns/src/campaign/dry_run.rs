@@ -118,7 +118,7 @@ impl fmt::Display for DryRun {
         let takes = humantime::format_duration(Duration::from_secs(self.takes_s));
         writeln!(
             f,
-            "about {}, {} at a time, in {takes}",
+            "about {}, {} at a time, for a total of {takes}",
             counted(all as u64, "trial"),
             self.side_by_side
         )?;

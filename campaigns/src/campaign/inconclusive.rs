@@ -34,8 +34,8 @@ pub struct CampaignNotes {
     pub unused: BTreeMap<String, Vec<String>>,
 }
 
-/// Returns one record for each trial and its repetition. The repetition replaces the original trial only if host load
-/// may have affected the original.
+/// Deduplicates repeated trials, keeping either the original or its repetition. The repetition replaces the original
+/// trial only if host load may have affected the original.
 pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     let repeats = trials.iter().filter_map(|one| one.note.repeats.as_deref());
     let repeated: BTreeSet<&str> = repeats.collect();
@@ -83,7 +83,8 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     let (waiting, decided): (Vec<&TrialRecord>, Vec<&TrialRecord>) =
         violated.partition(|trial| is_waiting(trial));
     let silent = decided.iter().filter(|trial| trial.sightings.is_empty());
-    let spoilt = "possibly affected by host load, and not repeated in isolation for lack of time";
+    let spoilt =
+        "host load may have affected the result, and no time was left for a repeat in isolation";
     let unexplained = "violated, but no finding explains the violation";
     for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
         if count > 0 {

@@ -57,7 +57,7 @@ pub fn fetch_runs(
             }
             Ok(None) => {}
             Err(error) => missing.push(format!(
-                "run {id}, the shortest run with finding {}: {}",
+                "run {id} (the shortest run that shows finding {}): {}",
                 finding.id,
                 with_causes(&error)
             )),

@@ -244,7 +244,7 @@ impl TrialQueue for CampaignQueue<'_> {
         let done = trials.filter(|trial| trial.started >= self.began).count();
         let pairs = self.coverage.summary();
         format!(
-            "{done} done, {}, {} of pairs covered, runs until {}",
+            "{done} done, {}, {} of feature pairs covered, ends at {}",
             counted(self.open as u64, "open finding"),
             percent(pairs.pairs, pairs.pairs_possible),
             (clock::local() + self.time_left()).strftime("%H:%M")

@@ -21,7 +21,8 @@ use nix::sys::signal::Signal;
 const LIMIT: Duration = Duration::from_secs(60);
 /// How often to check whether the command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The command's name in the heal journal.
+/// The name under which the command is recorded in the heal journal, which lists the resources to clean up if keyquake
+/// is killed.
 const NAME: &str = "on-new";
 
 /// The information about a new finding that is passed to the command.
@@ -45,7 +46,7 @@ struct Hook {
     command: String,
     /// The directory of the campaign file.
     folder: PathBuf,
-    /// The directory for temporary files and the heal journal.
+    /// The directory for temporary files and for the journal that records the command's processes for cleanup.
     work: PathBuf,
 }
 
@@ -96,7 +97,7 @@ impl Hook {
             .kill(NAME)
             .context("failed to list the command's processes")?;
         if !left.is_empty() {
-            bail!("it left processes running: {}", left.join(", "));
+            bail!("the command left processes running: {}", left.join(", "));
         }
         journal.done(undo)?;
         journal.finish()?;

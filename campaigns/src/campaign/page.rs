@@ -23,7 +23,7 @@ const SHOWN: usize = 240;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// Returns the tables that describe the campaign as a whole, which are all except those that list findings or trials.
+/// Returns the tables that describe the campaign as a whole. This excludes the lists of findings and trials.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
@@ -41,7 +41,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
         .iter()
         .map(|(phase, mean)| vec![phase_label(phase).to_owned(), format!("{mean:.1} s")]);
     [
-        Section::new("Gaps in this campaign", &["reason"], gaps),
+        Section::new("Gaps in testing", &["reason"], gaps),
         Section::new(
             "Hosts",
             &["shard", "state", "trials", "host", "last seen"],
@@ -161,7 +161,7 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
         });
         let [first, second] = pair.each_ref().map(|feature| feature_name(feature));
         rows.push(row(
-            "oldest gap",
+            "least recently covered pair",
             format!("\"{first}\" with \"{second}\": {last}"),
         ));
     }
@@ -206,7 +206,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
         id.into(),
         finding.severity.to_string().into(),
         what.into(),
-        format!("{tonight}, {all} in total ({rate:.1} %)").into(),
+        format!("{tonight} in this campaign, {all} in total ({rate:.1} %)").into(),
         minute(finding.first).into(),
         releases.join(", ").into(),
         LinkedText::run(&finding.shortest),

@@ -84,7 +84,10 @@ fn missing(
 ) -> Vec<String> {
     let mut missing = Vec::new();
     for (state, text) in [
-        (ShardState::Died, "died; rerun them as part of this job"),
+        (
+            ShardState::Died,
+            "died and must be rerun as part of this job",
+        ),
         (ShardState::NeverBegan, "never started"),
         (ShardState::AtWork, "are still running"),
     ] {

@@ -13,7 +13,8 @@ use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
 
-/// A finding that did not occur is considered gone if its past rate predicted at least this many occurrences.
+/// A finding that did not occur in a campaign is listed as gone if, at its past rate, it should have occurred at least
+/// this many times.
 const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]

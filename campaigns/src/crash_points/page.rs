@@ -26,7 +26,7 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
         );
     }
     let passed = points.iter().filter(|point| point.is_passed());
-    let _ = writeln!(text, "\n{} of {all} crashes are valid", passed.count());
+    let _ = writeln!(text, "\n{} of {all} crash trials are valid", passed.count());
     let missed: Vec<_> = points.iter().filter(|point| !point.hit).collect();
     if !missed.is_empty() {
         let _ = writeln!(
@@ -84,7 +84,7 @@ mod tests {
         let one = [point(1, true), point(2, false)];
         assert_eq!(verdict(&one, 2), Verdict::Inconclusive);
         let text = table(&one, 2);
-        assert!(text.contains("1 of 2 crashes are valid"), "{text}");
+        assert!(text.contains("1 of 2 crash trials are valid"), "{text}");
         assert!(text.contains("step 2, kill: step-2 renamed"), "{text}");
     }
 }

@@ -25,7 +25,7 @@ pub struct CrashPoint {
     pub at: String,
     /// The outcome of the node's restart.
     pub then: String,
-    /// The verdict. If it is `None`, `then` has the reason.
+    /// The verdict. If there is none, the `then` field contains the reason.
     pub verdict: Option<Verdict>,
     /// The violated invariants.
     pub broken: Vec<String>,

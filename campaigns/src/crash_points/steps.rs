@@ -224,8 +224,8 @@ mod tests {
             (12, "renamed", "keys/sidecar.json"),
         ]);
         assert!(hit(2, &at_name, &write(1, 30)));
-        // The node crashed at another step, took a further step before it went down, or had taken the same step
-        // earlier.
+        // None of these crashes hit the target step. The node crashed at a different step, performed another step
+        // before it went down, or had already performed the same step earlier.
         assert!(!hit(2, &at_log, &[]) && !hit(1, &at_name, &[]) && !hit(0, &[], &[]));
         let early = steps(&[
             (3, "synced", "wal/0001/0.jnl"),

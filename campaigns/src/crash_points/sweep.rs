@@ -66,7 +66,7 @@ pub fn sweep(
 }
 
 struct PlannedCrash {
-    /// The key in the ledger.
+    /// The key under which the trial's result is stored in the ledger.
     name: String,
     step: ListedStep,
     node: String,

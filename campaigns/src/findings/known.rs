@@ -44,14 +44,15 @@ pub struct KnownFile {
 pub struct KnownFinding {
     /// The finding's ID, such as `F-3k9q`.
     pub id: String,
-    /// The finding's signature, for people who read the file.
+    /// The finding's signature, which makes the entry recognizable to a reader of the file.
     #[serde(default)]
     pub what: String,
     /// The circumstances in which the finding is accepted. Entries written by earlier versions omit this field, and
     /// accept the finding in all circumstances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
-    /// The IDs of the finding's consequences. They are accepted only in a trial that also shows the finding itself.
+    /// The IDs of the finding's consequences, which are the violations that it causes. They are accepted only in a
+    /// trial that also shows the finding itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<String>,
     pub because: String,
@@ -117,7 +118,7 @@ impl KnownFinding {
         self.id == signature.id() && (own.id() != self.id || own == *signature)
     }
 
-    /// Returns whether the entry accepts `occurrence`, which is one of the defects in `trial`.
+    /// Returns whether this entry marks `occurrence`, which is one of the defects in `trial`, as accepted.
     fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
         let shows_cause = || {
@@ -136,7 +137,7 @@ impl KnownFinding {
             && circumstances.is_none_or(|(needed, seen)| needed.is_subset(&seen))
     }
 
-    /// Whether this entry accepts everything that `other` would.
+    /// Returns whether this entry covers every occurrence that `other` covers.
     fn includes(&self, other: &KnownFinding) -> bool {
         let is_as_broad = match (&self.circumstances, &other.circumstances) {
             (Some(own), Some(other)) => own.is_subset(other),
@@ -162,9 +163,10 @@ impl KnownFinding {
     }
 }
 
-/// Returns whether a defect matches `is_wanted` under its current name or an older one. It matches if its current
-/// signature does, if its signature in keyquake's last release does, or if all the signatures that still older versions
-/// gave to its findings do.
+/// Returns whether a defect matches `is_wanted` under its current signature or an older one.
+///
+/// A defect matches if `is_wanted` is true for its current signature, or for its signature in keyquake's last release.
+/// Earlier versions gave a signature to each of the defect's findings, and the defect also matches if all of those do.
 fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = occurrence.former.as_deref().unwrap_or_default();
     is_wanted(&occurrence.signature)
@@ -192,7 +194,7 @@ impl KnownFindings {
         Ok(known)
     }
 
-    /// Returns the findings of all trials, most severe first, each with the entry that accepts it.
+    /// Returns the findings of all trials, most severe first, each with the entry that marks it as accepted, if any.
     pub fn findings<'a>(
         &self,
         trials: impl Iterator<Item = &'a TrialRecord> + Clone,
@@ -241,8 +243,8 @@ impl KnownFindings {
                 .all(|one| one.is_timing_related() || is_accepted(one))
     }
 
-    /// Returns the index of the accepting entry that expires last. On a tie, prefers an entry that accepts the finding
-    /// directly over one that accepts it as a consequence.
+    /// Returns the index of the matching entry that expires last. On a tie, prefers an entry for the finding itself
+    /// over one that lists it as a consequence of another finding.
     fn entry(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
         let accepting = entries.filter(|(_, known)| known.accepts(occurrence, trial));
@@ -263,8 +265,8 @@ impl KnownFindings {
         self.findings.iter().position(is_alike)
     }
 
-    /// Returns the occurrences in a trial that `entry` accepts. If `entry` is `None`, returns the occurrences that no
-    /// entry accepts, including unaccepted consequences of accepted findings.
+    /// Returns the occurrences in a trial that `entry` covers. If `entry` is `None`, returns the occurrences that no
+    /// entry covers, including unaccepted consequences of accepted findings.
     fn part(
         &self,
         occurrences: &[FindingOccurrence],
@@ -334,7 +336,7 @@ mod tests {
         assert!(fs::read_to_string(&path).unwrap().starts_with("# ours\n"));
 
         let known = KnownFindings::read(&path).unwrap();
-        // The two findings differ only in whether the file accepts them.
+        // The two findings differ only in whether the file lists them as accepted.
         let both = ["slow", "other"];
         let found = known.findings([trial("1", &both), trial("2", &both)].iter());
         let of = |name: &str| {
@@ -350,7 +352,7 @@ mod tests {
         assert_eq!(of("other"), None);
     }
 
-    /// Accepts all findings of these trials in a new file.
+    /// Creates a known-findings file that lists all findings of these trials as accepted.
     fn accepting(trials: &[TrialRecord]) -> KnownFindings {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("known.toml");

@@ -83,8 +83,8 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     if let Some(companion) = companion(finding, &trials) {
         let (with, shown) = companion.with;
         return Some(format!(
-            "it occurred in {shown} of {with} trials with `{}`, and in none of {} without; to find bugs that it \
-             masks, {}",
+            "it occurred in {shown} of {with} trials with `{}`, and in none of {} without that feature; to \
+             find the bugs that this finding masks, {}",
             companion.feature,
             companion.without,
             advice(&companion.feature)?

@@ -1,4 +1,4 @@
-//! The performance of the last release under each plan, in a file that CI stores.
+//! The baseline file, which records the performance of the last release under each plan. CI keeps it between gates.
 
 use std::collections::BTreeMap;
 use std::fs;

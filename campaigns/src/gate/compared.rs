@@ -87,7 +87,7 @@ impl ComparedFinding {
                 candidate.median_extent, previous.median_extent
             );
         } else if self.is_known_from_another_plan() {
-            text += ", which shows it only under a different plan";
+            text += ", where it has appeared only with a different plan";
         }
         text
     }

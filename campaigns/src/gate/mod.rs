@@ -2,8 +2,8 @@
 //!
 //! [`queue`] runs the required plans and some random trials, [`speed`] measures their performance, and [`baseline`]
 //! stores the measurements of the last release. [`report`] lists the problems that block a release, and [`page`]
-//! renders them for people and CI. If a plan finds a violation, [`previous`] reruns it on the previous release, and
-//! [`compared`] lists the results.
+//! renders them for display and for CI. If a plan finds a violation, [`previous`] reruns it on the previous release,
+//! and [`compared`] lists the results.
 //!
 //! A gate can be sharded across hosts. [`parts`] assigns trials to shards, each shard uploads a [`session`] to a
 //! share, and [`merge`] computes the overall verdict.

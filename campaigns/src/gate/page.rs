@@ -142,7 +142,7 @@ fn compared_row(finding: &ComparedFinding) -> Vec<LinkedText> {
     };
     let trials = |build: Occurrences| format!("{} of {}", build.shown, build.trials);
     let elsewhere = if finding.is_known_from_another_plan() {
-        ", but under another plan"
+        ", but seen with a different plan"
     } else {
         ""
     };

@@ -38,7 +38,7 @@ fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
     for at in longest_first {
         let least = (0..work.len())
             .min_by_key(|shard| work[*shard])
-            .expect("there is a shard for the first trial");
+            .expect("there is at least one shard if there are trials");
         work[least] += times[at] + TRIAL_OVERHEAD;
         owners[at] = least as u32 + 1;
     }

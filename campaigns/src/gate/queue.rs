@@ -46,7 +46,7 @@ pub struct GateTrial {
 }
 
 impl GateTrial {
-    /// Returns the trial that replaces this one.
+    /// Returns a trial of the next replacement plan, or `None` if there are none left.
     fn replacement(mut self) -> Option<Trial<GateTrial>> {
         let mut next = trial(self.name, self.spares.pop()?);
         (next.about.part, next.about.spares) = (self.part, self.spares);

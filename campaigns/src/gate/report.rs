@@ -35,7 +35,7 @@ pub struct GateReport {
     pub problems: Vec<Problem>,
     /// The IDs of the accepted findings that occurred.
     pub accepted: Vec<String>,
-    /// The entries that accept those findings.
+    /// The entries of the known-findings file for the accepted findings that occurred.
     pub accepted_because: Vec<AcceptedFinding>,
     /// How each finding compares with the previous release, if one was given.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -317,7 +317,7 @@ impl GateReport {
 #[derive(Default)]
 struct GateFindings {
     accepted: Vec<AcceptedFinding>,
-    /// Accepted findings by trial.
+    /// The IDs of the accepted findings of each trial.
     accepted_by_trial: BTreeMap<String, Vec<String>>,
     /// Trials with findings that are not accepted.
     open: BTreeSet<String>,
@@ -369,8 +369,8 @@ impl GateFindings {
         let ids = Vec::from_iter(self.broad.iter().map(String::as_str)).join(", ");
         (!ids.is_empty()).then(|| {
             format!(
-                "These accepted findings have no `circumstances`, so they also accept other bugs with the same \
-                 symptom: {ids}. Delete their entries, and run `keyquake findings accept` again."
+                "These accepted findings have no `circumstances`, so other bugs with the same symptom are \
+                 ignored too: {ids}. Delete their entries, and run `keyquake findings accept` again."
             )
         })
     }

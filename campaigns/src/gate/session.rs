@@ -1,4 +1,4 @@
-//! The data that a gate's shard uploads to the share as part of its session.
+//! The data that a gate's shard uploads to the share as part of its session (the record of one process).
 
 use std::path::PathBuf;
 

@@ -63,7 +63,7 @@ impl fmt::Display for Cell {
         let (plan, number) = (&self.row.plan.name, self.number + 1);
         match &self.row.bug {
             Some(bug) => write!(f, "{} under {plan}, run {number}", bug.name),
-            None => write!(f, "{plan} clean, run {number}"),
+            None => write!(f, "{plan} without a seeded bug, run {number}"),
         }
     }
 }

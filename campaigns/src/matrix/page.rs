@@ -44,7 +44,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
     let not_valid = |row: &&CleanRow| row.violated + row.inconclusive > 0;
     let wrong: Vec<_> = matrix.clean.iter().filter(not_valid).collect();
     if !wrong.is_empty() {
-        page += "\n## Not valid without a bug\n\n\
+        page += "\n## Unexpected results without a seeded bug\n\n\
                  | plan | valid | inconclusive | violated |\n|---|---|---|---|\n";
         for row in wrong {
             let _ = writeln!(

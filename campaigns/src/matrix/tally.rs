@@ -14,7 +14,7 @@ use super::table::Table;
 pub struct Matrix {
     /// Violated if a bug was not found, or if the store without bugs violated an invariant.
     pub verdict: Verdict,
-    /// The median over all bugs of each bug's median time to detection, in seconds.
+    /// The median time to detection in seconds. The median is taken for each bug, and then across all bugs.
     pub median_s: Option<f64>,
     /// The longest median time to detection of any bug, in seconds.
     pub slowest_s: Option<f64>,

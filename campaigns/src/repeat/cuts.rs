@@ -149,7 +149,7 @@ fn both(one: &PlannedFault, other: &PlannedFault) -> Option<Target> {
     }
 }
 
-/// Returns the plan without the entries that start after the finding.
+/// Returns the plan without the entries that start after `seen_at`, the time at which the finding occurred.
 pub fn until(plan: &Plan, seen_at: Duration) -> Option<Plan> {
     let mut next = plan.clone();
     let is_late = |fault: &PlannedFault| fault.when.is_none() && fault.at > seen_at;

@@ -1,4 +1,5 @@
-//! Stores how often replays of a plan reproduced a finding. `findings pin` writes this rate into the pinned plan.
+//! Stores how often replays of a plan reproduced a finding. `findings pin` writes this rate into the plan that it saves
+//! as a regression test.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The data that a replay's shard uploads to the share as part of its session.
+//! The data that a replay's shard uploads to the share as part of its session (the record of one process).
 
 use std::collections::{BTreeMap, BTreeSet};
 

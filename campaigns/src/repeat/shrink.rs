@@ -110,7 +110,7 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Runs the plan until it has this many trials.
+    /// Runs more trials of the plan until their total reaches `trials`.
     fn measure(&mut self, trials: u32) -> anyhow::Result<()> {
         let missing = trials.saturating_sub(self.tally.trials);
         self.tally += self.trials.run_times(&self.plan, missing)?;

@@ -136,7 +136,7 @@ impl TrialQueue for Round<'_> {
         let Trials {
             done, found, left, ..
         } = &*self.trials;
-        format!("{done} done, {found} with the finding, at most {left} remaining")
+        format!("{done} done, {found} hit the finding, at most {left} remaining")
     }
 
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
@@ -176,7 +176,11 @@ impl TrialQueue for Round<'_> {
         }
         self.trials.done += 1;
         self.trials.found += u32::from(shows);
-        let what = if shows { "shows" } else { "does not show" };
+        let what = if shows {
+            "reproduced"
+        } else {
+            "did not reproduce"
+        };
         log(format_args!(
             "trial {} {what} the finding",
             self.trials.done

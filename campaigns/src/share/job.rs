@@ -91,7 +91,7 @@ impl SharedJob {
         let shard_source =
             (self.shard_source).map_or(String::new(), |source| format!(" (from {source})"));
         note(format_args!(
-            "shard {shard}{shard_source} of job {job}: {} from the share {}, read in {:.1} s",
+            "shard {shard}{shard_source} of job {job}: read {} from the share {} in {:.1} s",
             counted(trials as u64, "trial"),
             self.location,
             started.elapsed().as_secs_f64()
@@ -106,7 +106,7 @@ impl SharedJob {
     pub fn check_end(&self, uploaded: anyhow::Result<()>, is_done: bool) -> anyhow::Result<()> {
         let JobShard { job, shard } = &self.part;
         let result = uploaded.and_then(|()| {
-            // A process that was given neither a shard nor a job cannot be resumed, so stopping it early is not an
+            // A process that was started without a shard or job name cannot be resumed, so stopping it early is not an
             // error.
             ensure!(
                 is_done || !self.is_resumable,

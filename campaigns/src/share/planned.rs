@@ -101,7 +101,7 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
     /// # Panics
     /// If `all` is empty.
     pub fn of(all: &'a [ShardSession<W>]) -> Self {
-        let latest = all.last().expect("a job has a session");
+        let latest = all.last().expect("a job has at least one session");
         let (sessions, others): (Vec<_>, Vec<_>) = all
             .iter()
             .partition(|session| session.is_compatible(latest));

@@ -7,8 +7,8 @@ use keyquake_trials::TrialRecord;
 
 use super::archive::RunPart;
 
-/// The number of failed uploads after which an archive is no longer retried. An attempt is made only once the session
-/// object has been uploaded again, so an outage of the whole share causes only one failure.
+/// The number of failed uploads after which an archive is no longer retried. An archive is retried only after the
+/// session object has been uploaded successfully, so an outage of the whole share counts as a single failure.
 const FAILURES: u32 = 3;
 
 pub struct PendingArchive {

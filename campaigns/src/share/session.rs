@@ -106,7 +106,8 @@ impl<W: ShardWork> ShardSession<W> {
     }
 
     pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
-        let session: Self = serde_json::from_slice(bytes).context("the session is corrupt")?;
+        let session: Self =
+            serde_json::from_slice(bytes).context("the shard's status record is corrupt")?;
         ensure!(
             session.format <= FORMAT,
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",
@@ -115,7 +116,7 @@ impl<W: ShardWork> ShardSession<W> {
         // Run IDs are used as local directory names, so they must not contain slashes.
         ensure!(
             !session.work.runs().any(|id| id.contains('/')),
-            "the session is corrupt"
+            "the shard's status record is corrupt"
         );
         Ok(session)
     }

@@ -24,7 +24,7 @@ use super::store::ShareStore;
 
 /// The maximum number of records in one object. The last object is rewritten after each trial.
 const SEGMENT: usize = 250;
-/// The number of attempts at each upload after the last trial.
+/// The maximum number of attempts for each upload that is still pending after the last trial.
 const ATTEMPTS: usize = 3;
 /// The delay after a failed upload.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -293,7 +293,7 @@ impl<W: ShardWork> Uploader<W> {
     }
 
     fn upload_archive(&mut self, trial: &TrialRecord, part: RunPart) -> anyhow::Result<()> {
-        // A run may have been deleted.
+        // The run may have been deleted since it was queued.
         let Ok(run) = Runs::at(&self.results).find(&trial.id) else {
             return Ok(());
         };

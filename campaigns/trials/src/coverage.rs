@@ -356,7 +356,8 @@ mod tests {
     const FEATURES: u64 = 40;
     const PAIRS: usize = 780;
 
-    /// Returns a plan that always has the first three features. Higher-numbered features are increasingly rare.
+    /// Returns the features of a random plan, which always include the first three. Higher-numbered features are
+    /// increasingly rare.
     fn plan(rng: &mut SeededRng) -> Features {
         let is_in = |feature: &u64| *feature < 3 || rng.below(2 * FEATURES) < FEATURES - feature;
         let features = (0..FEATURES).filter(is_in);
@@ -415,7 +416,8 @@ mod tests {
         busy.note.counts = false;
         coverage.add(&busy);
         assert_eq!(coverage.summary(), before);
-        // The combination stays uncovered, but ranks below those that are more likely to give a verdict.
+        // After inconclusive trials, the combination is still uncovered, but it ranks below those that are more likely
+        // to give a verdict.
         assert!(coverage.worth(&set("a b c")) < coverage.worth(&set("a b d")));
         // A fault that had no effect is not covered either.
         coverage.add(&TrialRecord {

@@ -16,8 +16,8 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// How often the engine polls, while it is at its concurrency limit, for a trial whose checker has been running long
-/// enough to free its slot.
+/// The polling interval while the engine is at its concurrency limit. The engine polls for trials that have been in the
+/// checking phase so long that another trial may take their slot.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A plan to run, with the metadata that its command needs.
@@ -186,8 +186,8 @@ pub fn run_all<Q: TrialQueue>(
 }
 
 /// Returns whether another trial may start. `checking` is the number of running trials that are only waiting for a slow
-/// checker. While a trial is waiting to run in isolation, others may start only if all running trials are in that
-/// state.
+/// checker. While a trial is waiting to run in isolation, others may start only if every running trial is waiting for a
+/// slow checker.
 fn has_capacity(width: usize, running: usize, checking: usize, is_one_waiting: bool) -> bool {
     let are_all_checking = checking > 0 && running <= checking;
     (!is_one_waiting || are_all_checking) && running < width + checking.min(width)

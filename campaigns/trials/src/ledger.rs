@@ -68,7 +68,7 @@ impl<E: LedgerEntry> Ledger<E> {
                     format!("failed to rename the corrupt ledger {}", path.display())
                 })?;
                 warn(format_args!(
-                    "the ledger {} is corrupt ({error}); moved it to {} and creating a new one",
+                    "the ledger {} is corrupt ({error}); it was moved to {}, and a new one will be created",
                     path.display(),
                     aside.display()
                 ));

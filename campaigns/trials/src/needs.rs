@@ -104,19 +104,19 @@ impl HostLimits {
     /// assumes that disks can be mounted if power loss can be simulated.
     pub fn find(network: &NetworkKind) -> HostLimits {
         let power = (!can_lose_power()).then(|| {
-            "no power-loss simulation: it requires /dev/fuse and permission to mount".to_owned()
+            "simulating a power loss requires /dev/fuse and permission to mount".to_owned()
         });
         HostLimits {
             links: network
                 .capabilities()
                 .why_not
-                .map(|why| format!("no network namespaces: {why}")),
+                .map(|why| format!("network namespaces are unavailable: {why}")),
             switch: check_devices()
                 .err()
-                .map(|error| format!("no packet switch: {error}")),
+                .map(|error| format!("network links cannot be degraded: {error}")),
             groups: Groups::possible()
                 .err()
-                .map(|error| format!("no control groups: {error}")),
+                .map(|error| format!("cgroups are unavailable: {error}")),
             disks: power.clone(),
             power,
             clocks: check_clocks().err().map(|error| error.to_string()),

@@ -124,8 +124,8 @@ impl TrialProgress {
         shown.running.retain(|one| !Arc::ptr_eq(one, trial));
     }
 
-    /// Updates the summary of results. This also resets the log's idle timer, because the finished trial was just
-    /// logged.
+    /// Updates the summary of results. This also postpones the next periodic status line, because the finished trial
+    /// was just logged.
     pub fn set_results(&self, results: String) {
         let mut shown = self.shown();
         (shown.results, shown.last_logged) = (results, Instant::now());

@@ -83,7 +83,7 @@ pub struct TrialRecord {
     pub system: String,
     /// The store's binaries and images, as release and digest.
     pub builds: Vec<String>,
-    /// The verdict. If it is `None`, `note` has the reason.
+    /// The verdict. If there is none, the `note` field contains the reason.
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
     pub lacks: Option<String>,

@@ -35,7 +35,7 @@ impl Shard {
         );
         ensure!(
             number <= total,
-            "{number} is more than the number of shards ({total}); shards are numbered from 1 to {total}, or from 0"
+            "{number} is more than the number of shards ({total}); expected a shard number from 0 to {total}"
         );
         let number = if number == 0 { total } else { number };
         Ok(Shard { number, total })
@@ -75,7 +75,8 @@ impl FromStr for Shard {
         let numbers = text.split_once('/').and_then(|(number, total)| {
             Some((number.trim().parse().ok()?, total.trim().parse().ok()?))
         });
-        let (number, total) = numbers.context("write 3/20 for the third of 20 shards")?;
+        let (number, total) =
+            numbers.context("expected K/N, such as 3/20 for the third of 20 shards")?;
         Shard::new(number, total)
     }
 }
@@ -125,9 +126,9 @@ mod tests {
         for (text, why) in [
             ("21/20", "more than the number of shards"),
             ("0/0", "must be at least 1"),
-            ("3", "write 3/20"),
-            ("-1/20", "write 3/20"),
-            ("a/b", "write 3/20"),
+            ("3", "expected K/N"),
+            ("-1/20", "expected K/N"),
+            ("a/b", "expected K/N"),
         ] {
             let error = text.parse::<Shard>().unwrap_err().to_string();
             assert!(error.contains(why), "{text}: {error}");

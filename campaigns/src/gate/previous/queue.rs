@@ -76,7 +76,7 @@ enum Priority {
     /// A single regression fails the gate, so the suspected regression that is closest to being confirmed goes first.
     Suspect(Reverse<usize>),
     Undecided(usize),
-    /// The violation does not block the release, but more trials may show that it has become worse.
+    /// A violation that does not block the release so far, but more trials may show that it has become worse.
     Other(usize),
 }
 
@@ -100,7 +100,7 @@ pub struct ComparisonTrial {
     previous: Option<Programs>,
 }
 
-/// A plan with the state of its trials, by [`Side`].
+/// A plan under comparison, with the state of its trials on each build, indexed by [`Side`].
 struct ComparedPlan {
     plan: Plan,
     running: [usize; 2],
