@@ -1,4 +1,4 @@
-//! The run store and its reports.
+//! Stores runs on disk, and generates their reports.
 //!
 //! Each run is a directory. [`Runs`] creates, finds and lists runs, and [`RunDir`] reads and writes the files of
 //! one run. [`Report`] turns a history and its verdict into an HTML page, a JUnit file and a terminal summary.

@@ -45,7 +45,7 @@ impl Facet {
             Facet::Verdict => "Verdict",
             Facet::Invariant => "Violated invariant",
             Facet::Release => "Release",
-            Facet::Fault => "Fault or step",
+            Facet::Fault => "Fault or operator step",
             Facet::Workload => "Workload",
         }
     }

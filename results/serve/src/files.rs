@@ -114,7 +114,7 @@ impl ResultsDir {
         };
         ensure!(
             !leads_out,
-            "{} is a link to a location outside the results directory, so this run is not read",
+            "{} is a link to a location outside the results directory, so this run cannot be shown",
             path.file_name().unwrap_or_default().display()
         );
         Ok(())

@@ -57,7 +57,7 @@ type Version = [Option<SystemTime>; 3];
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether the run's trial record needs no further attempt to load it.
+    /// Whether loading the run's trial record has finished, so that it need not be attempted again.
     is_complete: bool,
 }
 

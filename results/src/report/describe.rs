@@ -1,4 +1,4 @@
-//! Formats operations, times and numbers for people.
+//! Formats operations, times and numbers for display.
 
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
 pub use keyquake_findings::shortened;

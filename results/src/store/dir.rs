@@ -17,8 +17,9 @@ use crate::run_info::{RUN_FORMAT, RunInfo};
 /// The version of `verdict.json` that this code writes, and the newest that it can read.
 pub const VERDICT_FORMAT: u32 = 1;
 
-/// The subdirectories that use most of the disk space. Together with `history.kqh` and its facts file, they make up the
-/// run's data, which can be deleted to free space. All other files are the run's results, which are kept.
+/// The subdirectories that use most of the disk space. Together with `history.kqh` and the file with the structured
+/// details of its events, they make up the run's data, which can be deleted to free space. All other files are the
+/// run's results, which are kept.
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

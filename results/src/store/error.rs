@@ -1,4 +1,4 @@
-//! Errors from the run store. Each message includes a suggested fix.
+//! Errors from finding, reading and writing stored runs. Each message includes a suggested fix.
 
 use std::io;
 use std::path::{Path, PathBuf};

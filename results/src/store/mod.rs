@@ -1,4 +1,4 @@
-//! The run store: one directory per run under a common root. There is no index that could become stale.
+//! Stores each run in its own directory under a common root. There is no index that could become stale.
 
 mod certificates;
 mod command;
@@ -32,7 +32,7 @@ pub struct Runs {
 }
 
 impl Runs {
-    /// Returns the store at `root`, without accessing the file system.
+    /// Returns a handle to the runs under `root`, without accessing the file system.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         Runs { root: root.into() }
     }
@@ -74,7 +74,7 @@ impl Runs {
         })
     }
 
-    /// Moves the run at this path into the store, and updates the repeat command in its files. See
+    /// Moves the run at this path into the root directory, and updates the repeat command in its files. See
     /// [`RunDir::move_into`].
     pub fn take(&self, run: &Path) -> Result<RunDir, StoreError> {
         let id = run.file_name().unwrap_or_default().to_string_lossy();

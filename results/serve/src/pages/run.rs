@@ -218,7 +218,7 @@ fn faults(open: &OpenRun) -> Markup {
     let recording = &open.recording;
     html! {
         @if !recording.collected.events.faults.is_empty() {
-            h2 { "Faults and steps" }
+            h2 { "Faults and operator steps" }
             table.rows {
                 thead { tr { th scope="col" { "Fault" } th scope="col" { "Outcome" } th scope="col" { "From" } th scope="col" { "Until" } } }
                 tbody {

@@ -117,7 +117,7 @@ fn table(rows: impl Iterator<Item = Markup>) -> Markup {
                 th scope="col" { "Run" }
                 th scope="col" { "Verdict" }
                 th scope="col" { "Store" }
-                th scope="col" { "Faults and steps" }
+                th scope="col" { "Faults and operator steps" }
                 th scope="col" { "Workloads" }
             } }
             tbody { @for row in rows { (row) } }

@@ -96,7 +96,7 @@ impl Collected {
                 other => frame.push(other),
             }
         }
-        // Pages show only the text of these events, so skip loading the structured details (facts) of each.
+        // Pages show only the text of these events, so skip loading their structured details.
         all.events = Timeline::of(&frame, &Facts::default());
         for (position, history) in objects.iter().enumerate() {
             operations.start_history(position);
@@ -112,7 +112,7 @@ impl Collected {
         self.involved.get(&self.operation_id(finding, index)?)
     }
 
-    /// Returns those operations of a finding that are shown on pages, in invocation order.
+    /// Returns the operations of a finding that are shown on pages, in invocation order.
     pub fn counterexample(&self, finding: &Finding) -> Vec<&Involved> {
         let mut operations: Vec<&Involved> = (finding.ops.iter().take(OPERATIONS_PER_FINDING))
             .filter_map(|index| self.operation(finding, *index))

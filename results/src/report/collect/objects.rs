@@ -53,7 +53,10 @@ fn describe_invocation(entry: &ObjectEntry, value: &Value) -> String {
         "txn" => transaction(steps, false),
         "transfer" => transfer(steps),
         "send" => format!("send message {} to {key}", steps["message"]),
-        "receive" => format!("receive from {key}, hide for {} ms", steps["visibility-ms"]),
+        "receive" => format!(
+            "receive from {key}, visibility timeout {} ms",
+            steps["visibility-ms"]
+        ),
         "acknowledge" => format!("acknowledge message {} of {key}", steps["message"]),
         other => format!("{other} {key} {value}"),
     };

@@ -23,7 +23,7 @@ pub fn section(view: &View) -> Markup {
             } @else {
                 div.scroll {
                     table {
-                        caption { "A fault counts only if it was observed to take effect and observed to be healed." }
+                        caption { "A fault is proven only if keyquake observed both its effect and its healing." }
                         thead { tr {
                             th scope="col" { "Fault" }
                             th scope="col" { "Outcome" }

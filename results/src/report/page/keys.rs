@@ -40,8 +40,8 @@ pub fn section(view: &View) -> Markup {
                     span.soft {
                         "Each node has a lane. The upper bar shows its processes, with their release and flags. "
                         "The lower bar shows its sidecar state, and a vertical line marks each change. "
-                        "✗ means that the node refused to start or halted. A tick at the bottom marks a copy of "
-                        "its files, and is as wide as the time for which the node was paused. "
+                        "✗ means that the node refused to start or halted. A tick at the bottom marks when its "
+                        "files were copied, and the tick's width shows how long the node was paused. "
                         "Copies: " (evidence.collections.len()) ", "
                         (format!("{:.1} MB", evidence.bytes as f64 / 1e6)) " in total; longest pause: "
                         (pause_length(longest_pause(evidence))) "."
@@ -196,7 +196,7 @@ fn sidecar_state(state: &SidecarCopy) -> String {
         parts.push("values encrypted".to_owned());
     }
     if state.raft_cutover > 0 {
-        parts.push(format!("raft cutover at {}", state.raft_cutover));
+        parts.push(format!("log encrypted after index {}", state.raft_cutover));
     }
     parts.join(", ")
 }

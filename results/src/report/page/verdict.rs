@@ -94,7 +94,7 @@ fn sentence(judgement: &Judgement) -> String {
     let broken = with(judgement, Verdict::Violated);
     match judgement.verdict {
         Verdict::Valid => format!(
-            "Checked {} with enough data, and found no violations.",
+            "Checked {} and found no violations. Every check had enough data.",
             counted(judgement.invariants.len() as u64, "invariant")
         ),
         Verdict::Violated => {
