@@ -159,7 +159,7 @@ struct Branch {
 struct Bank {
     /// The expected total of every bank, if it was given.
     total: Option<i64>,
-    /// The banks by key, in EDN. The key is `nil` if the history has no keys.
+    /// The banks, indexed by the EDN form of their keys. The key is `nil` if the history has no keys.
     branches: BTreeMap<String, Branch>,
     allow_negative: bool,
     findings: Vec<Finding>,
@@ -293,7 +293,7 @@ fn balances(entry: &Entry<'_>) -> Result<Vec<Option<i64>>, String> {
         _ => {
             let function = entry.function.map_or("", |f| entry.symbols.spelling(f));
             return Err(format!(
-                "the result of this {function:?} is {}, but expected account balances such as {{0 10, 1 25}}",
+                "the result of this {function:?} is {}, but it must be account balances such as {{0 10, 1 25}}",
                 entry.value.display(entry.symbols)
             ));
         }

@@ -153,7 +153,7 @@ pub struct Certificate {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overdrafts: bool,
     /// The original spelling of each non-numeric key and value, indexed by the number that represents it in `cycle` and
-    /// `shows`. This is only for human readers. Verification does not use it.
+    /// `shows`. This is only for display. Verification does not use it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<i64, String>,
     /// The name of the transaction anomaly.

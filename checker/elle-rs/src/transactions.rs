@@ -236,7 +236,7 @@ fn check_bank(reader: Reader, options: &Options) -> Result<Report, TransactionsE
     report.notes.extend(result.note);
     if !options.level.forbids("wrong-total") {
         report.vacuous = Some(format!(
-            "{} allows a bank to have any total; check snapshot-isolation or a stronger level",
+            "{} allows reads of the accounts to return any total; check snapshot-isolation or a stronger level",
             options.level
         ));
     }

@@ -34,7 +34,7 @@ pub fn decide<M: Model>(
             states.dedup();
             states.truncate(STATES_SHOWN);
             let explanation = format!(
-                "{} has an impossible result: in every order of the preceding operations, {}",
+                "{} has an impossible result: however the preceding operations are ordered, {}",
                 object.operations[culprit as usize].words,
                 states.join(", or "),
             );

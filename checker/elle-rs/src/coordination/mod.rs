@@ -130,7 +130,7 @@ pub enum CheckError {
         /// Why the operation does not fit.
         reason: String,
     },
-    /// The number of permits is missing.
+    /// The model is a semaphore, but the number of permits was not given.
     #[error("the semaphore model requires the number of permits")]
     NoPermits,
 }

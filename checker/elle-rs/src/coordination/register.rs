@@ -160,8 +160,9 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             && matches!(check_with(true, EMPTY).outcome, Outcome::Valid { .. })
         {
             let reason = format!(
-                "the versions have gaps: either an update is missing from the history, or the store uses one \
-                 version counter for all keys, in which case use --model cas-register; {}",
+                "the versions have gaps: either an update is missing from the history, or the store uses one version \
+                 counter for all keys (if so, use --model cas-register); if neither is the case, this is a violation: \
+                 {}",
                 finding.explanation
             );
             report.outcome = Outcome::Undecided { reason };
@@ -170,7 +171,8 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             let start = suggested_start(object);
             if start != EMPTY && matches!(check_with(false, start).outcome, Outcome::Valid { .. }) {
                 let reason = format!(
-                    "the model starts with nil at version 0, but the history is linearizable only if {} initially",
+                    "the model assumes that a register starts as nil at version 0, but the history is linearizable \
+                     only if {} initially",
                     describe(&start)
                 );
                 report.outcome = Outcome::Undecided { reason };

@@ -22,7 +22,7 @@ pub(crate) enum CycleKind {
     GSingle,
     /// Several read-write edges, no two adjacent.
     GNonadjacent,
-    /// Any edges.
+    /// Any combination of edges.
     G2Item,
 }
 

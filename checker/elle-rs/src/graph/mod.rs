@@ -76,7 +76,7 @@ pub(crate) struct Graph<'a> {
     offsets: Vec<u32>,
     targets: Vec<u32>,
     kinds: Vec<Kinds>,
-    /// The next transaction of the same process that took effect.
+    /// For each transaction, the next transaction of the same process that took effect.
     next_of_process: Vec<u32>,
     ended: &'a [u32],
     /// For each tick, the first transaction that started at that tick or later.
@@ -85,8 +85,8 @@ pub(crate) struct Graph<'a> {
 
 /// A source of edges. It is iterated twice, first to count the edges and then to store them.
 pub(crate) trait Edges {
-    /// Calls `give` with each edge, in the same order each time, and returns the number of helpers. Helpers
-    /// are numbered after the transactions.
+    /// Calls `give` with each edge, in the same order each time, and returns the number of helper nodes. These are
+    /// numbered after the transactions.
     fn each(&self, give: &mut impl FnMut(u32, u32, Kinds)) -> u32;
 }
 
@@ -203,7 +203,7 @@ impl<'a> Graph<'a> {
         (started < self.first_started[tick + 2]).then_some((started, Kinds::REALTIME))
     }
 
-    /// Returns the tick that a node represents, if any.
+    /// Returns the tick of the logical clock that a node represents, if any.
     pub fn tick(&self, node: u32) -> Option<u32> {
         node.checked_sub(self.ticks_at)
     }

@@ -21,7 +21,7 @@ pub type Value = u64;
 pub enum Event {
     /// An invocation or completion by a client.
     Op(Op),
-    /// A state change of a fault, with its evidence.
+    /// A change in the state of a fault, with the observation that confirms it.
     Fault(FaultEvent),
     /// The start of a phase of the run.
     Phase(PhaseEvent),
@@ -163,7 +163,7 @@ pub struct FaultEvent {
 /// The states of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FaultStep {
-    /// The fault is about to be applied, and its undo action is in the heal journal.
+    /// The fault is about to be applied, and its undo action has been recorded in the on-disk cleanup journal.
     Armed,
     /// The fault was observed to be in effect.
     Effective,

@@ -179,7 +179,7 @@ fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Op
     ))
 }
 
-/// Makes a verdict inconclusive if data missing from the history could have caused it.
+/// Downgrades a verdict to inconclusive if it could be caused by data that is missing from the history.
 fn leave_open(report: &mut PartReport, part: &Part, operations: &Operations<'_>) {
     let wrapped = |proof: &Proof| {
         let position = proof.ops.first().copied().flatten()?;
@@ -358,7 +358,7 @@ impl Decider<'_> {
             }
             Some(exact::Decision::Nothing(note)) => Err(Some(note)),
             _ => Err(Some(
-                "the order found does not match the order in which drains returned their values"
+                "a linearization was found, but it does not preserve the order in which drains returned their values"
                     .to_owned(),
             )),
         }

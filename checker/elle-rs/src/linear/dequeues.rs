@@ -93,8 +93,8 @@ impl Part {
                 let start = (from, number + 1, 2 * last + nth);
                 segments.push(drain.segment(start, None, op));
             }
-            // If this drain lists no values, the indeterminate dequeues added for it can take any value that a later
-            // drain could have taken, so later drains need no such dequeues.
+            // If this drain lists no values, its indeterminate dequeues can already remove any value that a later drain
+            // could have removed. Later drains then need no indeterminate dequeues of their own.
             if last == 0 {
                 (unseen, is_free) = (0, false);
             }

@@ -21,7 +21,7 @@ pub(super) enum Reading {
 
 /// The reason why a call cannot be interpreted.
 pub(super) enum Refused {
-    /// The values don't fit this interpretation.
+    /// The values contradict the assumption about whether they contain keys.
     Reading(String),
     /// The model has no such operation.
     Op(String),

@@ -55,8 +55,8 @@ impl Sorter {
         sorters
     }
 
-    /// Keeps only one of the sorters that differ only in whether they expect the key inside the value. The difference
-    /// doesn't matter if the history has a `:key` field.
+    /// Removes redundant sorters for a history with a `:key` field. In such a history, it doesn't matter whether a
+    /// sorter expects the key inside the value.
     pub fn with_key_fields(sorters: &mut Vec<Sorter>) {
         sorters.retain(|sorter| sorter.reading == Reading::Wrapped);
     }

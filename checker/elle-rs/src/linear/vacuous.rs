@@ -129,17 +129,17 @@ pub(super) fn either(wrapped: &[PartReport], plain: &[PartReport]) -> Option<Par
     let summarize = |parts: &[PartReport]| {
         let any = |is: fn(&Outcome) -> bool| parts.iter().any(|part| is(&part.outcome));
         if any(|outcome| matches!(outcome, Outcome::Violated { .. })) {
-            "it is not linearizable"
+            "the history is not linearizable"
         } else if any(|outcome| matches!(outcome, Outcome::Undecided { .. })) {
             "the check is inconclusive"
         } else {
-            "it is linearizable"
+            "the history is linearizable"
         }
     };
     let (with_keys, without) = (summarize(wrapped), summarize(plain));
     let reason = format!(
-        "it is unclear whether the values are [key value] or plain pairs: with keys {with_keys}, and without keys \
-         {without}; put the keys in a :key field, or invoke reads with [key nil]"
+        "it is unclear whether the values are [key value] or plain pairs: if they contain keys, {with_keys}, and \
+         otherwise {without}; put the keys in a :key field, or invoke reads with [key nil]"
     );
     (with_keys != without).then(|| undecided(wrapped, reason))
 }

@@ -20,7 +20,7 @@ pub struct Values {
     /// The ID of the empty string, once it is known.
     empty_text: Option<ValueId>,
     tape: Vec<Token>,
-    /// The end offset of each value on the tape. Each value starts where the previous one ends.
+    /// The end offset of each value in the token buffer. Each value starts where the previous one ends.
     ends: Vec<usize>,
     /// An open-addressing hash table. A slot holds the ID plus one, or `0` if it is free.
     table: Vec<u32>,

@@ -92,8 +92,8 @@ impl Versions {
             let is_twice = reported.changes && !created.insert(reported.version);
             if is_old || is_twice {
                 return Some(format!(
-                    "the values are linearizable, but their versions are not: version {} was returned after \
-                     version {latest}, or was created twice",
+                    "the values are linearizable, but their versions are not: version {} was either returned after \
+                     version {latest} or created twice",
                     reported.version
                 ));
             }

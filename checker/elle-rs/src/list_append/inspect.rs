@@ -94,7 +94,7 @@ impl Inspector<'_> {
         self.findings
             .add(store, "dirty-update", key, &[writer, next], || {
                 format!(
-                    "{} appended {} to key {} after {}, which was appended by the failed {}",
+                    "{} appended {} to key {} after the element {}, which was appended by the failed {}",
                     store.describe(next),
                     store.value_text(lists.order(key)[position as usize]),
                     store.key_text(key),

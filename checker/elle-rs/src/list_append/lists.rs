@@ -17,7 +17,8 @@ pub(super) struct Lists {
     /// For each key, the length of the prefix that its inferred order shares with its first branch. A branch is one of
     /// the mutually contradicting lists that reads of the key returned.
     fits: Vec<u32>,
-    /// Like `fits`, for the other branches.
+    /// The length of the prefix that the inferred order shares with each of a key's other contradicting lists (see
+    /// `fits`).
     others_fit: FxHashMap<(u32, u32), u32>,
     /// The start of each key's row in `appends`. Each row is sorted by transaction.
     appends_at: Vec<u32>,

@@ -214,7 +214,7 @@ fn reason(hop: &Hop, names: &Names, numbers: &EntryNumbers) -> String {
     match hop.kind.as_str() {
         "wr" => format!("wr: its write of {value} to key {key} was read"),
         "ww" => format!("ww: wrote {value} to key {key}, then {next} was written{rule}"),
-        "rw" => format!("rw: read key {key} as of {value}, and missed {next}{rule}"),
+        "rw" => format!("rw: read key {key} at version {value}, and missed {next}{rule}"),
         "process" => "process: one process ran them in this order".to_owned(),
         _ => format!(
             "realtime: {} {} started after this transaction completed",
@@ -239,7 +239,9 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
         "thin-air" => format!("{first} was read, but no transaction wrote it"),
         "G1a" => format!("{first} was read, but the transaction that wrote it failed"),
         "G1b" => format!("{first} was read, but its writer had overwritten it with {second}"),
-        "dirty-update" => format!("{second} was written over {first}, whose writer failed"),
+        "dirty-update" => {
+            format!("{second} was written after {first}, although the writer of the latter failed")
+        }
         "lost-update" => {
             "both read the same version and then wrote, so one missed the other's write".to_owned()
         }
@@ -249,13 +251,15 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
             "neither list is a prefix of the other".to_owned()
         }
         "incompatible-order" => {
-            format!("{first} was appended before {second}, but was read after it")
+            format!(
+                "{first} was appended before {second}, but a read returned them in the opposite order"
+            )
         }
         "lost-append" => format!("{first} and {second} were appended, but only {second} was read"),
         "future-read" => format!("a transaction read {first} before it wrote that value itself"),
         "long-fork" => {
             format!(
-                "one observed the write to key {first} but not to key {second}, and the other the reverse"
+                "one observed the write to key {first} but not to key {second}, and the other observed the reverse"
             )
         }
         "wrong-total" => "the totals differ".to_owned(),

@@ -301,10 +301,10 @@ fn why(proof: &Proof) -> Vec<String> {
             &["no combination of the additions produces the observed value"]
         }
         "crowded" => &[
-            "acquires and releases must alternate, but these operations have too few of the opposite kind between them",
+            "acquires and releases must alternate, but too few operations of the other kind can separate these",
         ],
         "search" => &["no order of these operations allows the result of the red one"],
-        _ => &["no order explains these operations"],
+        _ => &["no order of these operations explains their results"],
     };
     explanation.iter().map(|&line| line.to_owned()).collect()
 }

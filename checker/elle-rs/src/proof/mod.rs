@@ -83,13 +83,14 @@ impl Subject<'_> {
         let level = self.outcome.level;
         if store.contradicts() && !level.is_snapshot_or_more() {
             return Err(format!(
-                "reads within a transaction contradict each other, which {level} allows but no order of \
-                 transactions can explain"
+                "reads within a transaction contradict each other; {level} allows this, but no order of transactions \
+                 explains it"
             ));
         }
         if !level.forbids("incompatible-order") && !store.branches.is_empty() {
             return Err(format!(
-                "some lists contradict each other, which {level} allows, so there is no version order to certify"
+                "some reads of a list contradict each other; {level} allows this, but it leaves no version order to \
+                 certify"
             ));
         }
         match proof {
@@ -118,7 +119,7 @@ fn undecided() -> String {
 
 fn not_shown(level: Level) -> String {
     format!(
-        "the history has an anomaly that {level} allows but no order of transactions can explain"
+        "the history has an anomaly that {level} allows, so there is no order of transactions to certify"
     )
 }
 

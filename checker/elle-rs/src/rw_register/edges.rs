@@ -22,7 +22,7 @@ pub(super) struct Deduce {
     pub growing: bool,
     /// The order from which versions may be inferred: process order, real-time order, or neither.
     pub order: Kinds,
-    /// Whether starts and commits are separate, as in snapshot isolation.
+    /// Whether the start and the commit of a transaction are separate events, as in snapshot isolation.
     pub apart: bool,
 }
 

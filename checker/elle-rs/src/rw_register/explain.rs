@@ -130,7 +130,8 @@ impl Explanation<'_> {
             ));
         }
         if edges.visible.binary_search(&(key, version, later)).is_ok() {
-            let because = "a transaction that read or wrote the second value had read from the writer of the first";
+            let because = "a transaction that read or wrote the second value had read something from the transaction \
+                that wrote the first value";
             return Some(("atomic-visibility", because));
         }
         let value = |version: u32| self.value(&versions.touch(version));

@@ -71,7 +71,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
                 if !one_order {
                     return sort(view);
                 }
-                // The search failed for the stronger levels, so this level may be violated too. Rule out cycles before
+                // No order was found for the stronger levels, so this level may be violated too. Rule out cycles before
                 // searching again.
                 if !stronger.is_empty() {
                     sort(view)?;

@@ -144,7 +144,7 @@ impl Builder {
         });
     }
 
-    /// Finishes an event, using the steps added since the previous event.
+    /// Records an event whose steps are those added since the previous call.
     pub fn event(&mut self, head: Head) -> Result<(), Malformed> {
         let result = self.take(head);
         self.micros.clear();

@@ -215,14 +215,14 @@ impl Feeder {
                 let found = entry.value.display(entry.symbols);
                 let expected = self.expected();
                 Err(format!(
-                    "the value of this {function:?} is {found}, but expected the steps of a transaction, such as \
+                    "the value of this {function:?} is {found}, but it must be the steps of a transaction, such as \
                      [{expected}]"
                 ))
             }
         }
     }
 
-    /// Adds the counters in a map as reads.
+    /// Records each entry of a map of counter values as a read of that counter.
     fn seen(&mut self, entry: &Entry<'_>) -> Result<(), String> {
         let mut parts = entry.value.parts().into_iter().flatten();
         while let (Some(key), Some(value)) = (parts.next(), parts.next()) {
@@ -311,7 +311,7 @@ impl Feeder {
     }
 }
 
-/// Adds the names of unlisted fields to an error, as they may contain the missing value.
+/// Adds the names of unknown fields to an error, because those fields may contain the missing value.
 pub(crate) fn with_fields(error: TransactionsError, reader: &Reader) -> TransactionsError {
     match (error, reader.unlisted()) {
         (TransactionsError::Step { line, reason }, Some(fields)) => TransactionsError::Step {

@@ -139,7 +139,7 @@ pub struct Store {
     pub(crate) seen_only: bool,
     /// The number of transactions with unknown steps, which may have written unknown values.
     pub(crate) unsaid: u32,
-    /// The last tick of `begun` and `ended`.
+    /// The current value of the logical clock that `begun` and `ended` are measured in.
     pub(crate) clock: u32,
 }
 

@@ -199,7 +199,7 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
             ));
         }
     }
-    Err("the operations have a valid order".to_owned())
+    Err("the operations are linearizable".to_owned())
 }
 
 /// Returns all states that an operation can result in.

@@ -35,7 +35,7 @@ impl<'a> Set<'a> {
 
     fn elements(&self, read: usize) -> Result<Vec<Value<'a>>, String> {
         let Effect::Read(seen) = self.operations[read].did else {
-            return Err("the proof expects a read but refers to another operation".to_owned());
+            return Err("the proof refers to an operation that is not a read".to_owned());
         };
         let seen = Value::over(&self.history.values.all[seen as usize]);
         Ok(seen.parts().into_iter().flatten().collect())

@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 
 pub(super) struct History {
     parts: FxHashMap<Number, Vec<Operation>>,
-    /// The parts, by the names that certificates use.
+    /// Maps the name that certificates use for each independent part of the history to the part's number.
     names: FxHashMap<String, Number>,
     /// The drains without a final response, as (key, invocation index, number of values taken).
     open_drains: Vec<(Number, u64, u32)>,
@@ -140,7 +140,7 @@ pub(super) fn read(
         request.function = request.function.or(data.function);
         match entry.kind {
             Kind::Ok => ways.add(model, &request, Some(&data), None),
-            // A failed operation still shows how to interpret the values.
+            // Even a failed operation reveals whether the values contain keys or versions.
             Kind::Fail if model == "multi-register" => {}
             Kind::Fail => ways.open.retain(|&(way, _)| {
                 let makes_sense = split(way, model, &request, Some(&data), false).is_some();

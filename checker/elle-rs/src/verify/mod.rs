@@ -79,7 +79,7 @@ fn same_length(certificate: &Certificate, entries: u64) -> Result<(), VerifyErro
         return Ok(());
     }
     Err(VerifyError::Refuted(format!(
-        "the certificate's entry count is {}, but the history's is {entries}",
+        "the certificate is for a history with an entry count of {}, but this history has {entries}",
         certificate.entries
     )))
 }
@@ -189,7 +189,7 @@ fn at(operations: &[Operation], position: u64) -> Result<usize, String> {
     match operations.get(at) {
         Some(operation) if operation.invoked == position => Ok(at),
         _ => Err(format!(
-            "event {position} does not invoke an operation that took effect on this key"
+            "event {position} is not the invocation of an operation that took effect on this key"
         )),
     }
 }

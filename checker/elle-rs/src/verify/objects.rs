@@ -107,7 +107,7 @@ impl<'a> Queue<'a> {
         match self.operations[id].did {
             Effect::Enqueue(value) if self.puts[&value].len() == 1 => Ok(value),
             _ => Err(
-                "the proof expects the only enqueue of a value but refers to another operation"
+                "the proof refers to an operation that is not the only enqueue of its value"
                     .to_owned(),
             ),
         }
@@ -116,10 +116,7 @@ impl<'a> Queue<'a> {
     fn take(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Dequeue(Some(value)) => Ok(value),
-            _ => Err(
-                "the proof expects the dequeue of a value but refers to another operation"
-                    .to_owned(),
-            ),
+            _ => Err("the proof refers to an operation that did not dequeue a value".to_owned()),
         }
     }
 
@@ -218,9 +215,7 @@ impl<'a> Queue<'a> {
             Effect::Dequeue(None) => {}
             Effect::Dequeue(Some(value)) if self.model == "priority-queue" => {
                 let [put] = self.puts.get(&value).map_or(&[][..], |puts| puts) else {
-                    return Err(
-                        "the dequeued value was enqueued more than once, or never".to_owned()
-                    );
+                    return Err("the dequeued value was not enqueued exactly once".to_owned());
                 };
                 now = now.max(self.operations[*put].invoked);
                 greater_than = number(value);

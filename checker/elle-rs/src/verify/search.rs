@@ -64,7 +64,7 @@ pub(super) fn refute(
     }
     let count = named.len();
     if is_possible(certificate, history, &named, end)? {
-        Err("the operations have a valid order".to_owned())
+        Err("the listed operations are linearizable".to_owned())
     } else {
         Ok(format!(
             "an independent search of {} found no valid order",

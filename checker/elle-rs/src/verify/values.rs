@@ -24,7 +24,7 @@ struct Register<'a> {
     like_initial: Option<Number>,
 }
 
-/// The chain of the initial value.
+/// The ID of the chain of updates that starts at the initial value.
 const BEGINNING: usize = usize::MAX;
 
 /// The position of an operation, as (chain, index in the chain, is read). A chain is identified by its first writer.

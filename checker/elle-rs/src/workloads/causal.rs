@@ -118,7 +118,8 @@ fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadEr
     }
     if registers.nodes.len().saturating_mul(registers.sessions) > CLOCKS_MAX {
         verdict.undecided = Some(
-            "the history has too many operations and timeouts for the memory limit of this model; check a shorter one"
+            "the history has too many operations and timeouts to be checked within the memory limit of this \
+             model; check a shorter history"
                 .to_owned(),
         );
         return Ok(verdict);
@@ -347,7 +348,7 @@ impl<'a> Registers<'a> {
                 key: self.keys[node.register].clone(),
                 ops: ops.map(Some).collect(),
                 explanation: format!(
-                    "{} returned {}, although {} had replaced it and causally precedes the read",
+                    "{} returned {}, although {} had replaced that value and causally precedes the read",
                     object.name(&node.operation),
                     object.spell(node.value),
                     object.name(&write.operation)

@@ -137,7 +137,7 @@ pub(super) fn check_object(
             ))
         } else if late > 0 && !last.is_empty() {
             Some(format!(
-                "the last read started before the acknowledgement of {}; read the counter again at the end",
+                "the last read started before the store had acknowledged {}; read the counter again at the end",
                 counted(late, "addition")
             ))
         } else {

@@ -98,7 +98,7 @@ pub(super) fn check_object(
         )
     } else if never_read > 0 {
         Some(format!(
-            "the last read started before the acknowledgement of {}; read the set again at the end",
+            "the last read started before the store had acknowledged {}; read the set again at the end",
             counted::<usize>(never_read, "element")
         ))
     } else {
@@ -167,7 +167,7 @@ fn anomaly(
     let more = match last.len().saturating_sub(descriptions.len()) {
         0 => String::new(),
         more => format!(
-            ", and {} that could be the last also had a wrong result",
+            ", and {} also returned a wrong result and could have been the last read",
             counted(more, "other read")
         ),
     };

@@ -10,7 +10,7 @@ use crate::sort::sort_by_number;
 
 use super::error::WorkloadError;
 
-/// A history in memory, with all values on one tape.
+/// A history in memory, with the tokens of all values in one buffer.
 pub(super) struct Recorded {
     tape: Vec<Token>,
     records: Vec<Record>,
@@ -30,7 +30,7 @@ struct Record {
     times_ns: [Option<i64>; 2],
     function: Option<Symbol>,
     is_final: bool,
-    /// The start offsets on the tape of the key, input, output and error, followed by the end offset.
+    /// The start offsets in the token buffer of the key, input, output and error, followed by the end offset.
     at: [usize; 5],
 }
 

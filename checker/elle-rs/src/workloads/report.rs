@@ -248,7 +248,7 @@ impl Verdict for Report {
         match (self.proofs.first(), &mut self.certificate) {
             (Some(first), Some(certificate)) => certificate.parts = vec![first.clone()],
             _ => self.set_undecided(&format!(
-                "{reason}, and earlier operations could explain what was read"
+                "{reason}, and the missing operations could explain what was read"
             )),
         }
         self

@@ -93,14 +93,14 @@ pub(super) fn check_object(
         Some("nothing was dequeued".to_owned())
     } else if !missing.is_empty() {
         Some(format!(
-            "no dequeue returned {}, which {} may have removed",
+            "the history has {} that no dequeue returned, but that {} may have removed",
             counted(missing.len(), "acknowledged value"),
             counted(could_take + queue.open_drains, "indeterminate dequeue")
         ))
     } else if may_be_in > 0 {
         Some(format!(
-            "no dequeue returned {}, which may still be in the queue, because no later operation found it empty; \
-             drain the queue at the end",
+            "the history has {} that no dequeue returned, but no later operation found the queue empty, so nothing is \
+             known to be lost; drain the queue at the end",
             counted::<usize>(may_be_in, "acknowledged value")
         ))
     } else if unexplained > 0 {

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::transactions::{Step, Transaction};
 
-/// The order on transactions in addition to their data dependencies.
+/// The order (none, process or real-time) that transactions must respect in addition to their data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Order {
     None,
@@ -28,7 +28,7 @@ impl Order {
 
 pub const KEYS: usize = 3;
 
-/// Which keys transactions write.
+/// A restriction on the keys that generated transactions may write.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Writes {
     Any,

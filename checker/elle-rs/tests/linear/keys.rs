@@ -161,7 +161,10 @@ fn an_ambiguous_key_is_undecided() {
     let Outcome::Undecided { reason } = &part.outcome else {
         panic!("{part:?}")
     };
-    assert!(reason.contains("with keys it is linearizable"), "{reason}");
+    assert!(
+        reason.contains("if they contain keys, the history is linearizable"),
+        "{reason}"
+    );
     assert!(reason.contains("put the keys in a :key field"), "{reason}");
     assert_eq!(report.certificate(), None);
     let same = text.replace("\"b\"", "\"a\"");

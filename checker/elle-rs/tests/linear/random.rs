@@ -153,7 +153,7 @@ pub fn disturb(rng: &mut ChaCha8Rng, act: &mut Act) {
     }
 }
 
-/// Returns an operation that starts at `start` and lasts at most `longest`, preceded by the time at which it takes
+/// Returns an operation that starts at `start` and lasts at most `longest`, together with the time at which it takes
 /// effect.
 pub fn timed(
     rng: &mut ChaCha8Rng,

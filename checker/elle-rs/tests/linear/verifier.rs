@@ -169,7 +169,7 @@ fn refused(tamper: impl Fn(&mut Certificate), message: &str) {
 fn detects_tampering() {
     refused(
         |c| c.entries = 9,
-        "entry count is 9, but the history's is 8",
+        "an entry count of 9, but this history has 8",
     );
     refused(
         |c| c.kind = "opinion".to_owned(),
@@ -193,11 +193,11 @@ fn detects_tampering() {
     );
     refused(
         |c| c.parts[1].witness = Some(vec![4, 6]),
-        "event 6 does not invoke",
+        "event 6 is not the invocation",
     );
     refused(
         |c| c.parts[1].witness = Some(vec![0]),
-        "event 0 does not invoke",
+        "event 0 is not the invocation",
     );
     for (text, message) in [
         ("{}", "missing field `format`"),

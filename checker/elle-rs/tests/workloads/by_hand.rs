@@ -116,7 +116,7 @@ fn valid_requires_a_read_after_the_last_add() {
     expect(
         Model::SetFull,
         "undecided",
-        "no read contains 1 acknowledged element,",
+        "1 acknowledged element that no read returned,",
         lines,
     );
     expect(
@@ -139,7 +139,7 @@ fn loss_requires_finding_the_queue_empty() {
     expect(
         Model::TotalQueue,
         "undecided",
-        "may still be in the queue",
+        "no later operation found the queue empty",
         lines,
     );
     let exhausted = "1 invoke dequeue nil\n1 fail dequeue :exhausted";

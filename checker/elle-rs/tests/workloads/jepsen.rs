@@ -13,7 +13,7 @@ const SENT: &str = "0 invoke send [[:send 0 10] [:send 0 11]]
     0 invoke send [[:send 0 12]]
     0 ok send [[:send 0 [2 12]]]";
 
-/// Checks the verdict on one consumer's polls after [`SENT`].
+/// Checks the verdict for a history that consists of [`SENT`] followed by one consumer's polls.
 #[track_caller]
 fn polls(polls: &[&str], expected: &str, message: &str) {
     let mut lines = SENT.to_owned();

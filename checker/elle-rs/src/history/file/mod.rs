@@ -163,7 +163,7 @@ impl ChunkHeader {
         if in_bounds(header.length) && in_bounds(header.raw_length) {
             Ok(header)
         } else {
-            Err("length out of bounds")
+            Err("the length in the chunk header is out of range")
         }
     }
 }

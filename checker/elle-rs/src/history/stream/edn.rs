@@ -60,7 +60,7 @@ impl<R: Read> Edn<R> {
         self.skip(symbols)?;
         match self.window.peek() {
             None => Ok(()),
-            Some(_) => Err("more than one form".into()),
+            Some(_) => Err("expected a single EDN value, found more than one".into()),
         }
     }
 

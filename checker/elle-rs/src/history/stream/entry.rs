@@ -72,7 +72,7 @@ pub(super) struct Fields {
     pub swapped: Option<bool>,
     pub is_final: bool,
     pub tape: Vec<Token>,
-    /// The ranges of the fields' values on the tape.
+    /// The range of each field's value in the token buffer.
     pub key: (usize, usize),
     pub value: (usize, usize),
     pub error: (usize, usize),
@@ -125,7 +125,7 @@ impl Fields {
         }
     }
 
-    /// Copies the fields of another entry, along with its part of a shared tape.
+    /// Copies the fields of another entry, along with its part of a shared token buffer.
     pub fn copy(&mut self, other: &Fields, tape: &[Token]) {
         let mut own = std::mem::take(&mut self.tape);
         own.clear();
@@ -147,12 +147,12 @@ impl Fields {
         }
     }
 
-    /// Returns the entire tape as one value.
+    /// Returns the entire token buffer as one value.
     pub fn whole(&self) -> Value<'_> {
         Value(&self.tape)
     }
 
-    /// Returns the value in a range of the tape, or `nil` for an empty range.
+    /// Returns the value in a range of the token buffer, or `nil` for an empty range.
     pub fn part(&self, (start, end): (usize, usize)) -> Value<'_> {
         match self.tape.get(start..end) {
             Some(tokens) if !tokens.is_empty() => Value(tokens),
@@ -160,7 +160,7 @@ impl Fields {
         }
     }
 
-    /// Assigns the value that starts at `start` on the tape to `field`.
+    /// Assigns the value that starts at `start` in the token buffer to `field`.
     #[inline]
     pub fn set(
         &mut self,

@@ -33,7 +33,7 @@ impl<R: Read> Json<R> {
         self.value(symbols, tape, 0)?;
         match self.next() {
             None => Ok(()),
-            Some(_) => Err("more than one value".into()),
+            Some(_) => Err("expected a single JSON value, found more than one".into()),
         }
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct Loaded {
 }
 
 struct LoadedEntry {
-    /// The fields without their tokens, which are stored on the shared tape.
+    /// The fields without their tokens, which are stored in a buffer that all entries share.
     fields: Fields,
     tape: Range<usize>,
     client: Option<i64>,

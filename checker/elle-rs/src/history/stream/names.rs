@@ -84,7 +84,7 @@ impl Field {
         }
     }
 
-    /// Resolves other spellings. For example, `Value`, `:value` and `VALUE` all mean `value`.
+    /// Recognizes alternative spellings of a field name. For example, `Value`, `:value` and `VALUE` all mean `value`.
     #[cold]
     fn otherwise(written: &[u8], symbols: &mut Symbols) -> Field {
         let name = written.strip_prefix(b":").unwrap_or(written);

@@ -76,7 +76,8 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
             // later, so also check the history with the latest possible start times.
             let replay = Replay::with_late_invocations(loaded, started_before, order);
             if let Ok(other) = check(Reader::replay(replay)) {
-                let reason = format!("{reason}, and the verdict depends on when it was invoked");
+                let reason =
+                    format!("{reason}, and the verdict depends on when that operation was invoked");
                 verdict = verdict.undecided_unless(&other, &reason);
             }
         }
@@ -124,11 +125,12 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
 }
 
 pub(crate) const OTHER_FORM: &str = "a read returned a value that was written in a different form, such as 7 and \
-     \"7\", :red and \"red\", or nil and :not-found; if these are the same value, pass --compare-as-text or record \
-     both in the same form; if it is the initial value, pass --initial";
+    \"7\", :red and \"red\", or nil and :not-found; if both forms mean the same value, pass --compare-as-text or \
+    record them in the same form; if the read returned the initial value, pass --initial";
 
 const NO_INVOCATIONS: &str = "the history has no invocations, and the verdict depends on when the operations \
-     started; record invocations too or, for transactions, check a level that ignores real time, such as serializable";
+     started; record the invocations, or (for transactions) check an isolation level that ignores real time, such as \
+     serializable";
 
 /// Reads a history in index order if its entries are indexed. This is for checks that don't depend on time.
 pub(crate) fn by_index<T, E: From<ReadError>>(

@@ -235,7 +235,8 @@ impl Reader {
         }
     }
 
-    /// Returns how the history is truncated, if it is. This is known only after the last entry has been read.
+    /// Returns a description of the truncation if the history is truncated. This is known only after the last entry has
+    /// been read.
     pub fn torn(&self) -> Option<&Torn> {
         self.torn.as_ref()
     }
@@ -291,7 +292,8 @@ impl Reader {
             .map_err(|syntax_error| self.form_error(self.fields.line, syntax_error))
     }
 
-    /// Returns the quoted names of the non-empty unlisted fields, or `None` if there are none.
+    /// Returns the quoted names of the non-empty fields that are not part of the operation format, or `None` if there
+    /// are none.
     pub(crate) fn unlisted(&self) -> Option<String> {
         self.fields_that(|_| true)
     }

@@ -25,7 +25,7 @@ fn starts_with_step(steps: &str) -> bool {
     matches!(name, Some("r" | "w" | "append" | "read" | "write"))
 }
 
-/// Parses the steps in a string, and appends their tokens to the tape.
+/// Parses the steps in a string, and appends their tokens to the token buffer.
 pub(super) fn read(
     text: &str,
     symbols: &mut Symbols,

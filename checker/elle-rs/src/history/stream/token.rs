@@ -258,7 +258,7 @@ impl<'a> Value<'a> {
 pub struct Parts<'a>(&'a [Token]);
 
 impl<'a> Parts<'a> {
-    /// Iterates over consecutive values on a tape.
+    /// Iterates over consecutive values in a slice of tokens.
     pub(super) fn over(tokens: &'a [Token]) -> Parts<'a> {
         Parts(tokens)
     }

@@ -1,5 +1,5 @@
-//! Sorts the elements of maps and sets on the tape, so that equal values such as `{:a 1, :b 2}` and `{:b 2, :a 1}`
-//! have identical tokens.
+//! Sorts the elements of maps and sets in a token buffer, so that equal values such as `{:a 1, :b 2}` and
+//! `{:b 2, :a 1}` have identical tokens.
 
 use super::token::{Parts, Shape, Token, Value};
 

@@ -148,7 +148,7 @@ impl<R: Read> Window<R> {
         None
     }
 
-    /// Returns the length of the run of bytes that satisfy `holds`.
+    /// Returns the number of consecutive bytes, starting at the current position, that satisfy `holds`.
     #[inline]
     pub fn run(&mut self, holds: impl Fn(u8) -> bool) -> Result<usize, SyntaxError> {
         let mut length = 0;

@@ -25,11 +25,11 @@ use crate::linear::values::{NIL, ValueId};
 /// A string that one or more operations put or appended.
 struct Fragment<'a> {
     text: &'a [u8],
-    /// The first operation that put or appended this piece.
+    /// The first operation that put or appended this string.
     id: u32,
-    /// Whether the piece was only put, never appended.
+    /// Whether the string was only ever put, and never appended.
     begins: bool,
-    /// Whether several operations put or appended this piece.
+    /// Whether several operations put or appended this string.
     many: bool,
 }
 
@@ -43,8 +43,8 @@ enum Prefix {
     Unclear,
 }
 
-/// Returns the register value for a string that ends with this operation's piece. It cannot collide with a value from
-/// the history.
+/// Returns the register value for a string that ends with the text that this operation put or appended. The result
+/// cannot collide with a value from the history.
 pub(super) fn value(id: u32) -> u64 {
     (1 << 32) + u64::from(id)
 }
@@ -55,12 +55,13 @@ pub(super) struct Effects {
     pub each: Vec<Option<Effect>>,
     /// Synthetic effects that replace some of the omitted operations.
     pub others: Vec<Effect>,
-    /// Whether the effects capture everything that the reads reveal. If a piece was read after several different
-    /// prefixes, only one prefix is used. This is sound but incomplete, so finding a linearization then proves nothing.
+    /// Whether the effects capture everything that the reads reveal. If reads disagree about the prefix that precedes
+    /// an appended string, only one prefix is used. This is sound but incomplete, so finding a linearization then
+    /// proves nothing.
     pub is_all: bool,
 }
 
-/// Returns the effects of a part, or `None` if one piece is a prefix of another.
+/// Returns the effects of a part, or `None` if one put or appended string is a prefix of another.
 pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effects> {
     let text = |value_id: ValueId| match operations.values.value(value_id).token() {
         Token::Text(text) => Some(operations.symbols.spelling(text).as_bytes()),
@@ -140,14 +141,15 @@ struct Joined {
     /// Maps each string that was read to the result of splitting it into pieces. A string that cannot be split keeps
     /// its own value ID, which no operation writes.
     whole: FxHashMap<ValueId, Prefix>,
-    /// For each operation, the prefix that precedes its piece, if a read revealed that prefix.
+    /// For each operation, the prefix that precedes the string that it put or appended, if a read revealed that prefix.
     before: Vec<Option<Prefix>>,
     others: Vec<Effect>,
-    /// Whether all reads agree on the prefix that precedes each piece.
+    /// Whether all reads agree on the prefix that precedes each put or appended string.
     agree: bool,
 }
 
-/// Splits the result of each read into pieces. The reads are sorted, so a common prefix is parsed only once.
+/// Splits the result of each read into the strings that were put or appended. The reads are sorted, so a common prefix
+/// is parsed only once.
 fn join(fragments: &[Fragment], reads: &[(&[u8], ValueId)], operations: u32) -> Joined {
     let mut together = Joined {
         whole: FxHashMap::default(),

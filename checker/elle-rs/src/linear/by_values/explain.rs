@@ -67,8 +67,8 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
             Vec::new(),
         ),
     };
-    // History files keep these coarser anomaly names, because tools that consume their findings depend on them.
-    // Findings for runs use the more specific names.
+    // Findings for a history file use these less specific anomaly names, because other tools depend on them. Findings
+    // for a keyquake run use the specific names.
     let anomaly = match cause {
         _ if describe.is_of_run() => anomaly,
         Cause::Circle { .. } => "circular-update",
@@ -233,8 +233,8 @@ impl Explain<'_> {
         let value = self.value(first);
         if !self.is_read(first) {
             let explanation = format!(
-                "{what_then} completed{completed}, before {what_first} started{start_time}, but it observed {value} or \
-                 a later value",
+                "{what_then} completed{completed}, before {what_first} started{start_time}, but the former already \
+                 observed {value} or a later value",
             );
             return ("future-read", explanation, ids);
         }
@@ -287,11 +287,12 @@ impl Explain<'_> {
             explanation += &match self.observed(a_last) {
                 Some(observed) if observed == old => format!("{old} had already been replaced"),
                 Some(observed) => format!(
-                    "{} must have been written between {old} and {observed}, which are consecutive values",
+                    "{} must have been written between {old} and {observed}, although no value can have come between \
+                     them",
                     self.value(b_last)
                 ),
                 None => format!(
-                    "{} must have been written between two consecutive values",
+                    "{} must have been written between two values, although no value can have come between them",
                     self.value(b_last)
                 ),
             };

@@ -56,7 +56,7 @@ pub(super) fn decide(
     };
     match order(&register) {
         Ok(_) if !is_all => Decision::Nothing(
-            "a string was put or appended more than once, or was read after different prefixes"
+            "a string was put or appended more than once, or reads disagree about the text that precedes it"
                 .to_owned(),
         ),
         Ok(order) => match refused::place(&register, order) {

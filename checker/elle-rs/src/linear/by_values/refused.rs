@@ -71,7 +71,8 @@ struct Gaps {
     finished: Vec<(Time, usize)>,
     /// For each start time, in ascending order: the lowest position of any operation that starts then or later.
     started: Vec<(Time, usize)>,
-    /// The value in each gap, and the next gap with a different value.
+    /// For each position between two operations, the value of the register there, and the next position at which the
+    /// value differs.
     values: Vec<Option<Value>>,
     changes: Vec<usize>,
 }

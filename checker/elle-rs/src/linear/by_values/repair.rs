@@ -107,7 +107,7 @@ impl Repair<'_> {
         &self.operations[id as usize]
     }
 
-    /// Returns the value before each operation.
+    /// Returns the value that the register holds before each operation.
     fn replay(&self, before: Option<Value>, order: &[Id]) -> Vec<Option<Value>> {
         let mut value = before;
         order

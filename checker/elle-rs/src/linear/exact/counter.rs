@@ -187,8 +187,8 @@ impl<'a> Counter<'a> {
             (_, Some(next)) => self.too_late(self.numbered[next as usize].0),
             (_, None) => {
                 let explanation = format!(
-                    "{}, but at most {} could have preceded it, because all other additions that had started returned \
-                     higher values",
+                    "{}, but at most {} could have preceded that operation, because every other addition that had \
+                     started returned a higher value",
                     self.describe.operation(id),
                     counted(reached, "addition")
                 );
@@ -229,7 +229,8 @@ impl<'a> Counter<'a> {
             let between = between(entries[first as usize].finish, with);
             if with as usize + between > before as usize {
                 let explanation = format!(
-                    "{} completed before {} started, with {} in between, so the result of the latter is stale",
+                    "{} completed before {} started, with {} in between, so the second operation returned a stale \
+                     result",
                     self.describe.operation(first),
                     self.describe.operation(id),
                     counted(between, "addition")

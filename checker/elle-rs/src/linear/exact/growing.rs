@@ -104,7 +104,7 @@ impl Walk<'_> {
                 self.finding.entry(add).or_default().push(id);
             }
             (Role::Finds(_) | Role::Misses, false) => self.take(id),
-            // An addition that the operation found has already completed by now, so there is nothing left to apply.
+            // The addition that this operation observed has already completed, so there is nothing left to apply.
             (Role::Finds(_) | Role::Misses, true) => {}
         }
         Ok(())
@@ -115,8 +115,8 @@ impl Walk<'_> {
         self.order.push(id);
     }
 
-    /// Applies one more addition, which the completing operation `returning` needs, and then applies all operations
-    /// that were waiting for that addition.
+    /// Applies one more addition so that the operation `returning` can complete. Then applies all operations that were
+    /// waiting for that addition.
     fn add(&mut self, returning: u32) -> Result<(), Blocked> {
         let kind = self.kinds.get(self.now as usize).copied().unwrap_or(0);
         let Some(Reverse((_, add))) = self.open[kind as usize].pop() else {

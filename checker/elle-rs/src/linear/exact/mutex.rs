@@ -98,7 +98,7 @@ fn shown(
     describe: &Describe<'_>,
 ) -> Decision {
     let since = if ids[0].is_none() {
-        " since the start of the history"
+        " at the start of the history"
     } else {
         ""
     };
@@ -106,8 +106,8 @@ fn shown(
         pattern: "crowded",
         anomaly: "nonlinearizable",
         explanation: format!(
-            "acquires and releases must alternate, but there is an interval{since} with {} of one kind and only \
-             {others} of the opposite kind: {}",
+            "acquires and releases must alternate, but an interval{since} contains {} of one kind, and only {others} \
+             of the other kind can have taken effect in it: {}",
             counted(within.len(), "operation"),
             describe_all(describe, within)
         ),

@@ -68,8 +68,8 @@ impl Sizes<'_> {
             return None;
         }
         let explanation = format!(
-            "{} reported a size of {size}, and {} observed {later} more added after that size query, so the read \
-             returned too few elements",
+            "{} reported a size of {size}, but {} returned too few elements for that size, given that {later} of them \
+             were added only after the size query",
             self.describe.operation(id),
             self.describe.operation(read)
         );

@@ -33,7 +33,7 @@ enum Change {
 struct Choice(u32);
 const PENDING: u32 = 1 << 31;
 
-/// The result of a choice.
+/// The outcome of trying to apply the operation that the search chose next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Forward,

@@ -26,7 +26,7 @@ struct State {
     used: u32,
 }
 
-/// A configuration, and the index of its node in the tree of orders (`trail`).
+/// A configuration, and the index of the node in `trail` that records the order of operations leading to it.
 type Reached = (State, u32);
 
 /// Interns the lists that count how many pending operations of each class have been used.

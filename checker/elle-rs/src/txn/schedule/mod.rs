@@ -112,7 +112,8 @@ struct Scheduler<'a> {
     parked: BTreeMap<u32, Vec<u32>>,
     /// The ordering constraints that backtracking has added to the edges of the graph.
     put_after: FxHashMap<u32, Vec<u32>>,
-    /// The added edges that are only guesses, as (from, to) in insertion order.
+    /// The edges that backtracking added speculatively rather than derived from the history, as (from, to) in insertion
+    /// order.
     guesses: Vec<(u32, u32)>,
     retries: RetryState,
     order: Vec<u32>,

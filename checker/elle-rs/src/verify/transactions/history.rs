@@ -50,7 +50,9 @@ impl History {
             .binary_search_by_key(&position, |transaction| transaction.invoked);
         match found {
             Ok(at) => Ok(&self.transactions[at]),
-            Err(_) => Err(format!("event {position} does not invoke a transaction")),
+            Err(_) => Err(format!(
+                "event {position} is not the invocation of a transaction"
+            )),
         }
     }
 }
@@ -215,7 +217,7 @@ fn step_of(
     let key = parts.next()?;
     let key = match object {
         None => number(key),
-        // The object is part of the key.
+        // Include the object in the key, so that equal keys of different objects stay distinct.
         Some(object) => {
             let mut both = [object.tokens(), key.tokens()].concat();
             both.insert(0, Token::Open(Shape::Sequence, both.len() as u32));

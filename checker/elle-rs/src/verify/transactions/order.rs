@@ -199,7 +199,8 @@ pub(super) fn apart(history: &History, level: Level, events: &[i64]) -> Result<S
             let now = commits.entry(*key).or_insert(0);
             if *now != *seen {
                 return Err(format!(
-                    "transaction {position} commits to key {key}, which has changed since it started"
+                    "transaction {position} commits a write to key {key}, but the key has changed since the \
+                     transaction started"
                 ));
             }
             *now += 1;

@@ -122,7 +122,7 @@ impl Check<'_> {
 
     fn read(&self, reader: &Transaction, key: i64, read: &Reads<'_>) -> Result<(), String> {
         if read.contradicts {
-            return Err("its reads contradict each other".to_owned());
+            return Err("the transaction's reads contradict each other".to_owned());
         }
         for step in reader.steps.iter().filter(|step| step.key == key) {
             let Access::List(list) = &step.did else {
@@ -190,7 +190,7 @@ impl Check<'_> {
             };
             if writer < latest {
                 return Err(format!(
-                    "{value} appears in the list after the value of a later transaction"
+                    "{value} appears in the list after a value that a later transaction appended"
                 ));
             }
             latest = writer;
@@ -249,7 +249,7 @@ impl Check<'_> {
                     Some(walk) if *walk == from => {
                         let (key, position) = at;
                         return Err(format!(
-                            "in key {key}, transaction {position} overwrote a value that derives from its own write"
+                            "the overwrites of key {key} form a cycle that includes transaction {position}"
                         ));
                     }
                     Some(_) => break,

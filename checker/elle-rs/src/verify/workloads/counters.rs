@@ -185,7 +185,7 @@ impl Definition for Counter {
         });
         if let Some(read) = wrong {
             return Err(format!(
-                "the read invoked at event {} is out of bounds",
+                "the read invoked at event {} returned a value outside the range that the additions allow",
                 read.start
             ));
         }
@@ -194,7 +194,10 @@ impl Definition for Counter {
                 .last()
                 .any(|read| self.is_complete(read) == Some(false))
         {
-            return Err("one of the last reads is out of bounds".to_owned());
+            return Err(
+                "one of the last reads returned a value that the additions cannot produce"
+                    .to_owned(),
+            );
         }
         if self.has_additions && self.reads.is_empty() {
             return Err("the counter was never read".to_owned());

@@ -12,7 +12,10 @@ impl Definition for Ids<'_> {
         let mut ids = HashSet::new();
         for operation in &self.0.operations {
             if operation.function != "generate" {
-                return Err(format!("event {} does not generate an ID", operation.start));
+                return Err(format!(
+                    "event {} is not a :generate operation",
+                    operation.start
+                ));
             }
             if operation.is_ok() && (operation.answer().is_nil() || !ids.insert(operation.answer()))
             {

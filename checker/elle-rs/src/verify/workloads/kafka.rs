@@ -322,14 +322,17 @@ impl Definition for Logs<'_> {
             let sends = sends.get(*message).map_or(&[][..], |sends| sends);
             let sends = sends.iter().filter(|send| !send.is_failed()).count();
             if sends > 0 && offsets_by_message.len() > sends {
-                return Err("a message has several offsets".to_owned());
+                return Err(
+                    "a message appears at more offsets than the number of times it was sent"
+                        .to_owned(),
+                );
             }
         }
         let known = self.known();
         for step @ (from, to) in self.steps() {
             if !self.is_in_order(step) {
                 return Err(format!(
-                    "event {} polled a non-increasing offset",
+                    "event {} polled an offset that is not greater than the previous one",
                     to.operation.start
                 ));
             }

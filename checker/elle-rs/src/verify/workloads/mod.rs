@@ -176,9 +176,9 @@ fn shown(
                 .operations
                 .iter()
                 .find(|operation| operation.start == *position);
-            operation
-                .map(|operation| Some(*operation))
-                .ok_or_else(|| format!("event {position} does not invoke an operation on this key"))
+            operation.map(|operation| Some(*operation)).ok_or_else(|| {
+                format!("event {position} is not the invocation of an operation on this key")
+            })
         }
     };
     let operations: Vec<Option<&Operation>> =

@@ -73,7 +73,7 @@ pub(super) fn check_object(
             "finish the test by polling each log from beginning to end"
         };
         verdict.undecided = Some(format!(
-            "the history has {} that no consumer either received or provably skipped; {advice}",
+            "the history has {} that no consumer received, and that no consumer is known to have skipped; {advice}",
             counted(unread, "acknowledged message")
         ));
     } else if !records.polled.is_empty() && records.polled.iter().all(|one| one.offset.is_none()) {
@@ -231,7 +231,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
                 let offsets: Vec<String> = offsets_by_message.keys().map(i64::to_string).collect();
                 self.add("duplicate", message, &by, |value, names| {
                     format!(
-                        "{value} appears at offsets {}, more often than it was sent (sends: {sends}); see {}",
+                        "{value} appears at offsets {}, but the number of times it was sent is only {sends}; see {}",
                         offsets.join(", "),
                         names[0]
                     )

@@ -52,7 +52,7 @@ const SHRINK_STEPS: u64 = 200_000;
 const SHOWN: usize = 8;
 
 impl LevelCheck<'_> {
-    /// Checks the level in at most `budget` steps.
+    /// Checks the isolation level by exhaustive search, in at most `budget` search steps.
     pub fn answer(&self, budget: u64) -> SearchOutcome {
         let rules = Rules {
             apart: self.level.is_snapshot(),
@@ -193,7 +193,7 @@ impl LevelCheck<'_> {
             ""
         };
         let least = if is_least {
-            ", and removing any one of them makes an order possible"
+            ", and removing any one transaction makes an order possible"
         } else {
             ""
         };

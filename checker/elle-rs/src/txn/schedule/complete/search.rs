@@ -174,7 +174,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Makes all moves that need no branching. Returns `false` if the budget is exhausted.
+    /// Applies all starts and commits that cannot rule out a valid order, and therefore need no backtracking. Returns
+    /// `false` if the budget is exhausted.
     fn settle(&mut self) -> bool {
         loop {
             let length = self.taken.len();
