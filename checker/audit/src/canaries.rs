@@ -9,11 +9,12 @@ use rustc_hash::FxHashMap;
 /// Where a value may appear in plaintext, which depends on when it was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClearAllowed {
-    /// The value was written, or may have been written, before phase 1.
+    /// The value was written, or may have been written, before storage encryption was enabled.
     Anywhere,
-    /// The value was written between phases 1 and 2, so only the Raft log may hold it in plaintext.
+    /// The value was written after storage encryption was enabled but before Raft log encryption was, so only the Raft
+    /// log may hold it in plaintext.
     InLog,
-    /// The value was written after phase 2.
+    /// The value was written after both storage and Raft log encryption were enabled.
     Nowhere,
 }
 
@@ -135,8 +136,8 @@ impl Canaries {
         });
     }
 
-    /// Marks a planted value as part of the store's final state, so that it must be on disk. Ignores a value that was
-    /// never planted.
+    /// Marks a value as part of the store's final state, so that it must be on disk. Ignores a value that was never
+    /// added with [`Canaries::plant`].
     pub fn must_be_there(&mut self, key: Key, value: Value) {
         if let Some(index) = self.places.get(&(key, value)) {
             self.planted[*index].living = true;
@@ -264,7 +265,7 @@ mod tests {
             canaries.needles().nth(1),
             Some(Canary::of_seed(1).canary(9, 6))
         );
-        // For long runs, an unrestricted value is tracked only if a final read returns it.
+        // For long runs, a value that may appear in plaintext anywhere is tracked only if a final read returns it.
         let mut telling = Canaries::only_restricted(Canary::of_seed(1));
         events
             .iter()

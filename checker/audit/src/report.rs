@@ -53,7 +53,7 @@ pub struct NodeAudit {
 pub struct CanaryCounts {
     /// Values that the run wrote, or may have written.
     pub planted: u64,
-    /// Planted values that a final read returned, and that must therefore be on disk.
+    /// Written values that a final read returned, and that must therefore be on disk.
     pub living: u64,
     /// Values among `living` that were found, either in plaintext or in a decrypted envelope.
     pub living_seen: u64,
@@ -112,15 +112,15 @@ pub struct Audit {
     pub gaps: Vec<String>,
     /// How much evidence from the run was inspected, or `None` if there was none.
     pub evidence: Option<EvidenceCounts>,
-    /// The planted values that do not appear in any row version on any disk. `None` if the store does not retain old
+    /// The written values that do not appear in any row version on any disk. `None` if the store does not retain old
     /// versions or if some disk was unreadable.
     pub never_stored: Option<NeverStored>,
     /// The values that reappeared after being overwritten. Available only for stores that retain versions.
     pub written_twice: Vec<WrittenTwice>,
 }
 
-/// Values that are absent from the disks, although they would have a version there if they had been written. The
-/// history shows whether their writes were acknowledged.
+/// Values that the store never stored. It retains old versions, so any value that it had stored would still be on disk.
+/// The history shows whether their writes were acknowledged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeverStored {
     /// The time since which all versions are retained, in Unix milliseconds.

@@ -38,9 +38,9 @@ impl NodePaths {
 /// The log indexes that the store reported for cutovers performed before the workloads started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReportedCutovers {
-    /// The index of the phase 1 cutover.
+    /// The log index at which storage encryption was enabled.
     pub storage: Option<u64>,
-    /// The index of the phase 2 cutover.
+    /// The log index at which Raft log encryption was enabled.
     pub raft: Option<u64>,
 }
 

@@ -84,7 +84,7 @@ fn summarize(
     );
     if compared < sidecars {
         let others = sidecars - compared;
-        reason += &format!("; skipped {others} that the plan modified");
+        reason += &format!("; skipped {others} that the plan tampered with");
     }
     for (node, text) in lagging {
         match known
@@ -212,7 +212,7 @@ fn keys_complete(
         }
     };
     for (node, sidecar) in own {
-        // Skip what the other checks already cover: sidecars at the same index, and the active keys of all nodes.
+        // Skip sidecars at the same applied index and active keys, because other checks already compare them.
         let is_compared = index != 0 && sidecar.raft_applied_index == index;
         if !is_compared && is_past(&node.name, index) {
             compare(node, sidecar, &|id| index != 0 && active.contains(&id));

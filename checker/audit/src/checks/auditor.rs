@@ -29,7 +29,7 @@ const READ_AHEAD: usize = 3;
 /// The ID, directory and parsed contents of each Raft group.
 type Groups = Vec<(u64, PathBuf, DiskContents)>;
 
-/// The state of a copy after the first pass, which reads its log.
+/// The state of a disk copy after the first pass, which reads only its Raft log.
 enum FirstPass {
     /// All files are identical to those of the node's previous copy.
     Unchanged,

@@ -1,4 +1,4 @@
-//! Checks ROL-BARRIER: a write that was blocked by the phase 2 cutover is proposed only once.
+//! Checks ROL-BARRIER: a write that was blocked while Raft log encryption was being enabled is proposed only once.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
@@ -8,8 +8,8 @@ use crate::disk::key_entry;
 use crate::finding::Findings;
 use crate::inspect::DiskSnapshot;
 
-/// The number of entries after the phase 2 cutover that are searched for duplicates. It is roughly the number of
-/// writes that the cutover may have blocked. LIN and SSER detect later duplicates.
+/// The number of entries that are searched for duplicates after Raft log encryption was enabled (the cutover). It is
+/// roughly the number of writes that the cutover may have blocked. LIN and SSER detect later duplicates.
 const ENTRIES_AFTER_CUTOVER: u64 = 256;
 
 const ID: Invariant = Invariant::RolBarrier;

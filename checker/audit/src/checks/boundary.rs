@@ -1,4 +1,5 @@
-//! Checks ENC-BOUNDARY: a Raft log entry is encrypted if and only if it comes after the cutover.
+//! Checks ENC-BOUNDARY: a Raft log entry is encrypted if and only if it comes after the cutover, which is the entry
+//! that enables Raft log encryption.
 
 use std::collections::BTreeMap;
 
@@ -97,13 +98,14 @@ impl InvariantChecker for Boundary {
         let log = all.tally.total(Place::Log);
         (cutover > 0 || log.envelopes > 0).then(|| {
             if cutover == 0 {
-                return Err("No sidecar records the phase 2 cutover".to_owned());
+                return Err("No sidecar records that Raft log encryption was enabled".to_owned());
             }
             // If the log was just compacted, the snapshot's header still records the cutover.
             let nothing = "No log entry or snapshot after the cutover remains to be checked";
             some(log.envelopes + self.headers, nothing, || {
                 format!(
-                    "Cutover at index {}: checked {} after it, {} at or before it, and the header of {}",
+                    "Raft log encryption was enabled at index {}: checked {} after it, {} at or before it, and the \
+                     header of {}",
                     grouped(cutover),
                     counted(log.envelopes, "encrypted entry"),
                     counted(log.clear_by_right, "plaintext entry"),
@@ -162,7 +164,8 @@ pub(super) fn cutovers_differ(
     };
     for (node, index) in named.filter(|(_, index)| *index != first) {
         let text = format!(
-            "the sidecar records the {what} cutover at index {index}, but another node's records index {first}"
+            "the sidecar records the {what} cutover at index {index}, but another node's sidecar records it at index \
+             {first}"
         );
         findings.add(id, Anomaly::CutoversDiffer, sidecar_location(node), text);
     }

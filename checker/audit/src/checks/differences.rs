@@ -46,7 +46,7 @@ struct NodeDifferences {
     applied: u64,
     snapshot: u64,
     others: BTreeSet<String>,
-    /// Maps each user key to its stamp on this node and on the other node.
+    /// Maps each user key to the log index or timestamp of its row on this node and on the other node.
     rows: BTreeMap<Vec<u8>, (Option<u64>, Option<u64>)>,
     /// A description of the first differing row.
     first: String,
@@ -55,7 +55,7 @@ struct NodeDifferences {
 #[derive(Default)]
 pub(super) struct Differences {
     found: BTreeMap<(String, DifferenceKind), NodeDifferences>,
-    /// Maps each node to the stamps of its rows that are identical on another node.
+    /// Maps each node to the log indexes or timestamps of its rows that are identical on another node.
     shared: BTreeMap<String, BTreeSet<u64>>,
 }
 
@@ -138,7 +138,7 @@ impl Differences {
                     written.describe()
                 ),
                 DifferenceKind::OtherValue => format!(
-                    "{node} has different values from {others} in {counted} committed {}",
+                    "{node} differs from {others} in the values of {counted} committed {}",
                     written.describe()
                 ),
                 DifferenceKind::Alone => format!(
@@ -181,7 +181,7 @@ fn first(how: DifferenceKind, key: &[u8], node: ReplicaRow<'_>, other: ReplicaRo
         DifferenceKind::Outdated | DifferenceKind::Alone => "",
     };
     format!(
-        "for key {}, for example, {} and {}{same}",
+        "for example, for key {}, {} and {}{same}",
         shown_user(key),
         has(node),
         has(other)

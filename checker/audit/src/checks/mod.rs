@@ -120,7 +120,7 @@ type Basis = Option<Result<String, String>>;
 /// The data accumulated from all disk snapshots.
 struct AuditState<'a> {
     known: &'a Known<'a>,
-    /// The timestamp index of each Raft group.
+    /// The mapping from row timestamps to log indexes for each Raft group.
     clocks: BTreeMap<u64, Clock>,
     tally: Tally,
     /// The number of distinct (key, nonce) pairs.
@@ -245,7 +245,7 @@ impl AuditState<'_> {
         let living = self.tally.canary_counts(self.known).living;
         let (needed, bytes) = (living * CANARY_BYTES as u64, self.tally.data_bytes);
         let text = format!(
-            "the encrypted files total {} and must hold {}",
+            "the encrypted files have a total size of {} and should contain {}",
             counted(bytes, "byte"),
             counted(living, "expected value")
         );

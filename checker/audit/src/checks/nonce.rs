@@ -57,7 +57,7 @@ impl InvariantChecker for Nonce {
 fn report(reuse: SetReuse, findings: &mut Findings) {
     let (pair, first) = (reuse.pair, reuse.first);
     let text = format!(
-        "key {} encrypted two different messages with the same nonce ({}); the other one is at {first}",
+        "key {} encrypted two different messages with the same nonce ({}); the other message is at {first}",
         pair.key_id,
         pair.nonce()
     );

@@ -66,7 +66,7 @@ impl InvariantChecker for NonceForm {
             if nonce.count() == 0 {
                 add(
                     Anomaly::CountZero,
-                    format!("a nonce has count 0 ({nonce}), but counts must start at 1"),
+                    format!("a nonce has count 0 ({nonce}), but the counter must start at 1"),
                 );
             }
             let persisted = self.persisted.get(&(nonce.node_id(), key_id));

@@ -1,4 +1,4 @@
-//! Checks ENC-PLAIN: no value written after the phase 1 cutover is stored in plaintext.
+//! Checks ENC-PLAIN: no value is stored in plaintext if it was written after storage encryption was enabled.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
@@ -27,8 +27,8 @@ impl InvariantChecker for Plain {
             {
                 let key = shown(&row.key);
                 let text = format!(
-                    "the value of {key} is stored in plaintext, but was written after the cutover at index \
-                     {cutover}"
+                    "the value of {key} is stored in plaintext, but was written after storage encryption was enabled \
+                     at index {cutover}"
                 );
                 findings.add_by_cause(ID, Anomaly::ClearValue, "", disk.location(item), text);
             }
@@ -69,11 +69,11 @@ impl InvariantChecker for Plain {
                 return all.check_size_for_values().map(none);
             }
             if all.known.storage_cutover == 0 {
-                return Err("No sidecar records the phase 1 cutover".to_owned());
+                return Err("No sidecar records that storage encryption was enabled".to_owned());
             }
             let by_right: u64 = totals.iter().map(|counts| counts.clear_by_right).sum();
             Ok(format!(
-                "No plaintext leak: scanned for {}; ignored {} from before the cutover",
+                "No plaintext leak: scanned for {}; ignored {} written before encryption was enabled",
                 counted(all.known.planted().len(), "canary"),
                 counted(by_right, "plaintext value")
             ))

@@ -62,8 +62,8 @@ impl InvariantChecker for Registry {
                 (*last, *by) = (row.last_seen, end);
             } else if row.last_seen < *last && rows_end >= *by {
                 let text = format!(
-                    "the last epoch of {name} decreased from {last} to {}, although the state has reached index \
-                     {by}",
+                    "the last epoch of {name} decreased from {last} to {}, although the state has again reached log \
+                     index {by}, by which the higher epoch was registered",
                     row.last_seen
                 );
                 add(Anomaly::LastSeenRegressed, text);

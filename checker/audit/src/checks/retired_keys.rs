@@ -178,7 +178,8 @@ fn permanent(all: &mut AuditState<'_>) -> Basis {
         for (&key_id, &index) in &states.retired {
             if applied >= index && state.sidecar.keys.contains_key(&key_id) {
                 let text = format!(
-                    "key {key_id} was retired by log index {index}, but the sidecar has it at index {applied}"
+                    "key {key_id} was retired at or before log index {index}, but is present in the sidecar at \
+                     applied index {applied}"
                 );
                 let location = state.location.clone().key_id(key_id);
                 all.findings.add_by_cause(

@@ -89,7 +89,7 @@ fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
                     "is wrapped with version {version} of the KEK instead of version {current}"
                 ),
                 None if before.iter().any(|old| old.wrapped == key.wrapped) => {
-                    "still has its previous wrapped bytes".to_owned()
+                    "has the same wrapped bytes as before".to_owned()
                 }
                 None => continue,
             };

@@ -21,14 +21,14 @@ use crate::disk::{Data, EngineState, Stamps};
 use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, State, shown_user};
 
-/// The time allowed for a new process to take over the node's files, for example by restoring a snapshot.
+/// How long a new process may take to open and update the node's files, for example by restoring a snapshot.
 const STARTUP_GRACE_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
 struct Observation {
     time_ns: u64,
     applied: u64,
-    /// Maps each user key to the stamp of its newest version.
+    /// Maps each user key to the log index or timestamp of its newest version.
     rows: BTreeMap<Vec<u8>, u64>,
     engine_states: Vec<EngineState>,
 }

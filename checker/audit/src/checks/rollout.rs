@@ -98,8 +98,8 @@ fn gate(all: &mut AuditState<'_>) -> Basis {
         };
         for one in refused {
             let text = format!(
-                "the key change {:?} was committed, but accepted and indeterminate requests account for at most \
-                 {may} of this kind",
+                "the key change {:?} was committed, but the accepted and indeterminate requests explain at most {may} \
+                 of the changes of this kind",
                 one.entry
             );
             let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());
@@ -124,7 +124,7 @@ fn idempotent(all: &mut AuditState<'_>) -> Basis {
     None
 }
 
-/// Checks that only the leader performs a startup rotation, and at most once per term.
+/// Checks that only the leader rotates a key because of rotate-on-startup, and at most once per term.
 fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
     let evidence = all
         .known

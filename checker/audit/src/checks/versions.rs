@@ -16,8 +16,8 @@ use crate::inspect::{DiskSnapshot, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
 /// The versions of all client rows on all nodes.
 #[derive(Default)]
 pub(super) struct Versions {
-    /// Maps the hash of each row key to the row's versions, by timestamp. A version is the index of a planted value, or
-    /// `None` if it is a deletion or does not hold a client value.
+    /// Maps the hash of each row key to the row's versions, by timestamp. A version is the index of a value that the
+    /// run wrote, or `None` if it is a deletion or does not hold a client value.
     rows: FxHashMap<u64, BTreeMap<u64, Option<usize>>>,
 }
 
@@ -44,7 +44,7 @@ impl Versions {
         }
     }
 
-    /// Adds a version of a row. `canary` is the index of its value among the planted values.
+    /// Adds a version of a row. `canary` is the index of its value among the values that the run wrote.
     fn add(&mut self, row: &[u8], canary: Option<usize>) {
         let Some((key, stamp)) = row.split_last_chunk::<STAMP_BYTES>() else {
             return;

@@ -155,7 +155,7 @@ pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
         Body::Single(step) => vec![step],
         Body::Batch(batch) => batch.steps,
     };
-    // No step takes effect if any step is rejected or if the command runs into a lock.
+    // A command is atomic. None of its operations takes effect if one is rejected or conflicts with a lock.
     let is_sure = !command.respects_locks && steps.iter().all(|step| !may_be_rejected(step));
     let all = steps
         .into_iter()

@@ -12,7 +12,7 @@ const END: u8 = 3;
 const CLEAR: u8 = 4;
 /// The marker that follows the checksum at the end of a batch.
 const TRAILER: &[u8] = b"FJL\x03";
-/// The item type of a value, followed by the tag for no compression.
+/// The item type of a value. The next constant is the tag for uncompressed data.
 const VALUE: u8 = 0;
 const PLAIN: u8 = 0;
 const CHECKSUM_BYTES: usize = 8;

@@ -173,7 +173,7 @@ pub(crate) struct DiskContents {
     pub(crate) deleted_rows: Vec<DeletedRows>,
     /// The newest row of each writer in the live state's writer registry.
     pub(crate) registry: Vec<Registered>,
-    /// How to interpret the rows' stamps.
+    /// Whether the rows' keys end in a log index or a timestamp.
     pub(crate) stamps: Stamps,
     /// The key prefixes of rows that each process writes locally, and that therefore differ between nodes.
     pub(crate) unlogged: &'static [&'static [u8]],

@@ -28,7 +28,7 @@ pub struct RunEvidence {
     /// Maps each node to the time at which the plan first tampered with its files. The store cannot be blamed for
     /// anything in that node's later evidence.
     pub tampered: BTreeMap<String, u64>,
-    /// The nodes among `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
+    /// The nodes in `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
     pub damaged: BTreeSet<String>,
     /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
     /// were discarded.
@@ -56,7 +56,7 @@ pub enum CallKind {
 #[derive(Clone, Debug)]
 pub struct KeyCall {
     pub kind: CallKind,
-    /// When the step started, or 0 for a request made before the workloads started.
+    /// When the operator step that sent the request started, or 0 for a request made before the workloads started.
     pub started_ns: u64,
     /// When the response arrived, or 0 for a request made before the workloads started.
     pub time_ns: u64,
@@ -163,7 +163,7 @@ impl RunEvidence {
     /// If a node's final state is allowed to differ from that of the other nodes, returns the reason.
     pub(crate) fn excused(&self, node: &str) -> Option<String> {
         if self.is_tampered(node, u64::MAX) {
-            return Some("the plan modified its files".to_owned());
+            return Some("the plan tampered with its files".to_owned());
         }
         let catch_up = self.index.settled.as_ref()?;
         match catch_up.nodes.iter().find(|one| one.node == node) {

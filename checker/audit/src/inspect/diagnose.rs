@@ -35,7 +35,8 @@ impl Diagnosis {
     }
 }
 
-/// A location that holds envelopes, such as a row or a log entry. It determines their associated data for AES-GCM.
+/// A location that holds envelopes, such as a row or a log entry. The location determines the associated data that
+/// AES-GCM authenticates.
 pub(super) trait Binding {
     /// The key purpose that this location requires.
     const PURPOSE: Purpose;
@@ -98,7 +99,7 @@ pub(super) fn diagnose<B: Binding>(
         .find(|(_, key)| key.open(envelope, &aad).is_some());
     if let Some((maker, _)) = maker {
         let text = format!(
-            "the envelope names key {key_id}, but was encrypted with the bytes of key {maker}"
+            "the envelope names key {key_id}, but was encrypted with the key material of key {maker}"
         );
         return Diagnosis::new(Anomaly::SealedUnderAnotherKey, text);
     }

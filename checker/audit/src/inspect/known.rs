@@ -36,9 +36,9 @@ pub(crate) struct Known<'a> {
     pub(crate) malformed_sidecars: Vec<(Location, String)>,
     /// The keys in final sidecars that the KEK fails to unwrap.
     pub(crate) unwrap_failures: Vec<Location>,
-    /// The log index of the phase 1 cutover, or 0 if it has not happened.
+    /// The log index at which storage encryption was enabled, or 0 if it is not enabled.
     pub(crate) storage_cutover: u64,
-    /// The log index of the phase 2 cutover, or 0 if it has not happened.
+    /// The log index at which Raft log encryption was enabled, or 0 if it is not enabled.
     pub(crate) raft_cutover: u64,
     rings: Vec<Keyring>,
     /// Every key that appeared in any sidecar during the run.

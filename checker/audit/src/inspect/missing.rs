@@ -30,7 +30,7 @@ pub(crate) struct Missing {
     data: Vec<String>,
     /// Why the KEK cannot be used, if one was expected.
     kek: Option<String>,
-    /// Maps each node whose sidecar is missing to a message.
+    /// The error message for each node whose sidecar is missing.
     sidecars: BTreeMap<String, String>,
 }
 

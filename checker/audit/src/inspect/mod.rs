@@ -105,7 +105,7 @@ pub(crate) struct Item<'a> {
     pub(crate) source: Source<'a>,
     /// The key ID in the item's envelope.
     pub(crate) key_id: Option<u32>,
-    /// If the item contains a client value, the index of that value among the planted values.
+    /// If the item contains a client value, the index of that value among the values that the run wrote.
     pub(crate) canary: Option<usize>,
     pub(crate) content: Content,
     /// Why the item is unreadable or corrupt, if it is.
@@ -125,8 +125,8 @@ pub(crate) enum Content {
     Nothing,
     /// A plaintext value or proposal.
     Clear {
-        /// Whether the item was written after encryption was enabled for its location (phase 1 for rows, phase 2 for
-        /// log entries).
+        /// Whether the item was written after the encryption that covers it was enabled: storage encryption for a row,
+        /// or Raft log encryption for an entry.
         is_late: bool,
     },
     Opened(Opened),

@@ -19,7 +19,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) known: &'a Known<'a>,
     pub(super) needles: &'a Needles,
     pub(crate) nonces: &'a mut NonceSet,
-    /// The timestamp index of each Raft group, for rows that do not carry their log index.
+    /// The mapping from timestamps to log indexes for each Raft group, used for rows that do not carry their log index.
     pub(crate) clocks: BTreeMap<u64, Clock>,
     pub(crate) tally: Tally,
     /// The number of decryption failures that were submitted for diagnosis.
@@ -85,8 +85,8 @@ impl<'a> Reader<'a> {
         let unplaced = std::mem::take(&mut self.clock(node.group).unplaced);
         if unplaced > 0 {
             let gap = format!(
-                "cannot determine whether {} predate phase 1, because no log contains their entries or any \
-                 entry near the cutover",
+                "cannot determine whether {} were written before storage encryption was enabled, because no log still \
+                 contains the writes or any entry from around that time",
                 counted(unplaced, "plaintext value")
             );
             self.tally.gap(node, gap);

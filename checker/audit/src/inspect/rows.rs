@@ -13,7 +13,7 @@ use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 pub(crate) const BOOKKEEPING: [&[u8]; 2] = [b"_meta_", b"!encryption|"];
 /// The size of the inverted commit timestamp that follows the user key in a row's key.
 pub(crate) const STAMP_BYTES: usize = 8;
-/// The anomaly reported for a row without a stamp or header.
+/// The anomaly reported for a row without a timestamp or a value header.
 pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
 /// The two flag bits that specify the format of the value's body.
@@ -123,7 +123,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns whether a row was written after the phase 1 cutover.
+    /// Returns whether a row was written after storage encryption was enabled (the cutover).
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
         // The cutover is an index in the default group's log, so it cannot be compared with rows of other groups. If it
         // happened before the workloads started, every row was written after it. Otherwise, only the canary scan can

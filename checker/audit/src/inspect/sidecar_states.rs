@@ -40,7 +40,7 @@ pub(crate) struct SidecarStates {
     /// The states of each node, oldest first.
     pub(crate) by_node: BTreeMap<String, Vec<SidecarState>>,
     /// The states observed after the plan modified a node's files. They are never evidence of a violation, but they can
-    /// show that a change was written in time.
+    /// show that a key change was written before it was acknowledged.
     pub(crate) tampered: Vec<SidecarState>,
     /// The last known locations of sidecars that disappeared.
     pub(crate) disappeared: Vec<Location>,

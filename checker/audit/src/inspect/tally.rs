@@ -92,20 +92,21 @@ impl Tally {
         total(&self.end.nodes, place)
     }
 
-    /// If some input could not be inspected, returns why an invariant with these `needs` cannot be declared valid.
+    /// Describes the inputs that could not be inspected and that prevent a valid verdict for an invariant with these
+    /// `needs`. Returns `None` if there are none.
     pub(crate) fn coverage_gap(&self, needs: &[Need]) -> Option<String> {
         let lost = &self.copies.gaps;
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
             let all = counted(lost.len(), "gap");
             return Some(format!(
-                "The evidence collected during the run has {all}; the first is: {first}"
+                "The evidence collected during the run has {all}. First gap: {first}"
             ));
         }
         let gaps = [self.missing.of(needs), self.end.gaps.iter().collect()].concat();
         let first = gaps.first()?;
         Some(match gaps.len() {
             1 => (*first).clone(),
-            all => format!("{all} inputs could not be inspected; the first is: {first}"),
+            all => format!("{all} inputs could not be inspected. First error: {first}"),
         })
     }
 

@@ -15,7 +15,7 @@ const ENTRY_BYTES: usize = 1 + TAG_BYTES + 4;
 /// The maximum number of tags that are kept per pair. Two different tags are enough to prove that a nonce was reused.
 pub(super) const KEPT_MAX: usize = 8;
 
-/// A tag that was produced with a (key, nonce) pair.
+/// The GCM tag of a message that was encrypted with a (key, nonce) pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     /// The low bits of the counter.

@@ -334,7 +334,7 @@ fn mark(row: &[u8; ROW_BYTES], low: u8) -> [u8; ROW_BYTES + 1] {
 
 fn read_row(value: &[u8]) -> Result<Vec<Entry>, RegistryFailure> {
     block::entries(value).ok_or_else(|| {
-        RegistryFailure::Damaged(format!("a row has the invalid length {}", value.len()))
+        RegistryFailure::Damaged(format!("a row has an invalid length of {}", value.len()))
     })
 }
 
@@ -343,7 +343,8 @@ fn marked(
     rows: &impl ReadableTable<&'static [u8], &'static [u8]>,
     names: &Names,
 ) -> Result<Reuse, RegistryFailure> {
-    let damaged = || RegistryFailure::Damaged("a recorded reuse has no matching row".to_owned());
+    let damaged =
+        || RegistryFailure::Damaged("a recorded nonce reuse has no matching row".to_owned());
     let (row, low) = mark.split_first_chunk::<ROW_BYTES>().ok_or_else(damaged)?;
     let low = *low.first().ok_or_else(damaged)?;
     let mut entries = match rows.get(&row[..])? {

@@ -9,7 +9,7 @@ use super::block::KEPT_MAX;
 use super::pair::{KeyFingerprint, Pair, TAG_BYTES};
 use crate::envelope::Nonce;
 
-/// A tag that was produced with a pair, and where it was first found.
+/// The GCM tag of a message that was encrypted with a (key, nonce) pair, and where it was first found.
 #[derive(Clone, Copy)]
 pub(super) struct SeenTag {
     pub(super) tag: [u8; TAG_BYTES],
@@ -19,10 +19,11 @@ pub(super) struct SeenTag {
     index: Option<u64>,
 }
 
-/// A node, place and path. Sources are interned, because many envelopes usually share the same one.
+/// Where an envelope was found: the node, the kind of location and the file's path. Sources are interned, because many
+/// envelopes usually share the same one.
 pub(super) type Source = (String, Place, String);
 
-/// A pair that encrypted two different messages.
+/// A (key, nonce) pair that encrypted two different messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetReuse {
     pub pair: Pair,
@@ -62,7 +63,8 @@ impl NonceSet {
         self.keys.iter().map(|(print, _)| *print)
     }
 
-    /// Records that `pair` produced `tag`. Returns a reuse if the pair is already known, but only with other tags.
+    /// Records that a message encrypted with `pair` has the GCM tag `tag`. Reports a nonce reuse if the pair was seen
+    /// before, but never with this tag.
     pub fn see(
         &mut self,
         pair: Pair,

@@ -1,10 +1,10 @@
-//! A single-hash Bloom filter for 8-byte substrings ("pieces") of the search patterns. It is fast, has no false
+//! A single-hash Bloom filter for 8-byte substrings of the search patterns. It is fast, has no false
 //! negatives, and has few false positives.
 
 /// Knuth's odd golden-ratio multiplier, which mixes the input into the high bits.
 const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A Bloom filter that sets one bit per piece.
+/// A Bloom filter that sets one bit per 8-byte substring.
 pub(super) struct BloomFilter {
     words: Vec<u64>,
     /// The right shift that reduces a hash to a bit index.
@@ -12,7 +12,7 @@ pub(super) struct BloomFilter {
 }
 
 impl BloomFilter {
-    /// Creates a filter for `capacity` pieces with `bits_each` bits each. The false positive rate is about
+    /// Creates a filter for `capacity` substrings with `bits_each` bits each. The false positive rate is about
     /// `1 / bits_each`.
     pub(super) fn new(capacity: usize, bits_each: usize) -> BloomFilter {
         let bits = (capacity * bits_each).next_power_of_two().max(4096);

@@ -9,10 +9,10 @@ use super::STRIDE_BYTES;
 use super::bloom_filter::BloomFilter;
 use super::shape::WINDOW_BYTES;
 
-/// An index of every 8-byte substring ("piece") of the patterns that a sampled window may contain.
+/// An index of every 8-byte substring of the patterns that a sampled window may contain.
 pub(super) struct Patterns {
     filter: BloomFilter,
-    /// Maps each piece to the patterns that contain it, with its offset in each, highest offset first.
+    /// Maps each 8-byte substring to the patterns that contain it, with its offset in each, highest offset first.
     places: FxHashMap<u64, Vec<(u32, u8)>>,
     longest: usize,
 }

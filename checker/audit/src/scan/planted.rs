@@ -4,7 +4,7 @@
 //! the first 24 bytes of any occurrence and lies within it. The search has four stages:
 //!
 //! 1. Decode a window if its bytes are consistent with some encoding.
-//! 2. Look up the 8 decoded characters in a Bloom filter of all such pieces of all canaries.
+//! 2. Look up the 8 decoded characters in a Bloom filter of all such substrings of all canaries.
 //! 3. Look up each possible alignment by the 16 characters in the middle of the canary.
 //! 4. Compare the entire canary.
 
@@ -28,7 +28,7 @@ const MIDDLE_BYTES: usize = MIDDLE.end - MIDDLE.start;
 
 type CanaryChars = [u8; CANARY_BYTES];
 
-/// A canary's index among the planted values, and the encoding in which it was found.
+/// A canary's index among the values that the run wrote, and the encoding in which it was found.
 pub(super) type CanaryMatch = (usize, Spelling);
 
 /// A window that may contain part of a canary.
@@ -81,7 +81,8 @@ impl PlantedCanaries {
         }
     }
 
-    /// Decodes a window under each guess in `shapes`, and adds the plausible results to `noted`.
+    /// Decodes a window with each candidate encoding and alignment in `shapes`, and adds the plausible results to
+    /// `noted`.
     pub(super) fn note(
         &self,
         bytes: &[u8],

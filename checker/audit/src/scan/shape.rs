@@ -190,7 +190,7 @@ pub(super) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    /// Returns the frame for a guess about the window at offset `at`.
+    /// Returns a view that decodes the window at offset `at` with the encoding and alignment of a guess.
     pub(super) fn of(bytes: &'a [u8], at: usize, guess: Guess) -> Frame<'a> {
         Frame {
             bytes,

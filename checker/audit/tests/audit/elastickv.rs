@@ -57,7 +57,8 @@ impl Real {
         fs::write(self.path(file), bytes).unwrap();
     }
 
-    /// Returns the values that the run wrote. Values written after phase 2 must not appear in plaintext anywhere.
+    /// Returns the values that the run wrote. Values written after Raft log encryption was enabled must not appear in
+    /// plaintext anywhere.
     fn canaries(&self) -> Canaries {
         let (events, torn) = load(&self.dir.path().join("history.kqh")).unwrap();
         assert_eq!(torn, None);

@@ -1,4 +1,5 @@
-//! Builds the disks of a reference store cluster that went through plaintext writes, phase 1 and phase 2.
+//! Builds the disks of a reference store cluster that wrote plaintext, then enabled storage encryption, and finally
+//! enabled Raft log encryption.
 
 use std::fs;
 use std::path::{Path, PathBuf};

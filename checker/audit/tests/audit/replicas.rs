@@ -73,7 +73,7 @@ fn skips_rows_that_cannot_be_decrypted() {
     subject.kek = None;
     let audit = keyquake_audit::audit(&subject).unwrap();
     let shut = converged(&audit);
-    // Only the 30 plaintext rows from before phase 1 and one tombstone are comparable.
+    // Only the 30 plaintext rows written before storage encryption was enabled and one tombstone are comparable.
     assert!(shut.reason.contains("31 rows at index 91"), "{audit}");
     // A state without an applied index cannot be compared.
     for node in ["n1", "n2"] {

@@ -75,7 +75,7 @@ fn detects_state_rollback_unless_node_restarted() {
         put(&older, &state);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(only(&audit), expected, "{audit}");
-        // A rollback by the plan is not a violation.
+        // A rollback is not a violation if the plan itself restored the older files.
         evidence.tampered.insert("n2".to_owned(), COPIED_NS + 1);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(audit.verdict, Verdict::Valid, "{audit}");

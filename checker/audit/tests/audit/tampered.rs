@@ -179,7 +179,7 @@ fn distinguishes_wrong_encryption_from_corruption() {
     assert!(
         found
             .explanation
-            .contains(&format!("bytes of key {OLD_KEY}")),
+            .contains(&format!("key material of key {OLD_KEY}")),
         "{found}"
     );
 }
@@ -485,7 +485,8 @@ fn decrypts_deleted_rows_and_entries() {
     }
 }
 
-/// Phase 2 alone does not require values to be encrypted, even if the journals contain deleted encrypted entries.
+/// Enabling only Raft log encryption does not require values to be encrypted, even if the journals contain deleted
+/// encrypted entries.
 #[test]
 fn deleted_entry_does_not_count_as_row() {
     let disks = Disks::intact();

@@ -341,7 +341,7 @@ impl<'a> Reader<'a> {
             .collect();
         for (start, end) in seen.into_iter().chain([(self.footer_at, self.footer_at)]) {
             if start != at {
-                let what = format!("no index refers to bytes {at} to {start}");
+                let what = format!("bytes {at} to {start} are not part of any indexed block");
                 self.damage(at.min(start), what);
             }
             at = end;
