@@ -24,8 +24,8 @@ use crate::violation::Circumstances;
 use clients::Symptom;
 use follows::Link;
 
-/// The layer in which a defect appears. A defect can only be caused by one of the same kind or of a kind declared
-/// earlier.
+/// The layer in which a defect appears. The variants are ordered so that a defect's cause is always in the same layer
+/// or an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     /// An operator step had an outcome that is not allowed.
@@ -193,7 +193,7 @@ impl Group<'_> {
         let mut renamed: Vec<Signature> = Vec::new();
         if self.all().any(|one| one.released_name != one.name) {
             // Always list the cause's previous name first, even if it is unchanged. Otherwise, a user who accepted one
-            // of the effects would implicitly accept the cause too.
+            // of its effects as a known finding would implicitly accept the cause too.
             for name in self.all().map(|one| Signature::new(&*one.released_name)) {
                 if !renamed.contains(&name) {
                     renamed.push(name);

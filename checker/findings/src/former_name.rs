@@ -1,5 +1,5 @@
-//! The signatures that findings had before they were named by their cause. They still occur in files of accepted
-//! findings, pinned plans and ledgers.
+//! The signatures that findings had before they were named by their cause. They still occur in users' lists of accepted
+//! findings, in saved plans and in ledgers.
 
 use keyquake_invariants::{Anomaly, Invariant};
 

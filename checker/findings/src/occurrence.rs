@@ -62,8 +62,8 @@ pub struct FindingOccurrence {
     /// The line in the store's log that explains the defect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// The consequences of this defect. If the defect is accepted and a consequence is not, the consequence is reported
-    /// as a separate finding.
+    /// The consequences of this defect. If the user has accepted the defect as a known finding but not one of its
+    /// consequences, that consequence is reported as a separate finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub behind: Vec<FindingOccurrence>,
 }

@@ -41,8 +41,8 @@ pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role>
     };
     match last(false) {
         Some(read) => role_at(context, read),
-        // A finding that has only writes is attributed to the leader, because writes go through its log regardless of
-        // which node received the request.
+        // A finding whose operations are all writes is attributed to the leader, because writes go through its log
+        // regardless of which node received the request.
         None => last(true)
             .and(context.leaders.first())
             .map(|_| Role::Leader),

@@ -173,16 +173,16 @@ impl Invariant {
                  key change"
             }
             Self::RolCapable => {
-                "a cutover is rejected with the expected error, and changes nothing, if any member is unreachable \
-                 or not capable of encryption"
+                "a request to enable encryption is rejected with the expected error, and changes nothing, if any \
+                 member is unreachable or not capable of encryption"
             }
             Self::RolRefuse => {
                 "a startup guard fires exactly when its condition holds, reports the expected error, and changes \
                  nothing that a later start reads"
             }
             Self::RolBarrier => {
-                "the Raft cutover preserves accepted writes, leaves no trace of rejected writes, and always \
-                 finishes"
+                "enabling Raft log encryption preserves accepted writes, leaves no trace of rejected writes, and \
+                 always finishes"
             }
             Self::RolIdempotent => {
                 "repeating a key change leaves a single set of keys and loses nothing"
@@ -202,8 +202,8 @@ impl Invariant {
                 "at the end of the run, all replicas have the same state up to the log index that they have applied"
             }
             Self::EncPlain => {
-                "no value written after a cutover appears in plaintext anywhere in the files that the cutover \
-                 covers"
+                "no value written after encryption was enabled appears in plaintext in any file that should be \
+                 encrypted"
             }
             Self::EncNonce => {
                 "no key and nonce pair encrypts two different messages, across all nodes and all inspected disk \
@@ -216,8 +216,8 @@ impl Invariant {
                 "every envelope decrypts with the key that it names and the associated data of its location"
             }
             Self::EncBoundary => {
-                "log entries are encrypted after the cutover index and only there, and all nodes agree on that \
-                 index"
+                "log entries are encrypted if and only if they follow the index at which log encryption was enabled, \
+                 and all nodes agree on that index"
             }
             Self::EncAgree => {
                 "sidecars with the same applied index have the same contents, regardless of when they were copied"
@@ -236,8 +236,8 @@ impl Invariant {
                  that epoch"
             }
             Self::EncRegistry => {
-                "the writer registry has one writer per row and a row for every member that encrypts, and its \
-                 epochs only increase"
+                "every member that encrypts has a row in the writer registry, each row belongs to one writer, and \
+                 registered epochs only increase"
             }
             Self::EncRotate => {
                 "everything that a node writes after a key rotation is encrypted with the new key"
@@ -251,7 +251,7 @@ impl Invariant {
                 "every retained row can be decrypted with the keys that remain after a retirement"
             }
             Self::RetRefuse => {
-                "retiring an active or unknown key is rejected, and so is any retirement while a member is unreachable"
+                "a request to retire a key is rejected if the key is active or unknown, or if a member is unreachable"
             }
             Self::RetId => "a retired key never reappears in a sidecar",
             Self::RwrNew => "a rewrap re-encrypts every key with the current version of the KEK",

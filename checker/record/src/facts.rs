@@ -19,7 +19,7 @@ pub struct FaultFacts {
     /// The links that a partition cuts, as pairs of sender and receiver.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cuts: Vec<(u16, u16)>,
-    /// The disk operation at which the trigger stopped the node, for display.
+    /// The disk operation at which the fault's trigger paused the node, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held_at: Option<String>,
     /// The result of healing the fault, for display.

@@ -19,7 +19,7 @@ pub struct Observations {
     /// The processes that exited with an error code. They are recorded only for stores that implement the encryption
     /// rollout.
     pub failed_processes: Vec<FailedProcess>,
-    /// The periods in which the host had almost no CPU time for the store.
+    /// The periods in which the store got almost no CPU time because the host was overloaded.
     pub starved: Vec<StarvedTime>,
     /// The periods in which the host had less CPU time than the store needed. They include the starved periods.
     pub busy: Vec<StarvedTime>,

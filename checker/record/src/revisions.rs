@@ -36,7 +36,8 @@ impl RevisionLine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RevisionEntry {
-    /// A client is about to request these changes. Each attempt accounts for at most one revision of each value.
+    /// A client is about to request these changes. Each attempt can explain at most one revision for each value that it
+    /// writes.
     Attempt(Vec<KeyChange>),
     Response(RevisionResponse),
     Watch {

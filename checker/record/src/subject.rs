@@ -1,4 +1,4 @@
-//! Identifies the subject of an operator step's outcome.
+//! Identifies what an operator step's outcome refers to, such as a call or the start of a node.
 //!
 //! The key strings in this file are part of finding IDs. Never reword them.
 

@@ -128,8 +128,8 @@ pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
         if let Some(halt) = advance(world, node, &setup) {
             may.push(halt.outcome());
         }
-        // A process that can't apply every entry may halt even though no step adds one. Nodes propose registrations on
-        // their own, and a downgraded process may replay an entry that the node applied earlier.
+        // A process that can't apply every entry may halt even if no operator step commits a new entry. Nodes propose
+        // registrations on their own, and a downgraded process may replay an entry that the node applied earlier.
         if world.bootstrapped() && !applies_everything(world, &setup) {
             may.push(halt_past_entry(&setup).outcome());
         }
@@ -147,7 +147,7 @@ pub(crate) fn applies_everything(world: &World, setup: &Setup) -> bool {
     world.log.iter().all(|entry| at(*entry, setup).is_none())
 }
 
-/// Returns the halt that may occur when a process can't apply an entry that its on-disk state already includes.
+/// Returns how a process may halt if its on-disk state already includes an entry that the process can't apply.
 pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     let kekless = setup.release == Release::R6A
         || (setup.release > Release::R6A && setup.kek == KekFile::Absent);

@@ -10,9 +10,9 @@ use crate::release::Release;
 pub enum Call {
     /// `bootstrap`: creates the first two keys and registers every member.
     Bootstrap,
-    /// `enable-storage-envelope`: enables phase 1.
+    /// `enable-storage-envelope`: enables storage encryption (phase 1).
     EnableStorageEnvelope,
-    /// `enable-raft-envelope`: enables phase 2.
+    /// `enable-raft-envelope`: enables Raft log encryption (phase 2).
     EnableRaftEnvelope,
     /// `rotate-storage`: activates a new storage key.
     RotateStorage,

@@ -93,8 +93,8 @@ impl Model {
         others && outcomes.all(|outcome| self.majority_remains(step, &expected, outcome))
     }
 
-    /// Returns whether a working majority remains after this outcome, assuming that every member that is allowed to
-    /// exit does so.
+    /// Returns whether a working majority remains after this outcome in the worst case, in which all members that may
+    /// exit do so.
     fn majority_remains(&self, step: &Step, expected: &Expectation, outcome: &Outcome) -> bool {
         let ends = |(node, outcomes): (u16, Vec<Outcome>)| {
             let end = outcomes.into_iter().find(|o| *o != Outcome::Serves)?;

@@ -59,7 +59,7 @@ impl Prediction {
         });
     }
 
-    /// Extends every case with the members that may exit at any time.
+    /// Allows these members to exit regardless of the step's outcome.
     pub fn may_end(mut self, members: &Members) -> Self {
         for case in &mut self.cases {
             for (node, outcomes) in members {

@@ -58,7 +58,11 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
     let mut found = StartRefusals::default();
     if setup.release < Release::R6B {
         if setup.enabled || setup.kek != KekFile::Absent || setup.rotate_on_startup {
-            found.add(None, false, "the release may not support the flags");
+            found.add(
+                None,
+                false,
+                "the release may not support the encryption flags",
+            );
         }
         return found;
     }
@@ -68,7 +72,10 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
         flags(&mut found, world, node, setup);
         files(&mut found, world, node, setup);
         if is_missing_phase(world, setup.release) {
-            found.may(TOO_OLD, "the release does not support an enabled phase");
+            found.may(
+                TOO_OLD,
+                "the release does not support an encryption phase that is already enabled",
+            );
         }
     }
     found
@@ -228,7 +235,10 @@ fn check_sidecar_lag(found: &mut StartRefusals, world: &World, sidecar: &Sidecar
     let text = "the sidecar is missing encryption entries that are in the log";
     found.add(Some(BEHIND_LOG), certain, text);
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
-        found.may(DIVERGENCE, "the sidecar predates the Raft cutover");
+        found.may(
+            DIVERGENCE,
+            "the sidecar was written before Raft log encryption was enabled",
+        );
     }
 }
 

@@ -141,13 +141,13 @@ impl MemberStep {
         }
         if is_incapable {
             return refuse(
-                "a cutover is active, and the node is not encryption-capable",
+                "an encryption phase is enabled, but the node is not encryption-capable",
                 &NOT_CAPABLE,
             );
         }
         let because = match (world.any_phase(), world.bootstrapped()) {
             (true, _) => "the node is encryption-capable and is registered before it joins",
-            (false, true) => "no cutover is active",
+            (false, true) => "neither storage nor Raft log encryption is enabled",
             (false, false) => "no keys exist yet",
         };
         Prediction::new(Invariant::RolMember, because)
@@ -167,7 +167,7 @@ impl MemberStep {
         let mut prediction = Prediction::new(
             Invariant::RolMember,
             if gated {
-                "a cutover is active, and the learner is down or not encryption-capable"
+                "an encryption phase is enabled, but the learner is down or not encryption-capable"
             } else {
                 "the learner may be promoted"
             },
@@ -218,7 +218,7 @@ impl MemberStep {
     }
 }
 
-/// Returns the first release that supports every enabled phase.
+/// Returns the first release that supports every enabled encryption phase.
 fn stage(world: &World) -> Release {
     if world.raft_phase() {
         Release::R6E

@@ -57,7 +57,7 @@ impl Model {
     }
 
     /// Advances the model as if a step had its first expected outcome, which is the one that a plan may rely on. If the
-    /// step allows every outcome, assumes a rejection with a known error name if the step has one.
+    /// step allows every outcome, prefers a rejection with a known error name.
     pub fn assume(&mut self, step: &Step) {
         let expected = self.expect(step);
         let has_name = |outcome: &&Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -165,7 +165,7 @@ impl Model {
             Step::Transfer { .. } => any_outcome_allowed(
                 &world,
                 Invariant::RolStartupRotate,
-                "leadership may move at any time, and a leader with rotate-on-startup rotates the key at most once",
+                "leadership may change at any time, and a leader with rotate-on-startup rotates the key at most once",
             ),
         };
         if let Step::Start { node, .. } | Step::Save { node } | Step::Down { node } = step {

@@ -27,7 +27,7 @@ pub(crate) struct Node {
     pub state: State,
     /// Whether a startup guard applied at the last start.
     pub guard_applied: bool,
-    /// Whether the node has had a forbidden outcome. Such a node is no longer checked.
+    /// Whether the node has behaved in a way that the model does not allow. Such a node is no longer checked.
     pub tainted: bool,
     /// The applied log index at which the process started, if it is known to be lower than the node's previous applied
     /// index.
@@ -117,7 +117,7 @@ pub(crate) fn full(setup: &Setup) -> bool {
     setup.enabled && setup.kek == KekFile::Own && setup.sidecar == SidecarPath::On
 }
 
-/// Returns whether a member with this setup supports the phase introduced in release `stage`.
+/// Returns whether a member with this setup supports the encryption phase introduced in release `stage`.
 pub(crate) fn capable(setup: &Setup, stage: Release) -> bool {
     setup.release >= stage
         && setup.enabled

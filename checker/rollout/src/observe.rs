@@ -9,7 +9,7 @@ use crate::setup::Setup;
 use crate::step::{MemberChange, Step};
 use crate::world::World;
 
-/// The maximum number of worlds. Any worlds beyond this limit are dropped.
+/// The maximum number of possible cluster states (worlds) that are tracked. Any beyond this limit are dropped.
 const WORLDS_MAX: usize = 64;
 
 impl Model {
@@ -88,8 +88,8 @@ impl Model {
             let unplaced = world.log.iter_mut().rev();
             for entry in unplaced.take_while(|entry| entry.index.is_none()) {
                 entry.index = Some(index);
-                // A leader may have run its startup rotation after the call, so continue backward until an entry that
-                // is known to be in the log.
+                // A leader may have rotated the key on startup after the call, so search backward until reaching an
+                // entry that is known to be in the log.
                 if entry.certain {
                     break;
                 }
@@ -132,7 +132,7 @@ impl Model {
         }
     }
 
-    /// Returns the worlds that result from an outcome that no world allows.
+    /// Returns the possible cluster states after an outcome that the model did not allow.
     fn worlds_after_unexpected(&self, step: &Step, seen: &Observation) -> Vec<World> {
         let changed = !matches!(seen.outcome, Outcome::Refused(_) | Outcome::Failed);
         let mut worlds: Vec<World> = Vec::new();
@@ -266,7 +266,7 @@ fn is_refusal(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused(_))
 }
 
-/// Returns whether the observed outcomes of the members match those of a case.
+/// Returns whether the observed outcomes of the members match the predicted ones.
 fn members_fit(members: &Members, seen: &Observation) -> bool {
     let named = members.iter().all(|(node, outcomes)| {
         let observed = seen.members.get(node).unwrap_or(&Outcome::Serves);
@@ -294,7 +294,7 @@ fn unexpected_members(cases: &[&Case], seen: &Observation) -> Vec<u16> {
     nodes
 }
 
-/// Returns the world that results from a case, refined by the observed outcomes.
+/// Returns the cluster state that a predicted case leads to, updated with the observed outcomes.
 fn after(case: &Case, before: &World, step: &Step, seen: &Observation) -> World {
     let mut world = case.next.clone();
     if let (Step::Start { node, .. } | Step::Save { node }, Outcome::Halts(_)) =

@@ -159,12 +159,12 @@ impl Start<'_> {
             ),
             Some(State::Refused) if node.is_some_and(|node| node.guard_applied) => (
                 Invariant::RolRefuse,
-                "no startup guard applies anymore, and a refused start has no side effects",
+                "no startup guard applies anymore, and refusing to start has no side effects",
             ),
             Some(State::Refused) => (
                 Invariant::RolRestart,
-                "the previous start failed although no startup guard applied, and none applies now, so the node \
-                 starts, catches up and serves regardless of when the previous process exited",
+                "no startup guard applies now or applied when the previous start failed, so the node starts, catches \
+                 up and serves regardless of when the previous process exited",
             ),
             _ if !self.was_serving => (
                 Invariant::RolRecover,
@@ -177,8 +177,8 @@ impl Start<'_> {
         }
     }
 
-    /// Predicts the outcome of starting a release that lacks the guards or the enabled phase on a disk that has already
-    /// been cut over.
+    /// Predicts the outcome of starting an old release on a disk that is already encrypted. The release lacks either
+    /// the startup guards or support for the enabled encryption phase.
     fn downgraded(&self, world: &World) -> Prediction {
         let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or \
                        entries, so any outcome is allowed but must be reported";
@@ -187,8 +187,8 @@ impl Start<'_> {
         prediction
     }
 
-    /// Returns the world after a snapshot has let the process skip entries that it can't apply. Those entries are
-    /// missing from its sidecar.
+    /// Returns the cluster state after the process has installed a snapshot and thereby skipped entries that it can't
+    /// apply. Those entries are missing from its sidecar.
     fn passed(&self, world: &World) -> World {
         let mut next = world.clone();
         let all = next.log.len();

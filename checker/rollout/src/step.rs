@@ -6,7 +6,7 @@ use crate::call::Call;
 use crate::careless::{EpochChoice, Mistake};
 use crate::setup::Setup;
 
-/// Which request a call sends, and how many times.
+/// Whether a call sends a new request or replays an earlier one, and how many requests it sends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Send {

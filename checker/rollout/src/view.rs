@@ -21,9 +21,9 @@ impl Model {
         })
     }
 
-    /// Returns whether the rollout rules alone keep a majority of the voters down.
+    /// Returns whether a majority of the voters is down because the rollout rules require it.
     ///
-    /// Processes killed by a fault and nodes with a forbidden outcome count as running. An entry that halts every
+    /// Nodes that a fault killed or that violated the rules are treated as running. An entry that halts every
     /// replica is not an expected outage.
     pub fn outage_by_design(&self) -> bool {
         if self.is_stalled() {
@@ -61,12 +61,12 @@ impl Model {
         self.nodes.is_up(node)
     }
 
-    /// Returns whether the node has had a forbidden outcome. Such a node is no longer checked.
+    /// Returns whether the node has behaved in a way that the model does not allow. Such a node is no longer checked.
     pub fn is_tainted(&self, node: u16) -> bool {
         self.nodes.is_tainted(node)
     }
 
-    /// Returns the indexes of the members in the first world, in ascending order.
+    /// Returns the indexes of the members in the first possible cluster state, in ascending order.
     pub fn members(&self) -> Vec<u16> {
         self.worlds[0].members.keys().copied().collect()
     }
@@ -81,22 +81,23 @@ impl Model {
         members.filter_map(learner).collect()
     }
 
-    /// Returns whether keys exist in every world.
+    /// Returns whether keys exist in every possible cluster state.
     pub fn is_bootstrapped(&self) -> bool {
         self.worlds.iter().all(World::bootstrapped)
     }
 
-    /// Returns whether keys exist in any world. Worlds can differ if the response to a bootstrap was lost.
+    /// Returns whether keys exist in any possible cluster state. The states can differ if the response to a bootstrap
+    /// was lost.
     pub fn may_be_bootstrapped(&self) -> bool {
         self.worlds.iter().any(World::bootstrapped)
     }
 
-    /// Returns whether phase 1 is enabled in every world.
+    /// Returns whether storage encryption is enabled in every possible cluster state.
     pub fn storage_cutover(&self) -> bool {
         self.worlds.iter().all(World::storage_phase)
     }
 
-    /// Returns whether phase 2 is enabled in every world.
+    /// Returns whether Raft log encryption is enabled in every possible cluster state.
     pub fn raft_cutover(&self) -> bool {
         self.worlds.iter().all(World::raft_phase)
     }

@@ -149,12 +149,12 @@ impl World {
         self.has(Change::Unappliable)
     }
 
-    /// Returns whether phase 1 is enabled.
+    /// Returns whether storage encryption is enabled.
     pub fn storage_phase(&self) -> bool {
         self.has(Change::StorageCutover)
     }
 
-    /// Returns whether phase 2 is enabled.
+    /// Returns whether Raft log encryption is enabled.
     pub fn raft_phase(&self) -> bool {
         self.has(Change::RaftCutover)
     }

@@ -169,7 +169,7 @@ fn write_certificates(dir: &RunDir, checked: &Judged) -> anyhow::Result<Vec<Stri
             .filter(|one| one.verdict != Verdict::Inconclusive);
         if let (Err(reason), Some(one)) = (&text, decided) {
             uncertified.push(format!(
-                "{} is {}, but has no certificate: {reason}",
+                "the verdict for {} is {}, but it has no certificate: {reason}",
                 keyquake_invariants::label(id),
                 one.verdict
             ));

@@ -95,7 +95,7 @@ pub fn build(
     let plan = dir
         .read_plan()
         .context("failed to read the plan for the report")?;
-    // Only runs with encryption keys record processes. Other runs have no key evidence to show.
+    // Node processes are recorded only in runs with encryption keys. Other runs have no key history to show.
     let evidence = dir
         .read_evidence()?
         .filter(|evidence| !evidence.loads.is_empty());

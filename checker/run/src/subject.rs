@@ -144,7 +144,8 @@ pub fn canaries(
         match (sealed_rows, sealed_log) {
             (true, true) => ClearAllowed::Nowhere,
             (true, false) => ClearAllowed::InLog,
-            // Phase 2 may precede phase 1, in which case the tables still contain plaintext values.
+            // Raft log encryption may be enabled before storage encryption, in which case the tables still contain
+            // plaintext values.
             (false, _) => ClearAllowed::Anywhere,
         }
     };

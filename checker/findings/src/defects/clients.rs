@@ -7,8 +7,8 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::roles::{Role, role};
 
-/// The rollout invariants under which a client-visible anomaly is reported a second time if it also breaks a rollout
-/// rule. Each is paired with the suffix that it adds to the signature.
+/// Rollout invariants that a client-visible anomaly can also violate, in which case it is reported under both
+/// invariants. Each is paired with the suffix that it adds to the signature.
 const RULES: [(Invariant, &str); 2] = [
     (Invariant::RolBarrier, "at the raft cutover"),
     (Invariant::RolHalt, "by a halted node"),
@@ -79,8 +79,8 @@ pub fn name(
         let is_service = finding.anomaly == Anomaly::Unavailable;
         let what = match symptom {
             _ if is_service => "no service",
-            // The Raft cutover blocks all in-flight writes, so a write that a later response does not reflect is
-            // classified as lost at the cutover.
+            // Enabling Raft log encryption (the cutover) blocks all in-flight writes. If a later response does not
+            // reflect such a write, it is therefore classified as lost at the cutover.
             Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.description(),
             _ => symptom.description(),
         };

@@ -27,7 +27,7 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
     if let Some(FindingFacts::Step { subject, observed }) = finding.circumstances() {
         match (&observed, &finding.location.node) {
             (Outcome::Changed, Some(_)) => {
-                return "A rejected start modifies the node's files".to_owned();
+                return "A node modifies its files although it refuses to start".to_owned();
             }
             (Outcome::Changed, None) => {
                 return "A rejected or repeated call changes the keys".to_owned();
@@ -237,11 +237,11 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
     let file = disks::purpose(finding.location.file.as_deref().unwrap_or_default());
     let title = match Anomaly::parse(&finding.anomaly) {
         Some(A::CanaryInTheClear | A::ClearValue) => {
-            return format!("Plaintext values on disk after the cutover ({file})");
+            return format!("Plaintext values on disk after encryption was enabled ({file})");
         }
         Some(A::KeyInTheClear) => return format!("Unwrapped key on disk ({file})"),
         Some(A::KeyFileAccessible) => "Other users have access to the key file",
-        Some(A::ClearAboveCutover) => "Plaintext Raft entries after the cutover",
+        Some(A::ClearAboveCutover) => "Plaintext Raft entries after log encryption was enabled",
         Some(A::NonceReused) => "A nonce is reused with the same key",
         Some(A::NodeIdUnknown) => "A nonce has a node ID that no member has",
         Some(A::EpochNotPersisted) => "A node encrypts with an epoch that it has not persisted",
@@ -268,7 +268,9 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
             "A key change is acknowledged before it is in a sidecar"
         }
         Some(A::SidecarsDiffer | A::KeysDiffer) => "Sidecars differ between nodes",
-        Some(A::SnapshotLosesCutover) => "A snapshot omits the Raft cutover",
+        Some(A::SnapshotLosesCutover) => {
+            "A snapshot does not record that Raft log encryption is enabled"
+        }
         Some(A::ProposedTwice) => "A write is in the Raft log twice",
         Some(A::RowDiffers | A::RowMissing) => "Replicas diverge",
         Some(A::ReplicaBehind) => "A replica does not catch up",
@@ -309,7 +311,7 @@ fn of_invariant(id: &str) -> &str {
         Some(I::EncRegistry) => "The writer registry is inconsistent",
         Some(I::EncOneWay) => "A cutover is undone",
         Some(I::RolGate | I::RolInert) => "A key change is committed although it must be rejected",
-        Some(I::RolStartupRotate) => "Rotation at startup runs when it must not",
+        Some(I::RolStartupRotate) => "Rotate-on-startup rotates a key when it must not",
         Some(I::SelfHistory) => "The recorded history is malformed",
         _ => id,
     }

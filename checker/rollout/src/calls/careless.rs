@@ -31,7 +31,7 @@ pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
         ),
         Mistake::LaterEpoch => (
             &["writer-batch"],
-            "before the bootstrap, every member is at epoch 0",
+            "the request registers a later epoch, but every member is at epoch 0 before the bootstrap",
         ),
         Mistake::ActiveKey => (&["key-active"], "the active key must not be retired"),
         Mistake::UnknownKey => (&["key-unknown"], "the key to retire does not exist"),

@@ -70,12 +70,13 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
         (
             nodes.rotator_up(),
             ROTATING,
-            "a leader may be running its startup rotation",
+            "a leader may be rotating the key because of rotate-on-startup",
         ),
         (
             nodes.has_indeterminate(Call::EnableRaftEnvelope),
             UNSURE,
-            "a process that doesn't know the outcome of a cutover may reject further proposals",
+            "a process may reject further proposals while it doesn't know whether a request to enable encryption was \
+             committed",
         ),
     ] {
         if holds {

@@ -122,7 +122,8 @@ impl CallStep {
             Call::RotateStorage => return self.rotations(nodes, Change::RotateStorage),
             Call::RotateRaft => return self.rotations(nodes, Change::RotateRaft),
             Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => {
-                // A replayed request may or may not commit another entry: a rewrap does, but a retirement need not.
+                // A replayed request may or may not commit another entry. A replayed rewrap does, but a replayed
+                // retirement need not.
                 let entry = if self.send.is_earlier() {
                     Entry::possible
                 } else {
@@ -220,11 +221,11 @@ impl CallStep {
         match self.call {
             Call::EnableStorageEnvelope => (
                 Invariant::RolCapable,
-                "every member is encryption-capable, so phase 1 is enabled".to_owned(),
+                "every member is encryption-capable, so storage encryption is enabled".to_owned(),
             ),
             Call::EnableRaftEnvelope => (
                 Invariant::RolBarrier,
-                "every member is encryption-capable, so phase 2 is enabled and blocked writes resume".to_owned(),
+                "every member is encryption-capable, so log encryption is enabled and blocked writes resume".to_owned(),
             ),
             call => (Invariant::RolGate, format!("{all}, so {call} is accepted")),
         }

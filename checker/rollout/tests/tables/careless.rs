@@ -70,7 +70,7 @@ fn rejects_lower_epoch_after_a_restart_under_the_key() {
     };
     restart(&mut run);
     assert_lower(&run);
-    // Epochs are reset under the next key.
+    // A key rotation resets the epochs.
     run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let step = with_epoch(Call::RotateStorage, EpochChoice::LOWER);
     run.assert_allows(&step, &[Outcome::Accepted]);

@@ -214,7 +214,8 @@ fn members_that_share_sixteen_bits() {
     let run = Run::with_keys(ALL);
     let step = colliding(MemberChange::AddLearner, true);
     run.assert_refused(&step, "ROL-MEMBER", "node-id-collision");
-    // In phase 1, a colliding node that is also not encryption-capable may be rejected for either reason.
+    // With storage encryption enabled, a node whose ID collides and that is also not encryption-capable may be rejected
+    // for either reason.
     let run = Run::in_phase(1);
     let mut incapable = colliding(MemberChange::AddLearner, true);
     if let Step::Member { setup, .. } = &mut incapable {
@@ -237,7 +238,7 @@ fn a_cutover_index_that_differs_from_the_snapshot() {
     let mut run = Run::in_phase(2);
     let step = tampered(1, ALL, &[Tamper::SidecarCutover]);
     trips(&mut run, &step, "ErrEnvelopeCutoverDivergence");
-    // Before phase 2, there is no cutover index to decrement.
+    // Before Raft log encryption is enabled, there is no cutover index to decrement.
     let run = Run::in_phase(1);
     assert_eq!(run.expect(&step).outcomes, [Outcome::Serves]);
 }

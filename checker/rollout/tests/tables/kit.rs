@@ -100,7 +100,7 @@ impl Run {
         run
     }
 
-    /// Creates a cluster of three nodes in phase 1 or 2.
+    /// Creates a cluster of three nodes with storage encryption (phase 1), or also Raft log encryption (phase 2).
     pub fn in_phase(phase: u8) -> Self {
         let mut run = Self::with_keys(ALL);
         run.assert_outcome(&call(Call::EnableStorageEnvelope), Outcome::Accepted);

@@ -1,4 +1,4 @@
-//! One test for each row of the tables that the model implements.
+//! One test for each row of the tables of rollout rules in `docs/encryption.md`.
 
 mod always;
 mod careless;
