@@ -203,7 +203,7 @@ impl ResourceHold {
             return None;
         }
         match (&self.resources, &earlier.resources) {
-            // Whichever node a role resolves to, `all` includes it.
+            // The target `all` conflicts with a role such as the leader, whichever node has that role.
             (Resources::Nodes(_), Resources::Nodes(_)) if self.all || earlier.all => {
                 Some("one of its nodes is in use".to_owned())
             }

@@ -24,8 +24,8 @@ struct Call {
     /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
-    /// Whether the request was marked as sent only after it had been written out. If so, even a fault with no delay is
-    /// injected after the request has left.
+    /// Whether the request was marked as sent only after it had been written to the connection. If so, even a fault
+    /// with no delay is injected after the request has left.
     is_written: bool,
 }
 

@@ -88,9 +88,9 @@ pub struct FaultKind {
 /// How a fault separates a node from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// Abruptly, which allows the fault to interrupt a call in flight.
+    /// The node is cut off abruptly, so the fault can interrupt a call in flight.
     Sudden,
-    /// Gracefully, by shutting the node down.
+    /// The node is shut down gracefully.
     Orderly,
 }
 
@@ -126,7 +126,7 @@ impl FaultKind {
 
     /// The defaults for a step.
     pub const STEP: FaultKind = FaultKind {
-        needs: "an entry in a plan",
+        needs: "must be scheduled in a plan",
         step: true,
         ..FaultKind::HELD
     };

@@ -25,8 +25,8 @@ pub struct FaultRecord {
     pub evidence: String,
 }
 
-/// The observed and allowed outcomes of an operator step, or of a node that the step affected. Outcomes are spelled
-/// as in plans and histories.
+/// The observed and allowed outcomes of an operator step, or of a node that the step affected. Outcomes have the same
+/// names as in plans and histories.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeRecord {
     /// The zero-based index of the step in the schedule.

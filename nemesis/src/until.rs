@@ -50,7 +50,8 @@ impl<'a> IsolatedNode<'a> {
             cluster,
             node,
             last: None,
-            last_responses: "steps were still pending, or no node claimed to be the leader"
+            last_responses: "the operator steps planned during the fault had not finished, or no node claimed to be \
+                the leader"
                 .to_owned(),
             is_past: false,
         }
@@ -64,8 +65,8 @@ impl<'a> IsolatedNode<'a> {
     /// node can have.
     pub(crate) async fn poll(&mut self) -> Option<String> {
         let others = self.others().await;
-        // Wait for a leader before fixing the bound. The leader has every entry that the isolated node received, and
-        // the node can't receive any more while it is isolated.
+        // Wait for a leader before setting the upper bound on the isolated node's log. The leader has every entry that
+        // the isolated node received, and the node can't receive any more while it is isolated.
         if others.iter().any(|(_, progress)| progress.leads) {
             let last = others.iter().map(|(_, progress)| progress.last_log).max();
             self.last = self.last.or(last);
@@ -75,7 +76,7 @@ impl<'a> IsolatedNode<'a> {
         let snapshots =
             snapshots.map(|(name, progress)| format!("{name} at {}", progress.snapshot));
         self.last_responses = format!(
-            "{} has entries up to at most {last}, and the newest snapshots are {}",
+            "the last log index of {} is at most {last}, and the newest snapshots are {}",
             self.name(),
             snapshots.collect::<Vec<_>>().join(", ")
         );

@@ -1,5 +1,5 @@
-//! Computes the outcomes that the model expects of a plan's steps. Plans with different outcomes test different
-//! behavior.
+//! Computes the outcomes that the model expects of a plan's steps. Two plans with different expected outcomes test
+//! different behavior.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

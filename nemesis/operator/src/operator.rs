@@ -50,7 +50,7 @@ pub struct KeyState {
     pub raft_key: u32,
     /// Whether values are encrypted (phase 1).
     pub storage_cutover: bool,
-    /// The log index of the raft cutover (phase 2), or 0 if there is none.
+    /// The log index at which Raft encryption (phase 2) was enabled, or 0 if it is not enabled.
     pub raft_cutover: u64,
 }
 

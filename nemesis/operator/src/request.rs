@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
-/// The changes that a roll makes to a node. Anything that is not set stays unchanged.
+/// The changes that a `roll` step (a rolling restart) makes to a node. Anything that is not set stays unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roll {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -130,7 +130,8 @@ impl CallRequest {
             fitting.retain(|call| mistake.fits(*call));
             let fitting: Vec<_> = fitting.into_iter().map(Call::as_str).collect();
             return Err(format!(
-                "the mistake `{mistake}` does not apply to `{request}`; it only applies to new requests of {}",
+                "the mistake `{mistake}` does not apply to `{request}`; it only applies to new (not resent) requests \
+                 for these calls: {}",
                 fitting.join(", ")
             ));
         }
@@ -168,7 +169,7 @@ impl Member {
     }
 }
 
-/// Rejects a step that is missing its main field.
+/// Rejects a step that is missing its required field, such as `call` or `change`.
 fn require(details: &Table, field: &str, step: &str, known: &[&str]) -> Result<(), String> {
     if details.contains_key(field) {
         Ok(())

@@ -36,7 +36,7 @@ pub struct Scenario {
     pub time: Duration,
     /// The release that all nodes start on.
     pub release: Release,
-    /// Whether both cutovers happen before the workloads start.
+    /// Whether storage and Raft encryption are both enabled before the workloads start.
     pub starts_encrypted: bool,
     steps: fn(&mut Script),
 }
@@ -53,7 +53,7 @@ pub static SCENARIOS: [Scenario; 3] = [
     },
     Scenario {
         name: "rollout",
-        about: "The same, continued to 6F through both encryption cutovers",
+        about: "The same, then upgrade to 6F and enable storage and Raft encryption",
         time: Duration::from_secs(40),
         release: Release::R6A,
         starts_encrypted: false,

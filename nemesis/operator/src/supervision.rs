@@ -38,7 +38,7 @@ impl Supervisor for Supervision<'_> {
         let started = start.perform(&self.at(context)).await?;
         match started.outcome {
             Outcome::Serves => Ok(started.evidence),
-            // The refusal or halt is checked as a separate outcome.
+            // A node that refuses to start or halts is checked separately, as the outcome of its start.
             Outcome::Refused(_) | Outcome::Halts(_) if started.checked => Ok(started.evidence),
             _ => Err(started.evidence),
         }

@@ -19,9 +19,10 @@ pub static CLOCK: FaultKind = FaultKind {
         `jump`, alternates between ahead and behind by `swing` (both once per second, or at the interval `every`), \
         or drifts by `drift`; the monotonic clock drifts by `monotonic-drift` and never goes backwards; a node that \
         restarts keeps the skew until the fault is healed",
-    needs: "opt-in through a plan or --faults; an x86-64 CPU, and permission to trace the node's processes (ptrace)",
+    needs: "must be named in a plan or in --faults; an x86-64 CPU, and permission to trace the node's processes \
+        (ptrace)",
     proves: "the node read the correct time before the fault and the skewed time during it; after healing, it reads \
-        the correct time through the kernel's own functions",
+        the correct time again and uses the host's clocks",
     needs_clocks: true,
     only_by_name: true,
     holds_nodes: false,

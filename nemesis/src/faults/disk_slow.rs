@@ -16,8 +16,8 @@ const DELAY: Duration = Duration::from_millis(200);
 
 pub static DISK_SLOW: FaultKind = FaultKind {
     name: "disk-slow",
-    does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; with a \
-         `delay` longer than the fault, the disk hangs until the fault is healed",
+    does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; if \
+        `delay` is longer than the fault's duration, the disk hangs until the fault is healed",
     needs: failing_disk::NEEDS,
     proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves",
     needs_power: true,

@@ -19,7 +19,8 @@ const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The requirements of the disk failure faults, as shown by `keyquake faults`.
 pub(super) const NEEDS: &str = "/dev/fuse and permission to mount (root, or unprivileged user namespaces with the \
-    process runtime); with --runtime docker, opt-in through a plan or --faults, and root on the Docker host";
+    process runtime); with --runtime docker, root on the Docker host, and the fault must be named in a plan or in \
+    --faults";
 
 /// Returns the file pattern of a plan entry. The default matches all files.
 pub(super) fn file(details: &Table) -> String {

@@ -21,23 +21,24 @@ use crate::target::{Target, Targets};
 
 /// The values of the field `damage`. The first is the default.
 const DAMAGES: [(&str, Damage); 2] = [("flip", Damage::Flip), ("truncate", Damage::Truncate)];
-/// How long a damaged node may take to serve before it is stopped.
+/// How long to wait for a damaged node to serve requests before stopping it.
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
 pub static FILE_DAMAGE: FaultKind = FaultKind {
     name: "file-damage",
     does: "kills a node and permanently damages a file whose path ends with `file`: `damage` is `flip` (one bit, the \
-        default) or `truncate`, and the number `draw` selects the file and the position; on healing, restarts the \
+        default) or `truncate`, and the seed `draw` selects the file and the position; on healing, restarts the \
         node, which may refuse to start or exit at any later time",
-    needs: "opt-in through a plan or --faults, a plan without operator steps, and an undamaged majority",
-    proves: "the node was down, and the file had the damage until the node was restarted",
+    needs: "must be named in a plan or in --faults; the plan must have no operator steps, and must leave a majority of \
+        the nodes undamaged",
+    proves: "the node was down, and the file stayed damaged until the node was restarted",
     nodes_min: 3,
     only_by_name: true,
     terminates_nodes: true,
     explains: is_killed,
     targets: Targets::ONE_NODE,
-    // Don't target a role. It could resolve to a different node each time, and only a minority of the nodes may be
-    // damaged.
+    // Don't target a role such as the leader. It could resolve to a different node each time, and only a minority of
+    // the nodes may be damaged.
     draw_target: |_, order| Target::Nodes(order.into_iter().take(1).collect()),
     draw_details: |rng, _| {
         let (name, _) = DAMAGES[rng.below(DAMAGES.len() as u64) as usize];
@@ -144,7 +145,7 @@ impl Fault for FileDamage {
         };
         let first = serve_or_stop(context, node).await?;
         if context.cluster.status(node).is_up() {
-            return Ok(format!("{first}; the damage stays"));
+            return Ok(format!("{first}; the file remains damaged"));
         }
         let is_repaired = blocking(move || file.repair())
             .await

@@ -11,9 +11,9 @@ use crate::kind::FaultKind;
 
 pub static FULL_DISK: FaultKind = FaultKind {
     name: "full-disk",
-    does: "fills the disk that holds a node's data and sidecar with a ballast file; on healing, removes that file and \
+    does: "fills the disk that holds a node's data and sidecar with one large file; on healing, removes that file and \
          restarts the node if it has exited or no longer serves",
-    needs: "opt-in through a plan or --faults, and `disk = \"256MiB\"` in the plan's [cluster], which gives each \
+    needs: "must be named in a plan or in --faults; `disk = \"256MiB\"` in the plan's [cluster], which gives each \
         node an in-memory file system of that size; root, or unprivileged user namespaces with the process runtime; \
         with --runtime docker, root on the Docker host",
     proves: "the node's files are on that disk, and writing one more page fails with ENOSPC at the start and at every \
@@ -33,7 +33,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 struct FullDisk {
     nodes: Vec<u16>,
-    /// The filled disks, each with its node and the size of its ballast in bytes.
+    /// The filled disks, each with its node and the size in bytes of the file that fills it.
     filled: Vec<(u16, Disk, u64)>,
 }
 

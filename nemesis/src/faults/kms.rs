@@ -20,7 +20,7 @@ use crate::target::Target;
 const DELAY: Duration = Duration::from_millis(400);
 /// How long a probe must remain without a response to show that the KMS is unreachable or slow.
 const SILENCE: Duration = Duration::from_millis(200);
-/// How long to wait for a node to react after healing, which makes its pending KMS requests fail.
+/// Healing makes a node's pending KMS requests fail. This is how long to wait for the node to react to that.
 const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -28,7 +28,7 @@ const KMS_FAULT: FaultKind = FaultKind {
     needs: "a cluster with `kms`",
     needs_kms: true,
     only_by_name: true,
-    // Don't reserve the nodes, so that other entries can restart them during the fault.
+    // Don't reserve the nodes, so that other schedule entries can restart them during the fault.
     holds_nodes: false,
     draw_target: |rng, order| {
         if rng.once_in(2) {
@@ -42,7 +42,7 @@ const KMS_FAULT: FaultKind = FaultKind {
 
 pub static KMS_UNREACHABLE: FaultKind = FaultKind {
     name: "kms-unreachable",
-    does: "leaves a node's requests to the KMS without a response",
+    does: "makes the KMS stop responding to a node's requests",
     proves: "a request to the node's KMS endpoint times out, and succeeds after healing",
     ..KMS_FAULT
 };

@@ -13,12 +13,12 @@ use crate::kind::FaultKind;
 
 pub static MEMORY_LIMIT: FaultKind = FaultKind {
     name: "memory-limit",
-    does: "limits a node to 1 MiB more memory than it currently uses, and to less if it does not grow, so the kernel \
-         reclaims what it can and kills the node if that is not enough; on healing, lifts the limit and restarts the \
-         node if necessary",
-    needs: "opt-in through a plan or --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
+    does: "limits a node's memory to its current usage plus 1 MiB, and lowers the limit if the node does not reach it; \
+        the kernel then reclaims memory, and kills the node if that is not enough; on healing, lifts the limit and \
+        restarts the node if necessary",
+    needs: "must be named in a plan or in --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
         version 1 or 2, with the cpu and memory controllers), or --runtime docker",
-    proves: "the limit is read back, and the kernel reports that the node reached it or was OOM-killed; after healing, \
+    proves: "the kernel confirms the limit, and reports that the node reached it or was OOM-killed; after healing, \
          there is no limit and the node serves",
     needs_groups: true,
     only_by_name: true,

@@ -1,9 +1,10 @@
 //! The faults, one per file. Each file describes a fault, injects it, verifies its effect, heals it, and verifies that
 //! it was healed.
 //!
-//! None of these faults creates anything that outlives keyquake. Nodes are in the heal journal from the time they
-//! start, and even a stopped process can be killed. Cut links disappear with their namespaces. A fault that creates
-//! anything else, such as a mount or a cgroup, first records how to remove it.
+//! None of these faults creates anything that outlives keyquake. Each node is recorded on startup in the heal journal
+//! (the list of resources to clean up if keyquake is killed), and even a paused process can be killed. Cut links
+//! disappear with their namespaces. A fault that creates anything else, such as a mount or a cgroup, first records how
+//! to remove it.
 
 mod bit_flip;
 mod clock;

@@ -11,7 +11,8 @@ use crate::target::{Target, Targets};
 
 pub static PARTITION_MAJORITY_RING: FaultKind = FaultKind {
     name: "partition-majority-ring",
-    does: "cuts links in both directions so that every node can reach a majority, but no two nodes reach the same one",
+    does: "cuts links in both directions so that every node can reach a majority, but no two nodes reach the same \
+        majority",
     needs: "network namespaces (root, or unprivileged user namespaces), and at least 3 nodes",
     proves: "probes between all pairs of nodes show exactly the intended connectivity, during the fault and after \
         healing",

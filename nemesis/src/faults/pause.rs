@@ -60,7 +60,7 @@ impl Fault for Pause {
                 Err(format!("{name} should be stopped, but {now}"))
             } else if now != before {
                 Err(format!(
-                    "{name} ran while paused: {before} before, {now} now"
+                    "{name} ran while paused: its thread state changed from ({before}) to ({now})"
                 ))
             } else {
                 Ok(format!("{name} has not run: {now}"))

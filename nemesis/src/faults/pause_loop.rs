@@ -15,7 +15,7 @@ pub static PAUSE_LOOP: FaultKind = FaultKind {
     name: "pause-loop",
     does: "repeatedly sends a node SIGSTOP and SIGCONT, pausing it for 50 to 1500 ms and letting it run for 20 to 200 \
          ms; the node is left running on healing",
-    proves: "in each counted pause, all threads stayed stopped until SIGCONT; after healing, no thread is stopped",
+    proves: "in every pause, all threads stayed stopped until SIGCONT; after healing, no thread is stopped",
     ..FaultKind::HELD
 };
 
@@ -47,7 +47,9 @@ async fn pause(cluster: Arc<Cluster>, node: u16, mut pace: Pace) -> Result<(), S
         let keep_going = pace.wait(still).await;
         let now = cluster.census(node).map_err(|e| e.to_string())?;
         if now != before {
-            return Err(format!("it ran while paused: {before} before, {now} now"));
+            return Err(format!(
+                "it ran while paused: its thread state changed from ({before}) to ({now})"
+            ));
         }
         cluster.resume(node).await.map_err(|e| e.to_string())?;
         if !keep_going || !pace.wait(runs).await {

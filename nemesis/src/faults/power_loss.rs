@@ -18,8 +18,8 @@ pub static POWER_LOSS: FaultKind = FaultKind {
     name: "power-loss",
     does: "kills nodes simultaneously and discards their unsynced data: file contents written since the file's last \
          fsync, and files created, renamed or removed since the directory's last fsync; with `like` (`ext4`, `xfs` or \
-         `btrfs`), keeps some of the data that this file system could keep, selected by the number `draw`; on healing, \
-         restarts the nodes",
+         `btrfs`), some unsynced data survives, as it could on that file system, and the seed `draw` selects which; on \
+         healing, restarts the nodes",
     needs: failing_disk::NEEDS,
     proves: "each node was up, its exit status shows SIGKILL, its unsynced data was discarded, and it stayed down; \
         after healing, it serves again",
@@ -55,7 +55,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// Parses which data a plan entry discards.
+/// Parses the fields of a plan entry that determine which unsynced data is discarded.
 fn loss(details: &Table) -> Result<Loss, String> {
     let seed = details.get("draw").and_then(Value::as_integer);
     let like = match details.get("like").and_then(Value::as_str) {

@@ -15,7 +15,7 @@ pub static SLOW_CPU: FaultKind = FaultKind {
     does: "limits a node to 2% of one CPU core (2 ms in every 100 ms); on healing, lifts the limit",
     needs: "permission to create cgroups (root, a writable /sys/fs/cgroup, version 1 or 2, with the cpu and memory \
          controllers), or --runtime docker",
-    proves: "the limit is read back, and the kernel reports periods in which the node was throttled; after healing, \
+    proves: "the kernel confirms the limit, and reports that the node was throttled; after healing, \
         there is no limit",
     needs_groups: true,
     ..FaultKind::HELD

@@ -147,7 +147,7 @@ async fn wait_for_return(isolated: &IsolatedNode<'_>) -> String {
             Some(description) => return format!("; {description}"),
             None if Instant::now() >= deadline => {
                 return format!(
-                    "; it had not caught up from a snapshot {} s later",
+                    "; the node did not catch up from a snapshot within {} s",
                     CATCH_UP_TIMEOUT.as_secs()
                 );
             }

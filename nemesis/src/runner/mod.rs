@@ -85,7 +85,7 @@ async fn stopped_before(time: Instant, stop: &mut watch::Receiver<bool>) -> bool
 /// A fault with a description of its target and its first node, or the reason why the target could not be resolved.
 type ResolvedFault<'a> = Result<(Box<dyn Fault + 'a>, String, Option<u16>), String>;
 
-/// An entry that is due, because its time has come or its trigger has fired or timed out.
+/// An entry that is ready to run, because its start time has been reached, or its trigger has fired or timed out.
 struct ReadyEntry<'a> {
     /// The fault with its resolved target, or `None` if the trigger failed to fire before the target was resolved.
     resolved: Option<ResolvedFault<'a>>,

@@ -191,7 +191,7 @@ impl<'a> ScheduleProgress<'a> {
         Ok(())
     }
 
-    /// Records that an entry is being healed, which restarts the nodes that it took down.
+    /// Records that an entry's fault is being healed, and is therefore restarting the nodes that it took down.
     pub(crate) fn starts_nodes(&self, number: usize) {
         for held in self.holds().iter_mut() {
             held.starts_nodes |= held.number == number;

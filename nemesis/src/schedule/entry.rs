@@ -255,8 +255,8 @@ fn check_until(until: Until, kind: &FaultKind, target: &Target) -> Result<(), St
         Target::Follower => Ok(()),
         Target::Nodes(nodes) if nodes.len() == 1 => Ok(()),
         _ => Err(format!(
-            "`until = \"{until}\"` isolates one node while another leads, so the target must be \"follower\" or \
-             one node (\"n2\"), not `{target}`"
+            "`until = \"{until}\"` needs one isolated node and a leader among the other nodes, so the target must be \
+             \"follower\" or one node (\"n2\"), not `{target}`"
         )),
     }
 }

@@ -33,7 +33,7 @@ impl DamagedNodes {
         let (damaged, allowed) = (self.named.len() + self.roles, limit(nodes));
         if damaged > allowed {
             return Err(format!(
-                "`{FILE_DAMAGE}` may hit {damaged} nodes in this run, but at most {allowed} of {nodes} may be \
+                "`{FILE_DAMAGE}` may affect {damaged} nodes in this run, but at most {allowed} of {nodes} may be \
                  damaged; name the same node each time, because each use of a role such as \"leader\" counts as \
                  a different node"
             ));

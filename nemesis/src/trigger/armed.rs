@@ -108,7 +108,7 @@ impl<'a> ArmedTrigger<'a> {
             Kind::During(flight, call) => {
                 let sent = flight.reach(after).await;
                 let since = sent.map_err(|reason| format!("{call}: {reason}"))?;
-                let what = format!("{call} was sent, before its response");
+                let what = format!("{call} was sent and was still in flight");
                 return Ok(Fired {
                     since,
                     what,
@@ -157,7 +157,7 @@ async fn operations(
 ) -> Result<Fired, String> {
     if before >= wanted {
         return Err(format!(
-            "operation {wanted}: the count was already {before} when the trigger was armed"
+            "operation {wanted}: the operation count had already reached {before} when the trigger was armed"
         ));
     }
     loop {
@@ -226,7 +226,9 @@ async fn file(
             },
             held: Some((held, step.to_string())),
         }),
-        None => Err(format!("{wanted} on {name}: it did not happen in time")),
+        None => Err(format!(
+            "{wanted} on {name}: the file operation did not occur before the timeout"
+        )),
     }
 }
 

@@ -200,7 +200,8 @@ impl Between<'_> {
                 after.as_secs_f64() * 1e3
             ),
             false => format!(
-                "{call}: a member applied it, but no later response from {late} showed the old state"
+                "{call}: a member applied it, but {late} sent no later response with the state from before the call, \
+                 so no lag was observed"
             ),
         }
     }

@@ -1,4 +1,4 @@
-//! The roles that this binary can play inside a container.
+//! The fake nodes that this test binary can run inside a container.
 
 use std::fs::OpenOptions;
 use std::io::Write;

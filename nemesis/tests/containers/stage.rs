@@ -6,7 +6,7 @@ use keyquake_cluster::{Cluster, NetworkKind};
 
 pub use crate::docker_stage::{block_on, until};
 
-/// A cluster of containers that all play the same role.
+/// A cluster of containers that all run the same kind of fake node.
 pub struct Fixture {
     pub cluster: Arc<Cluster>,
     inner: crate::docker_stage::Fixture,
@@ -47,7 +47,7 @@ impl Fixture {
     }
 }
 
-/// Returns the launch argument for a role. Containers select their role by name.
+/// Returns the launch argument for a kind of fake node. Containers select the kind by name.
 pub fn launch_part(name: &str) -> &str {
     name
 }

@@ -19,9 +19,9 @@ use crate::stage::{Fixture, launch_part, until};
 
 /// The environment variable with the release that a node reports.
 pub const RELEASE: &str = "KEYQUAKE_TEST_RELEASE";
-/// A release that exits on startup.
+/// The name of a release whose nodes exit on startup.
 pub const BROKEN: &str = "broken";
-/// A release that reports itself as a different release.
+/// The name of a release whose nodes report a different release.
 pub const LIAR: &str = "liar";
 
 /// The states of a fault that stayed in effect for its whole duration.

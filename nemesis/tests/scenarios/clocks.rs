@@ -125,7 +125,7 @@ pub fn lasts_over_a_start() {
     });
 }
 
-/// The fault survives a freeze, which keyquake uses while it copies a node's files.
+/// The clock skew persists after a node is frozen, as it is while keyquake copies its files.
 pub fn lasts_over_a_freeze() {
     play("part_timekeeper", async |fixture| {
         let freeze = async {

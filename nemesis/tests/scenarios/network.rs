@@ -220,7 +220,7 @@ pub fn withheld_responses() {
         };
         let reason = lost(fixture, of(&NETWORK_HOLD, "Register", LONG, ""), release).await;
         assert!(
-            reason.ends_with("but the proxy has stopped withholding responses"),
+            reason.ends_with("but is no longer withholding any"),
             "{reason}"
         );
         let reason = never(fixture, of(&NETWORK_HOLD, "Vote", LONG, "")).await;

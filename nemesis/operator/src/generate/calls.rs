@@ -207,7 +207,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Returns the model after a call whose response may be lost. A rotation is treated as applied, because the same
-    /// steps are allowed afterwards either way.
+    /// steps are allowed afterwards whether or not it was.
     fn lost(&self, step: &Step) -> Option<Model> {
         let lost = after_lost(&self.model, step)?;
         match step {

@@ -47,7 +47,7 @@ pub(super) fn call(
     Some(planned(at, &ADMIN, target, &request))
 }
 
-/// Returns a step that rolls the target nodes to a release, one at a time.
+/// Returns a step that restarts the target nodes on a release, one at a time.
 pub(super) fn roll_to(
     at: u64,
     target: Target,

@@ -37,8 +37,8 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Adds the call to the plan if it has no effect on a correct store. If that depends on which node is the leader,
-    /// the plan first transfers leadership to a suitable node.
+    /// Adds the call to the plan if it has no effect on a correct store. If its effect depends on which node is the
+    /// leader, the plan first transfers leadership to a suitable node.
     fn take_last(&mut self, step: &Step) -> bool {
         let all = self.call_targets(&[]);
         let mut fitting = all.clone();

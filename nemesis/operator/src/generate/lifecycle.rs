@@ -21,7 +21,8 @@ const HIT_HOLD: (u64, u64) = (500, 1_200);
 /// The range of durations of a KMS fault during which a node is restarted. Depending on the duration, the node either
 /// gives up on the KMS or is still waiting when the fault is healed.
 const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
-/// Generation stops after this many episodes have been discarded because they did not fit into the remaining time.
+/// Generation stops after this many episodes (predefined sequences of steps) have been discarded because they did not
+/// fit into the remaining time.
 const ATTEMPTS: u32 = 8;
 
 /// Generates a schedule for `nodes` nodes that run release 9 and have keys. `faults` lists the enabled kinds of fault,
@@ -86,7 +87,8 @@ struct Episodes<'a> {
 }
 
 impl Episodes<'_> {
-    /// Returns one episode of each type, including one for each enabled fault, in random order.
+    /// Returns one episode (a predefined sequence of steps) of each type, including one for each enabled fault, in
+    /// random order.
     fn round(&mut self) -> Vec<Episode> {
         let mut all = vec![Episode::Retirement, Episode::Rewrap];
         all.extend((self.nodes > 2).then_some(Episode::OfflineReplica));
@@ -165,8 +167,8 @@ impl Episodes<'_> {
             self.call_during(Call::RewrapDeks, Call::RotateStorage);
         }
         if replaces_kek && !self.without.contains(&Call::Rewrite) {
-            // Rewrite first, because the Raft logs still contain keys that are wrapped with the old KEK version, and a
-            // restarted node may replay those entries.
+            // Send the `rewrite` call first, because the Raft logs still contain keys that are wrapped with the old KEK
+            // version, and a restarted node may replay those entries.
             self.call(Call::Rewrite);
             self.kek_step(&DESTROY_KEK);
             let node = self.node();

@@ -59,11 +59,11 @@ pub struct InitialCluster {
     pub collides: bool,
     /// The calls that the cluster has already accepted.
     pub calls: Vec<Call>,
-    /// The releases that nodes can be rolled to.
+    /// The releases that nodes can be upgraded or downgraded to.
     pub releases: Vec<Release>,
     /// The first release on which a member can be replaced. Earlier releases have no flag for joining a cluster.
     pub replaces_since: Release,
-    /// Whether a release refuses to start, leaving the disk unchanged, if the disk has gone through a cutover that the
+    /// Whether a release refuses to start, leaving the disk unchanged, if the disk uses an encryption phase that the
     /// release does not support.
     pub refuses_downgrades: bool,
     /// The number of entries between snapshots, if the plan sets it.
@@ -150,7 +150,7 @@ struct ScheduleBuilder<'a> {
     /// The step sequence that is still to be added, and the earliest time at which it may start.
     aim: Option<Sequence>,
     aim_from: u64,
-    /// Spares that were added.
+    /// The spare nodes that have been added to the cluster.
     joined: BTreeSet<u16>,
     /// Members whose files were modified.
     tampered: BTreeSet<u16>,

@@ -1,5 +1,5 @@
-//! Generates rolling restarts of all members, or all but one. A roll upgrades the nodes, enables their encryption
-//! flags, or downgrades and upgrades them again with a key rotation in between.
+//! Generates rolling restarts of all members, or all but one. A rolling restart upgrades the nodes, enables their
+//! encryption flags, or downgrades and upgrades them again with a key rotation in between.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Model, Release, Setup, Switch};
@@ -124,13 +124,13 @@ impl ScheduleBuilder<'_> {
     }
 }
 
-/// Returns the model after all members have been rolled to a release.
+/// Returns the model after all members have been restarted on a release.
 fn all_rolled(model: &Model, release: Release) -> Option<Model> {
     rolled_model(model, &model.members(), release, None)
 }
 
-/// Returns the model after these nodes have been rolled to a release, if each is certain to serve and at least one of
-/// them changes.
+/// Returns the model after these nodes have been restarted on a release, if each is certain to serve and at least one
+/// of them changes.
 fn rolled_model(
     model: &Model,
     nodes: &[u16],
@@ -148,7 +148,7 @@ fn rolled_model(
     (!same).then_some(rolled)
 }
 
-/// Returns a node's setup after the roll.
+/// Returns a node's release and flags after the rolling restart.
 fn rolled_setup(before: &Setup, release: Release, encryption: Option<Switch>) -> Setup {
     let (enabled, kek, sidecar) = match encryption {
         Some(_) => {

@@ -14,8 +14,8 @@ pub(super) enum Sequence {
     /// A spare joins as a learner and is promoted, and then another member is removed. The removed member rejoins,
     /// because clients connect to it.
     Replacement,
-    /// A member is downgraded to a release that does not support a cutover, refuses to start, and returns to its
-    /// previous release.
+    /// A member is downgraded to a release that does not support the cluster's encryption phase, refuses to start, and
+    /// returns to its previous release.
     Downgrade,
     /// A member is given an older sidecar before it has applied a later rotation.
     OlderSidecar,
@@ -115,8 +115,8 @@ impl ScheduleBuilder<'_> {
         self.starts(node, setup, &[], PredictedResult::Done)
     }
 
-    /// Checks whether a step starts a node on a release that predates a cutover. The model allows any outcome for such
-    /// a start, but also lists the error with which a startup guard may reject it.
+    /// Checks whether a step starts a node on a release that predates the cluster's encryption phase. The model allows
+    /// any outcome for such a start, but also lists the error with which a startup guard may reject it.
     fn is_below_cutover(&self, step: &Step) -> bool {
         let outcomes = self.model.expect(step).outcomes;
         let has_name = |outcome: &Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -143,8 +143,8 @@ impl ScheduleBuilder<'_> {
                 && self.rotates()
                 && self.starts(node, setup, &[Tamper::Undone], PredictedResult::Done);
         }
-        // Keep the node down during the rotation by starting it with the wrong KEK. The older sidecar then covers
-        // everything that the node has applied, so the node must start with it.
+        // Keep the node down during the rotation by starting it with the wrong KEK. The older sidecar then has the keys
+        // of every entry that the node has applied, so the node must accept it and start.
         let foreign = Setup {
             kek: KekFile::Foreign,
             ..setup

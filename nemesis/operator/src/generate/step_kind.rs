@@ -154,8 +154,8 @@ fn call_kind(
                 .then_some(Kind::Refused);
         }
     };
-    // According to the rollout rules, enabling phase 1 bootstraps the cluster if necessary, but this call does not
-    // carry the keys for a bootstrap.
+    // According to the rollout rules, enabling storage encryption bootstraps the cluster if necessary, but this call
+    // does not carry the keys for a bootstrap.
     if call == Call::EnableStorageEnvelope
         && end == PredictedResult::Done
         && !model.is_bootstrapped()
@@ -179,7 +179,7 @@ fn call_kind(
             return None;
         }
         PredictedResult::Refused => Kind::Refused,
-        // An old key or epoch may halt a store permanently, so that case is left to `last_call`.
+        // Resending an old key or epoch may halt a store permanently, so that case is left to `last_call`.
         PredictedResult::Done
             if send.is_earlier() && (rotation || call == Call::RegisterWriter) =>
         {

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use keyquake_nemesis::{ActiveFault, Context};
 use keyquake_record::fault_number;
 
-/// How long a request may continue once a fault affects it. This is short because a running step delays all later
-/// entries of the schedule.
+/// How long to keep waiting for a response once a fault affects the request. This is short because a running step
+/// delays all later entries of the schedule.
 const TIMEOUT_UNDER_FAULT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

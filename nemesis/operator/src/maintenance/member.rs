@@ -1,5 +1,5 @@
-//! The `member` step for a store defined by a store file. The change is requested from the leader, and a joining node
-//! must serve.
+//! The `member` step for a store defined by a store file. It sends the membership change to the leader, and checks that
+//! a joining node serves requests.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Changes the membership of a store defined by a store file.
 #[async_trait]
 pub trait MemberRequests: Send + Sync {
-    /// Checks whether the store has a request for this change. `replace` is composed of other changes.
+    /// Checks whether the store file defines a request for this change. `replace` is composed of other changes.
     fn has(&self, change: MemberChange) -> bool;
 
     /// Sends one request for a change to the leader. After an error, the change may or may not have been applied.

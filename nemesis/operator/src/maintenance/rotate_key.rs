@@ -18,10 +18,10 @@ const RESTART: Invariant = Invariant::RolRestart;
 
 pub static ROTATE_KEY: FaultKind = FaultKind {
     name: "rotate-key",
-    does: "restarts nodes with the next key, one at a time, waiting for each to serve; the nodes keep the previous key \
-         to read older data",
-    needs: "an entry in a plan, and a store file with an [encryption] section",
-    proves: "each node serves with the next key; a node that does not is reported as a finding",
+    does: "restarts nodes with a new encryption key, one at a time, waiting for each to serve; the nodes keep the \
+        previous key to read older data",
+    needs: "must be scheduled in a plan; a store file with an [encryption] section",
+    proves: "each node serves requests with the new key; a node that fails to do so is reported as a finding",
     // Accept every exit status here, because the step checks and reports the exits of its nodes itself.
     explains: |_| true,
     targets: Targets {
@@ -71,7 +71,8 @@ impl RotateKey<'_> {
         let before = context.cluster.status(node);
         let spec = context.cluster.spec(node).await.map_err(|e| text(&e))?;
         let next = self.maintenance.with_next_key(&spec);
-        let next = next.map_err(|error| format!("{name} has no next key: {error}"))?;
+        let next =
+            next.map_err(|error| format!("failed to select a new key for {name}: {error}"))?;
         let start_time = Instant::now();
         let started = context.cluster.restart(node, next).await;
         let pid = started

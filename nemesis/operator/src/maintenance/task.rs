@@ -10,7 +10,7 @@ use super::interruption::{self, Failure};
 pub static TASK: FaultKind = FaultKind {
     name: "task",
     does: "runs the task `name` from the store file, such as a compaction, on one node at a time",
-    needs: "an entry in a plan, and a store file that defines the task",
+    needs: "must be scheduled in a plan; a store file that defines the task",
     proves: "each node responds to the task, unless a fault affects that node, the leader or a majority",
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],

@@ -13,7 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub struct Expect {
     /// The allowed outcomes of the step.
     pub outcomes: Vec<Outcome>,
-    /// The allowed outcomes of each node that the step affects. For a roll, these are the rolled nodes.
+    /// The allowed outcomes of each node that the step affects. For a `roll` step, these are the nodes that it
+    /// restarts.
     pub nodes: BTreeMap<u16, Vec<Outcome>>,
 }
 

@@ -346,7 +346,8 @@ pub(crate) enum OutageChange {
     Ends,
 }
 
-/// A guard that, when dropped, releases the responsibility for checking the exits of its nodes.
+/// Marks the nodes whose exits a step checks itself, so that the exits are not reported twice. Dropping the guard
+/// removes the mark.
 pub(crate) struct ExitCheckGuard<'a> {
     rollout: &'a Rollout,
     nodes: Vec<u16>,

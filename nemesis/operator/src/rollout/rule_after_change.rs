@@ -35,7 +35,7 @@ impl Rollout {
         }
         let before = std::mem::replace(unreachable, away(*at));
         // The plan's `expect` assumes that the planned faults are still active. If a member became reachable again
-        // during the call, ignore it and use only the model.
+        // during the call, ignore `expect` and use only the model.
         let has_healed = before.iter().any(|node| !unreachable.contains(node));
         let plan = if has_healed { &Expect::default() } else { plan };
         // Query the model even if the leader and the unreachable members are unchanged, because a node may have been

@@ -24,10 +24,10 @@ pub static ADMIN: FaultKind = FaultKind {
     does: "sends an encryption admin call to the leader or a given node: bootstrap, enable-storage-envelope, \
            enable-raft-envelope, rotate-storage, rotate-raft, register-writer, resync, rewrap-deks, rewrite, \
            retire-dek or retire-raft-dek; the call can be sent once, twice, concurrently or again after later calls, \
-           and with a short deadline, a different epoch or a deliberate mistake; it is not undone",
+           and with a short deadline, a different epoch or a deliberately invalid request; the step is never undone",
     proves: "the store accepts the call at a log index and a majority of the nodes report the new key state, or it \
-        rejects the call with a named error and no node's keys change; if a fault interrupts the call (`during`), \
-        the only evidence required is that the call was sent",
+        rejects the call with a named error and no node's keys change; if a fault with a `during` trigger interrupts \
+        the call, the only evidence required is that the call was sent",
     holds_nodes: false,
     targets: Targets {
         all: "\"leader\" (the default), \"follower\" or one node",
@@ -399,11 +399,11 @@ impl Fault for AdminStep<'_> {
                 }
                 applied
             }
-            CallResult::Accepted(index) => {
-                Ok(format!("as expected, no majority can apply index {index}"))
-            }
+            CallResult::Accepted(index) => Ok(format!(
+                "as expected, no majority can apply the entry at index {index}"
+            )),
             CallResult::Settled(outcome) => Ok(format!("outcome: {outcome}")),
-            CallResult::Lost => Ok("it may have been committed".to_owned()),
+            CallResult::Lost => Ok("the call may have been committed".to_owned()),
             CallResult::Nothing => Err(format!("{} was not accepted", self.request)),
         }
     }

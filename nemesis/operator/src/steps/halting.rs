@@ -25,7 +25,7 @@ impl StepContext<'_> {
         let name = self.run.cluster.id(node);
         let index = reason.and_then(|reason| reason.index);
         let now = index.map_or_else(
-            || "logged no index this time".to_owned(),
+            || "did not log the entry's index this time".to_owned(),
             |index| format!("now halted at entry {index}"),
         );
         let (outcome, evidence) = match self.rollout.halted(node, setup, index) {

@@ -14,7 +14,7 @@ const REWRAP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const KEK_STEP: FaultKind = FaultKind {
-    needs: "an entry in a plan, and a cluster with `kms`",
+    needs: "must be scheduled in a plan; a cluster with `kms`",
     needs_kms: true,
     holds_nodes: false,
     targets: Targets {
@@ -35,7 +35,8 @@ pub static ROTATE_KEK: FaultKind = FaultKind {
 
 pub static DESTROY_KEK: FaultKind = FaultKind {
     name: "destroy-kek",
-    does: "destroys all old versions of the KEK in the KMS, once no member's sidecar needs them",
+    does: "destroys all old versions of the KEK in the KMS, once no member's sidecar has a key that is wrapped with \
+        them",
     proves: "the KMS rejects every key that these versions wrapped",
     ..KEK_STEP
 };

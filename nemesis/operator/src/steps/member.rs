@@ -28,7 +28,7 @@ pub static MEMBER: FaultKind = FaultKind {
          removed node gets an empty disk); promote makes a learner a voter; remove takes a member out of the cluster \
          and stops it; replace removes a member, wipes its disk, adds it as a learner and promotes it once it has \
          caught up; a joining node can have its own release and flags",
-    needs: "an entry in a plan, and a spare node (`spares`) for each node to add",
+    needs: "must be scheduled in a plan; a spare node (`spares`) for each node to add",
     proves: "the cluster's configuration shows the change and a joining node serves, or the change is rejected with a \
          named error",
     explains: is_shutdown_exit,

@@ -1,4 +1,4 @@
-//! The operator steps, one per file. A step is a fault that is never undone.
+//! The operator steps, one per file. A step implements the same trait as a fault, but is never undone.
 
 mod admin;
 mod halting;

@@ -140,7 +140,8 @@ impl StepContext<'_> {
                 node: Some(node),
                 expected: may,
             };
-            // ROL-HALT covers the outcome of an affected member, whatever the kind of step.
+            // The outcome of an affected member is always checked under the halt invariant (ROL-HALT), whatever the
+            // kind of step.
             let halting = StepRule {
                 invariant: HALT,
                 ..rule.clone()

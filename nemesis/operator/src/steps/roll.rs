@@ -23,8 +23,8 @@ use crate::rollout::Expect;
 pub static ROLL: FaultKind = FaultKind {
     name: "roll",
     does: "restarts nodes with another release, different encryption flags or tampered files, one at a time, waiting \
-         until each serves and the cluster has a leader; it is not undone",
-    needs: "an entry in a plan; for an external store, a binary or image of each release",
+         until each serves and the cluster has a leader; the step is never undone",
+    needs: "must be scheduled in a plan; for an external store, a binary or image of each release",
     proves: "each restarted node serves and reports its release and flags (for an external store, its binary or \
         image has the digest of that release), or it exits as expected with a named error and an unchanged disk",
     explains: is_shutdown_exit,
@@ -119,8 +119,8 @@ impl RollStep<'_> {
 }
 
 impl RollStep<'_> {
-    /// Checks that a node has the flags and release that the roll gave it. If the node does not report its release,
-    /// its binary is checked instead.
+    /// Checks that a node has the flags and release that the `roll` step gave it. If the node does not report its
+    /// release, its binary is checked instead.
     async fn check_release(
         &self,
         context: &StepContext<'_>,

@@ -14,8 +14,9 @@ use crate::rollout::Expect;
 pub static SAVE: FaultKind = FaultKind {
     name: "save",
     does: "stops each node in turn, copies its data directory and sidecar, and restarts it unchanged; with `live`, \
-        takes a point-in-time copy of the running node instead; a later roll can restore the copy (`tamper`)",
-    needs: "an entry in a plan, and disk space for the copy in the run directory",
+        takes a point-in-time copy of the running node instead; a later `roll` step can restore the copy with its \
+        `tamper` field",
+    needs: "must be scheduled in a plan; disk space for the copy in the run directory",
     proves: "the files were copied, and each node serves again",
     explains: is_shutdown_exit,
     fields: &[Field::of::<bool>("live"), EXPECT],

@@ -27,8 +27,8 @@ pub(crate) struct Start<'a> {
     pub(crate) saves: bool,
     /// The outcomes that the plan expects.
     pub(crate) expect: &'a Expect,
-    /// Whether the start is a standalone step, in which case its outcome is always recorded. A start that is part of
-    /// another fault is recorded only if the node does not resume serving normally.
+    /// Whether the start is an operator step of its own, in which case its outcome is always recorded. A start that is
+    /// part of another fault is recorded only if the node does not resume serving normally.
     pub(crate) step: bool,
 }
 
@@ -92,8 +92,8 @@ impl Start<'_> {
         }
         if stays {
             done.push(
-                "its files were not restored, because the node has run since the tampering and would lose \
-                 acknowledged writes"
+                "its original files were not restored, because the node has run since they were tampered with and \
+                 would lose acknowledged writes"
                     .to_owned(),
             );
         }
@@ -374,7 +374,7 @@ fn may_refuse(rule: &StepRule) -> bool {
     rule.outcomes.iter().any(refuses)
 }
 
-/// Returns the node's spec after a roll, and creates the files that the node will need.
+/// Returns the node's spec after a `roll` step, and creates the files that the node will need.
 pub(super) async fn rolled(
     context: &StepContext<'_>,
     node: u16,

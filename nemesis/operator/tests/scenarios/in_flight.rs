@@ -68,7 +68,7 @@ pub fn hit() {
     assert!(rest.contains("n2 was running"), "{kill}");
     assert_eq!(
         evidence(&records, 0, FaultStep::Effective),
-        "rotate-storage was sent, but its response was lost: no response; it may have been committed"
+        "rotate-storage was sent, but its response was lost: no response; the call may have been committed"
     );
 }
 

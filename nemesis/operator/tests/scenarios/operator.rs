@@ -16,7 +16,7 @@ use keyquake_operator::{
 use crate::actors::{BLIND, RELEASE, Records, log_since_start, perform_supervised};
 use crate::stage::Fixture;
 
-/// An operator that can roll the test nodes, and whose calls return the results that a test sets.
+/// An operator that can restart the test nodes on another release, and whose calls return the results that a test sets.
 pub struct MockOperator<'a> {
     pub fixture: Option<&'a Fixture>,
     pub call: Result<u64, &'static str>,
@@ -231,12 +231,12 @@ pub fn admin(call: Call) -> PlannedFault {
     planned(0, &ADMIN, Target::Leader, &CallRequest::once(call))
 }
 
-/// Returns a roll of these nodes, one at a time.
+/// Returns a `roll` step that restarts these nodes one at a time.
 pub fn roll(nodes: &[u16], change: &Roll) -> PlannedFault {
     planned(0, &ROLL, Target::Nodes(nodes.to_vec()), change)
 }
 
-/// Returns a roll of these nodes to a release.
+/// Returns a `roll` step that restarts these nodes on a release.
 pub fn roll_to(nodes: &[u16], release: &str) -> PlannedFault {
     let change = Roll {
         release: Some(release.to_owned()),

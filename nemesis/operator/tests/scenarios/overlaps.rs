@@ -66,7 +66,7 @@ pub fn several_hit() {
     for (hit, node) in [(1, "n2"), (2, "n3")] {
         let text = evidence(&records, hit, FaultStep::Effective);
         assert!(
-            text.contains("was sent, before its response: ") && text.contains(node),
+            text.contains("was sent and was still in flight: ") && text.contains(node),
             "{text}"
         );
     }
@@ -77,13 +77,13 @@ pub fn call_during_call() {
     let schedule = [
         admin(storage),
         during(storage, admin(raft)),
-        // A call that was itself triggered can trigger a fault too.
+        // A call that was started by a trigger can in turn trigger a fault.
         during(raft, fault(&KILL, Target::Leader, 50)),
     ];
     let (records, effective) = run_schedule(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
     let text = evidence(&records, 1, FaultStep::Effective);
-    let hit = "rotate-storage was sent, before its response: rotate-raft was accepted";
+    let hit = "rotate-storage was sent and was still in flight: rotate-raft was accepted";
     assert!(text.contains(hit), "{text}");
     let text = evidence(&records, 2, FaultStep::Effective);
     assert!(text.contains("rotate-raft was sent, before"), "{text}");

@@ -122,7 +122,7 @@ pub fn never_undone_after_serving() {
     let (tampers, evidence) = tampered("6b");
     assert_eq!(tampers, [Tamper::SidecarRemoved]);
     assert!(
-        evidence.contains("its files were not restored"),
+        evidence.contains("its original files were not restored"),
         "{evidence}"
     );
 }

@@ -48,7 +48,7 @@ pub fn roll_takes_effect() {
             "{healed}"
         );
         assert_eq!(release(&fixture, 0).await, "6b");
-        // After a later kill, the node restarts on the rolled release.
+        // After a later kill, the node restarts on the release that the `roll` step gave it.
         let kill = fault(&KILL, Target::Nodes(vec![0]), 50);
         perform(&fixture, kill, async {}).await;
         assert!(fixture.log(0).matches("serving as 6b").count() == 2);

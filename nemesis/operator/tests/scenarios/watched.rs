@@ -116,7 +116,7 @@ fn line(text: &str, node: Option<u16>) -> Trigger {
 }
 
 pub fn log_trigger_fires() {
-    // The trigger fires during the roll, when n1 logs its release.
+    // The trigger fires during the `roll` step, when n1 logs its release.
     for node in [None, Some(0)] {
         let schedule = [roll_n1(), kill_when(line("serving as 6b", node))];
         let (records, effective) = run_schedule(IDLE, &BLIND, &schedule, || ());

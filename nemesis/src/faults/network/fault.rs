@@ -48,7 +48,7 @@ impl ImpairedLinks {
         }
     }
 
-    /// Returns how many of the nodes' own packets have been affected so far.
+    /// Returns how many of the nodes' packets (excluding probes) have been affected so far.
     fn counts(&self, cluster: &Cluster) -> Result<LinkCounts, String> {
         let mut sum = LinkCounts::default();
         for &link in &self.impaired {

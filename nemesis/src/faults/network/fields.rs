@@ -11,7 +11,7 @@ use crate::planned::PlannedFault;
 use crate::schedule::Seconds;
 use crate::target::Target;
 
-/// The minimum delay. A shorter one is indistinguishable from a busy host.
+/// The minimum delay. A shorter one is indistinguishable from the latency of a busy host.
 const DELAY_MIN: Duration = Duration::from_millis(5);
 /// The minimum and maximum time for which a flapping link stays in one state.
 const FLAP: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
@@ -49,7 +49,7 @@ pub(super) const DEGRADED: &[Field] = &[
 /// The impairment and the packets that it applies to.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Settings {
-    /// The impairment without its port number, which only the store knows.
+    /// The impairment. Its port number is not set yet, because that depends on the store.
     pub(super) impairment: Impairment,
     pub(super) way: Option<Way>,
     pub(super) with: With,

@@ -27,7 +27,7 @@ pub(super) fn links(resolved: &ResolvedTarget<'_>, settings: &Settings) -> Vec<(
     }
 }
 
-/// Rejects groups that have no links between them.
+/// Rejects a list of node groups that selects no links.
 pub(super) fn check(target: &Target) -> Result<(), String> {
     match target {
         Target::Groups(groups) if between(groups).is_empty() => Err(format!(

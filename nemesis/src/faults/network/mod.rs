@@ -49,8 +49,8 @@ pub static NETWORK_DEGRADED: FaultKind = FaultKind {
     does: "makes links delay packets (`delay`, `jitter`), drop them (`loss`), duplicate them (`duplicate`), reorder \
         them (`reorder`) or flip a bit in them (`corrupt`), reset connections (`reset`), or limit their bandwidth \
         (`bandwidth`)",
-    proves: "probe datagrams between all endpoints show the impairment on the affected links and arrive on all others; \
-         after healing, all of them arrive without delay",
+    proves: "probe datagrams between all endpoints show the impairment on the affected links and still arrive on all \
+        other links; after healing, all of them arrive without delay",
     draw_details: random::degraded,
     fields: fields::DEGRADED,
     describe: |details| fields::describe(details, fields::DEGRADED, false),

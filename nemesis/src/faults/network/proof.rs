@@ -136,7 +136,9 @@ impl Proof<'_> {
         }
         if self.loses_all() {
             return match figures.arrived {
-                0 if elapsed < SILENT_FOR => not_yet("may be slow rather than blocked"),
+                0 if elapsed < SILENT_FOR => {
+                    not_yet("has not been silent long enough to prove that it is blocked")
+                }
                 0 => None,
                 _ => refuted("should deliver no packets"),
             };

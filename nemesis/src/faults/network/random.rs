@@ -22,7 +22,8 @@ const JITTERS: &[&str] = &["5ms", "20ms"];
 const LOSSES: &[&str] = &["2%", "5%", "10%", "25%"];
 const FLAPS: &[&str] = &["100ms", "300ms", "700ms"];
 
-/// Picks a target: usually one node, and otherwise one directed link, two halves, or a bridge.
+/// Picks a target: usually one node, and otherwise one directed link, two halves of the cluster, or two groups that
+/// share a bridge node.
 pub(super) fn target(rng: &mut SeededRng, order: Vec<u16>) -> Target {
     match rng.below(8) {
         0..=4 => rng.one_node(order),

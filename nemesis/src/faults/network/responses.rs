@@ -114,7 +114,7 @@ impl Fault for DelayedResponses {
             } = counts;
             if !goes_on {
                 return Err(format!(
-                    "{} withheld, but the proxy has stopped withholding responses",
+                    "the proxy withheld {}, but is no longer withholding any",
                     counted(withheld, "response")
                 ));
             }
