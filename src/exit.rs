@@ -27,7 +27,7 @@ pub enum Done {
 pub enum Failure {
     /// The arguments or input files are invalid (exit code 2).
     Input(anyhow::Error),
-    /// Keyquake or its environment failed (exit code 4).
+    /// keyquake or its environment failed (exit code 4).
     Suite(anyhow::Error),
 }
 

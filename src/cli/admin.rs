@@ -10,7 +10,7 @@ use keyquake_systems::elastickv::encryption::Purpose;
 pub struct AdminArgs {
     #[command(subcommand)]
     pub call: AdminCall,
-    /// The gRPC address of a node; repeat it for all nodes, and the leader is found automatically
+    /// The gRPC address of a node; give this option once per node (the leader is found automatically)
     #[arg(long = "endpoint", value_name = "HOST:PORT", global = true)]
     pub endpoints: Vec<String>,
     /// The timeout of each request
@@ -30,9 +30,9 @@ pub enum AdminCall {
         #[command(flatten)]
         kek: KekArgs,
     },
-    /// Phase 1: encrypt all values written from now on
+    /// Enable storage encryption (phase 1): encrypt all values written from now on
     EnableStorageEnvelope(ProposerArgs),
-    /// Phase 2: encrypt all Raft log entries from now on
+    /// Enable Raft encryption (phase 2): encrypt all new Raft log entries
     EnableRaftEnvelope(ProposerArgs),
     /// Create a new key and make it the active one
     RotateDek {
@@ -54,7 +54,7 @@ pub enum AdminCall {
         #[arg(long, alias = "key-id", value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
         dek_id: u32,
     },
-    /// Register a writer under a key
+    /// Register a node and its epoch as a writer that encrypts with a key
     RegisterWriter {
         /// The ID of the key
         #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]

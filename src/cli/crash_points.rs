@@ -30,7 +30,7 @@ pub struct CrashPointsArgs {
     /// Simulate a power loss on this file system, so that some unsynced data survives (default: none survives)
     #[arg(long, value_name = "FILE_SYSTEM", value_parser = ["ext4", "xfs", "btrfs"])]
     pub like: Option<String>,
-    /// Use three nodes of this store: a built-in name, or the path of a store file
+    /// The store to test, as a three-node cluster: a built-in name, or the path of a store file
     #[arg(long, value_parser = StoreNameParser, default_value_t = SystemName::Reference)]
     pub system: SystemName,
     /// Use the cluster defined in this plan

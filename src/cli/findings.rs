@@ -39,7 +39,7 @@ pub struct FindingsListArgs {
 pub enum FindingsCommand {
     /// Show the details of a finding, its frequency and its shortest plan
     Show(FindingsShowArgs),
-    /// Accept a finding, so that campaigns ignore it until it expires
+    /// Accept a known finding, so that campaigns ignore it until the acceptance expires
     Accept(FindingsAcceptArgs),
     /// Save the shortest plan of a finding as a regression test for `keyquake replay`
     Pin(FindingsPinArgs),
@@ -74,7 +74,7 @@ pub struct FindingsPinArgs {
     /// The releases on which the finding must reproduce (default: those of the run)
     #[arg(long, value_name = "RELEASES", value_delimiter = ',')]
     pub on: Vec<String>,
-    /// The first release on which every run must be valid
+    /// The first release without the bug; every run on it or a later release must be valid
     #[arg(long, value_name = "RELEASE")]
     pub valid_from: Option<String>,
     #[command(flatten)]
@@ -89,10 +89,10 @@ pub struct FindingsAcceptArgs {
     /// Accept every finding in the results
     #[arg(long, conflicts_with = "id")]
     pub all: bool,
-    /// The reason for accepting it, such as a link to an issue
+    /// The reason for accepting the finding, such as a link to an issue
     #[arg(long = "reason", alias = "because", value_name = "TEXT")]
     pub because: String,
-    /// The last day on which it is accepted, such as `2027-03-01`
+    /// The last day on which the finding is accepted, such as `2027-03-01`
     #[arg(long, value_name = "DATE", value_parser = date)]
     pub until: Option<jiff::civil::Date>,
     /// The file of accepted findings
@@ -128,8 +128,8 @@ pub struct RepeatArgs {
 pub struct ReplayArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// The total number of trials across all shards (default: 20, or as many as the reproduction rate recorded in a
-    /// saved plan requires)
+    /// The total number of trials across all shards (default: 20, or a number based on the reproduction rate recorded
+    /// in a saved plan)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: Option<u32>,
     /// Stop at the first trial that reproduces the finding, and keep its run (default limit: 100 trials)

@@ -9,7 +9,7 @@ use super::shared::ResultsArgs;
 
 #[derive(Args)]
 pub struct MergeArgs {
-    /// The location that the shards uploaded their results to: a directory or `s3://BUCKET/PREFIX`
+    /// Where the shards uploaded their results: a directory or `s3://BUCKET/PREFIX`
     #[arg(value_name = "SHARE")]
     pub place: String,
     /// The job that determines the verdict (default: the latest job of each campaign file)

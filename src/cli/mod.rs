@@ -162,7 +162,7 @@ pub enum Command {
     Merge(MergeArgs),
     /// Run the plans in a gate file and decide if a build may ship
     Gate(GateArgs),
-    /// Crash a node at every disk operation of a cluster operation
+    /// Crash a node at each disk operation of an operator step
     CrashPoints(CrashPointsArgs),
     /// Check that every seeded bug is detected by its plans
     Matrix(MatrixArgs),
@@ -278,7 +278,7 @@ pub struct HistoryArgs {
     /// Treat numbers, strings and keywords as equal if they have the same text, such as 7 and "7"
     #[arg(long, requires = "model")]
     pub compare_as_text: bool,
-    /// The maximum number of search steps, per key or for an order of transactions
+    /// The maximum number of steps in the search for a valid order of each key's operations, or of the transactions
     #[arg(long, value_name = "STEPS", requires = "model")]
     pub budget: Option<u64>,
     /// The total balance of all bank accounts [default: the total in the first read]
@@ -344,10 +344,10 @@ pub struct AuditArgs {
     /// The client history (only with data directories)
     #[arg(long, value_name = "HISTORY", requires = "seed")]
     pub history: Option<PathBuf>,
-    /// The seed of the values in that history
+    /// The seed that generated the values in the --history file
     #[arg(long, value_name = "N", requires = "history")]
     pub seed: Option<u64>,
-    /// The encryption stage of the cluster at the start of that history
+    /// The encryption stage of the cluster at the start of the --history file
     #[arg(long, value_enum, default_value_t, requires = "history")]
     pub encryption: Encryption,
     /// Add all nonces to this file, and check ENC-NONCE (nonce uniqueness) across all audits recorded in it
@@ -365,7 +365,7 @@ pub struct ReportArgs {
     /// A run: ID, prefix, `latest` or directory
     #[arg(value_name = "RUN")]
     pub subject: String,
-    /// Print the reason for each verdict, which is otherwise only printed when the output is not a terminal
+    /// Print the reason for each verdict (the default if the output is not a terminal)
     #[arg(long)]
     pub details: bool,
     #[command(flatten)]
@@ -405,7 +405,7 @@ pub struct MatrixArgs {
     /// Write the result to this file as Markdown
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// The table of bugs and the plans that must detect them
+    /// The file that lists each bug and the plans that must detect it
     #[arg(long, value_name = "FILE", default_value = "docs/matrix.toml")]
     pub table: PathBuf,
     #[command(flatten)]
@@ -420,7 +420,7 @@ pub struct CampaignArgs {
     /// The campaign file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
-    /// How long the campaign runs; a trial is not started if it would finish later
+    /// How long the campaign runs; a trial is not started if it would exceed this limit
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
     /// The number of concurrent trials (default: enough to keep the CPUs busy)

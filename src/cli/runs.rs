@@ -51,7 +51,7 @@ pub struct CompareArgs {
     pub second: String,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print the values of both runs as JSON
+    /// Print the comparison as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -74,10 +74,10 @@ pub struct RunFilterArgs {
     /// Only runs of this store
     #[arg(long, value_parser = StoreNameParser)]
     pub system: Option<SystemName>,
-    /// Only runs started since this date (`2027-03-01`), time (`2027-03-01T22:00`), or duration ago (`7d`)
+    /// Only runs started since this date (`2027-03-01`) or time (`2027-03-01T22:00`), or at most this long ago (`7d`)
     #[arg(long, value_name = "WHEN", value_parser = timestamp)]
     pub since: Option<Timestamp>,
-    /// Only runs started before this date, time, or duration ago
+    /// Only runs started before this date or time, or more than this long ago
     #[arg(long, value_name = "WHEN", value_parser = timestamp)]
     pub before: Option<Timestamp>,
 }

@@ -36,7 +36,7 @@ pub struct ShapeArgs {
     /// steps)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub faults: Vec<String>,
-    /// Exclude these calls from the random operator steps: `bootstrap`, `rotate-raft`, …
+    /// Exclude these admin calls from the random operator steps: `bootstrap`, `rotate-raft`, …
     #[arg(long, value_name = "CALLS", value_delimiter = ',')]
     pub without: Vec<String>,
     /// Operations per second for each workload (default: depends on the workload)

@@ -10,7 +10,7 @@ use keyquake_trials::binaries;
 use super::defaults::defaults;
 
 /// The binaries or images of the releases. In a generated plan, they determine which releases an operator step can
-/// roll to.
+/// switch a node to.
 #[derive(Args)]
 pub struct ProgramArgs {
     /// The store's server binary: one for all nodes (`PATH`), or one per release (`6a=PATH`,

@@ -38,7 +38,7 @@ struct Build {
 pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     let mut builds = builds(args).map_err(input)?;
     if args.fixed {
-        // Searching for the last build with the finding is the same search in reverse order.
+        // To find the last build with the finding, reverse the builds and search for the first.
         builds.reverse();
     }
     let mut session = open_session(&args.repeat, args.trials, NO_LIMIT)?;

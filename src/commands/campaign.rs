@@ -40,7 +40,7 @@ use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
-/// A campaign file, reduced to what this host can run.
+/// A campaign file, without the values that this host cannot run.
 struct GivenCampaign<'a> {
     path: &'a Path,
     file: CampaignFile,
@@ -204,7 +204,8 @@ fn open_setup(
 ) -> anyhow::Result<TrialSetup> {
     let dir_spec = (WORK_DIR, "campaign");
     let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;
-    let then = "stopping the running trials; the next campaign resumes from here";
+    let then =
+        "stopping the running trials; the next campaign will continue where this one stopped";
     setup.prepare(mounts_disks, then)?;
     Ok(setup)
 }

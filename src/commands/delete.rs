@@ -117,7 +117,7 @@ fn named(results: &Path, names: &[String]) -> anyhow::Result<BTreeSet<String>> {
     Ok(ids)
 }
 
-/// Cleans up after dead runs, and returns the IDs of the runs in progress.
+/// Cleans up after runs that were killed, and returns the IDs of the runs in progress.
 fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
     let report = keyquake_runner::heal(results)?;
     if !report.is_empty() {

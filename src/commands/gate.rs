@@ -170,7 +170,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     });
     let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);
-    queue.give_up("the gate was stopped before it ran");
+    queue.give_up("the gate was stopped before the trial ran");
     let share = queue.share.take();
     let upload_result = share.map(|mut share| {
         share.update(None, |work| {
@@ -193,8 +193,8 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let advice = if builds.as_ref().is_some_and(ComparedBuilds::can_continue) {
         format!("To continue the comparison, run: {command}")
     } else {
-        "Raise `limit`. A comparison can be resumed only if the builds are identified by a binary or an image \
-         digest"
+        "Raise `limit` in the gate file. A comparison can be resumed only if the builds are identified by a binary or \
+         an image digest"
             .to_owned()
     };
     let trials = GateTrials {
@@ -256,8 +256,8 @@ fn with_spares(trial: &Trial<GateTrial>) -> impl Iterator<Item = (String, Plan)>
         .map(|plan| (trial.about.name.clone(), plan.clone()))
 }
 
-/// Starts uploading results to the share, and skips the trials that already have a result from an earlier invocation of
-/// this shard.
+/// Starts uploading results to the `--share` location, and skips the trials that already have a result from an earlier
+/// invocation of this shard.
 fn open_share(
     job: SharedJob,
     outline: GateOutline,
@@ -424,7 +424,7 @@ fn dry_run(
     print!("{dry_run}");
     if takes > file.gate.limit {
         println!(
-            "`limit` is {}, so not all trials will run",
+            "the gate's time limit (`limit`) is {}, so not all trials will run",
             humantime::format_duration(file.gate.limit)
         );
     }

@@ -5,7 +5,7 @@ use anyhow::anyhow;
 use crate::cli::HealArgs;
 use crate::exit::{Done, Failure};
 
-/// Cleans up whatever dead runs left behind, and prints each action.
+/// Cleans up the resources that killed runs left behind, and prints each action.
 pub fn heal(args: HealArgs) -> Result<Done, Failure> {
     let report = keyquake_runner::heal(&args.results.root)?;
     if args.json {
@@ -15,7 +15,8 @@ pub fn heal(args: HealArgs) -> Result<Done, Failure> {
     }
     if !report.is_clean() {
         return Err(Failure::Suite(anyhow!(
-            "the cleanup is incomplete; the journals were kept, so fix the errors above and try again"
+            "the cleanup is incomplete; the remaining resources are still recorded, so fix the errors above and run \
+             `keyquake heal` again"
         )));
     }
     Ok(Done::Fine)

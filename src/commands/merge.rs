@@ -1,4 +1,4 @@
-//! `keyquake merge`: combines the results that several hosts uploaded to a share.
+//! `keyquake merge`: combines the results that several hosts uploaded to a share (a directory or S3 prefix).
 
 use anyhow::anyhow;
 use keyquake_campaigns::campaign::merge::{
@@ -34,7 +34,7 @@ struct Merged<'a> {
     verdict: Verdict,
     /// The jobs that determine the verdict.
     jobs: Vec<&'a CampaignSummary>,
-    /// The unreadable objects in the share, and the missing runs.
+    /// The objects in the share that could not be read, and the runs that are missing from it.
     missing: Vec<String>,
 }
 
@@ -73,7 +73,7 @@ fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, F
     let name = share_store.name();
     if found.sessions.is_empty() && found.damaged.is_empty() {
         return Err(input(anyhow!(
-            "{name} contains no results; upload some with `keyquake campaign FILE --share {name}`"
+            "{name} contains no results; upload results with `keyquake campaign FILE --share {name}`"
         )));
     }
     let results = args.results.root.as_path();

@@ -42,7 +42,7 @@ pub fn merged_job(
         let error = anyhow!("unknown job {job} in {}", args.place);
         return Err(input(unknown(error, job, &names)));
     }
-    // Prefer campaigns over a replay, because a replay is a one-off and the share is mainly used for campaigns.
+    // If the share has both campaigns and a replay, merge the campaigns, because replays are only occasional.
     if *kind == JobKind::Replay && has_campaigns {
         return Ok(campaigns);
     }

@@ -33,8 +33,8 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
 }
 
 fn print_if_runnable(plan: &Plan) -> Result<Done, Failure> {
-    // Check this here, because `Plan::check` leaves it to the run, which reports missing network namespaces with the
-    // same error whatever the cause.
+    // `Plan::check` does not reject network faults on loopback. The run does, but with a generic error about missing
+    // network namespaces, so report the specific cause here.
     if plan.needs_links() && plan.cluster.network == NetworkMode::Loopback {
         return Err(input(anyhow!(
             "the plan has network faults, which need network namespaces; remove --network loopback, or select other \

@@ -51,7 +51,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
         let id = &session.subject.id;
         eprintln!("{}", before(id, known, times, args.times.is_some()));
     }
-    // A different build may not have the bug, so its rate must not be recorded for the finding.
+    // A different build may not have the bug, so don't record its reproduction rate as that of the finding.
     let is_unchanged =
         plan.must.is_none() && args.release.is_none() && args.repeat.programs.is_empty();
     let (own, earlier) = match &job {
@@ -88,7 +88,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
-/// Starts uploading results to the share. Returns the trial counts from earlier invocations of this shard.
+/// Starts uploading results to the `--share` location. Returns the trial counts from earlier invocations of this shard.
 fn open_share(
     session: &mut Session,
     job: SharedJob,
@@ -129,7 +129,7 @@ fn check_share(args: &ReplayArgs) -> anyhow::Result<()> {
     let has_shards = args.share.share.is_some();
     ensure!(
         has_shards || args.share.shard.is_none(),
-        "--shard requires --share, because a shard runs only part of the trials and `keyquake merge` computes the \
+        "--shard requires --share, because a shard runs only some of the trials and `keyquake merge` computes the \
          overall rate"
     );
     ensure!(
@@ -151,8 +151,8 @@ fn with_advice(failure: Failure, args: &ReplayArgs) -> Failure {
         (Failure::Input(error), Some(_)) if !args.repeat.subject.ends_with(".toml") => {
             input(anyhow!(
                 "{}\nThis host needs the finding's run or a plan. Run `keyquake findings pin FINDING PLAN.toml` on \
-                 a host that has the run, or use `keyquake merge` to download the runs of a campaign's findings \
-                 from its share",
+                 a host that has the run, or use `keyquake merge` to download the run from the location where the \
+                 campaign uploaded its results",
                 with_causes(&error)
             ))
         }

@@ -118,7 +118,7 @@ fn branches(
         return Ok(Done::Fine);
     }
     println!(
-        "{id}  {what}\nreproduced in {} of {} runs branched at that time",
+        "{id}  {what}\nreproduced in {} of {} runs that continued from that time with a new seed",
         tally.shown, tally.trials
     );
     if let Some(run) = run {

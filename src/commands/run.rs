@@ -102,7 +102,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     }
     // Namespaces must be entered before the first thread starts.
     options.stop = terminal::stop_token("stopping early; the history so far will be checked")?;
-    // An emulated VM reports only its clock while it runs, so its steps cannot be shown.
+    // A running emulated VM reports only the elapsed time, so the progress display cannot show operator steps.
     options.observer = Arc::new(if is_scenario && args.exact.is_none() {
         RunProgress::with_steps(&plan)
     } else {
@@ -146,7 +146,7 @@ fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow
         // A scenario tests upgrades, so one build must not silently stand in for several releases.
         has_fallback && unnamed.len() == 1
     } else {
-        // The run itself reports a single missing release, together with the step that needs it.
+        // If only one release is missing, let the run report it, because that error also names the step that needs it.
         has_fallback || unnamed.len() == 1
     };
     if is_acceptable {

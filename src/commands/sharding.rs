@@ -21,7 +21,7 @@ pub fn shared_job(
         Some(location) => SharedJob::new(location, args.shard, args.job.as_deref(), file).map(Some),
         None if args.job.is_none() => Ok(None),
         None => Err(anyhow!(
-            "--job requires --share, because it names the job that the shards in a share belong to"
+            "--job requires --share, because it names the job under which shards upload their results"
         )),
     };
     job.map_err(input)

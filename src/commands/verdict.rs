@@ -13,8 +13,7 @@ use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
 use crate::cli::results_root;
 use crate::exit::Done;
 
-/// The maximum number of causes in the short form, and the maximum number of inconclusive invariants that it gives a
-/// reason for.
+/// The maximum number of findings, and of reasons for inconclusive invariants, that the short form prints.
 const SHOWN: usize = 3;
 /// The maximum number of characters of an explanation in the short form.
 const TEXT: usize = 230;

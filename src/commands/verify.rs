@@ -52,8 +52,8 @@ fn run(args: &VerifyArgs) -> Result<Done, Failure> {
     if certificates.is_empty() {
         run_dir.require_data().map_err(input)?;
         return Err(input(anyhow!(
-            "run {0} has no certificates, because it had nothing to certify or was not checked by this version; \
-             run `keyquake report {0}` to check it again and write them",
+            "run {0} has no certificates, because it had nothing to certify or was not checked by this version of \
+             keyquake; run `keyquake report {0}` to check it again and write the certificates",
             run_dir.id()
         )));
     }

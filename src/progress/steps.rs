@@ -107,7 +107,8 @@ impl StepLines {
             rolled.join("; ")
         } else if let Some(request) = CallRequest::of(step) {
             let mut outcomes = self.outcomes.get(&event.step).into_iter().flatten();
-            // The first outcome without a node is the response. Later ones concern side effects.
+            // The first outcome that names no node is the response to the step's request. Later ones describe its side
+            // effects.
             let response = outcomes
                 .find(|seen| seen.node.is_none())
                 .map_or_else(|| "sent".to_owned(), |seen| verb(&seen.outcome));

@@ -40,8 +40,8 @@ impl From<ComposeError> for CallFailure {
             ComposeError::Refused { name, text } => CallFailure::Local { name, text },
             ComposeError::Keys(error) => error.into(),
             ComposeError::EpochUnknown { key, .. } => CallFailure::Failure(input(anyhow!(
-                "the leader does not report its epoch for key {key}; read local_epoch from its sidecar and pass it \
-                 with --proposer-epoch"
+                "the leader does not report its epoch for key {key}; read local_epoch from its sidecar file and pass \
+                 it with --proposer-epoch"
             ))),
         }
     }

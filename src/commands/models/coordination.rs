@@ -83,7 +83,7 @@ fn to_verdict(report: &coordination::Report) -> InvariantVerdict {
         (0, Some(reason), _) => (Verdict::Inconclusive, format!("undecided: {reason}")),
         (0, None, Some(torn)) => (
             Verdict::Inconclusive,
-            format!("{torn}; the rest is linearizable"),
+            format!("{torn}; the rest of the history is linearizable"),
         ),
         (0, None, None) if objects == 0 => (
             Verdict::Inconclusive,

@@ -94,8 +94,8 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
         let setting = format!("the variant `{variant}`");
         try_configuration(varied, binaries, &plain, &setting).await?;
     }
-    // Skip stores that support a rollout. They are not defined by a store file, and they need key files that only a run
-    // creates.
+    // Skip stores that implement the encryption rollout. They are not defined by a store file, and they need key files
+    // that only a run creates.
     if store.has_encryption() && !store.has_rollout() {
         let encrypted = SystemOptions {
             encryption: true,
@@ -106,7 +106,7 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Checks that three nodes serve with a setting that a plan can select.
+/// Checks that a three-node cluster serves requests with one of the store's optional settings.
 async fn try_configuration(
     name: SystemName,
     binaries: &Programs,

@@ -1,4 +1,4 @@
-//! Runs each operation once on an idle store, where only one response is correct.
+//! Runs each client operation once. The store is otherwise idle, so each operation has only one correct response.
 
 use std::time::Duration;
 
