@@ -3,8 +3,8 @@
 //! Recovery is checked at the start of the run, and whenever the last active fault is healed. The next fault or the end
 //! of the history may cut a fault-free period short. Such a period is skipped if no operation has succeeded and the
 //! bound has not expired yet. Availability is not checked during an expected outage, in which a majority of the nodes
-//! must not apply committed entries. The verdict mentions these as outages "by design". For a workload that starts
-//! late, the bound is measured from the workload's start.
+//! must not apply committed entries. The verdict mentions such outages. For a workload that starts late, the bound is
+//! measured from the workload's start.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
 //! outage ([`crate::cause`]), which may have occurred long before the outage was detected.
@@ -205,7 +205,7 @@ impl<'a> ObservedService<'a> {
                 violated(ID, reason, vec![stalls])
             } else if !findings.is_empty() {
                 let reason = format!(
-                    "A workload or node did not recover within {bound} in {failed} of {}",
+                    "A workload or node did not recover within {bound} ({failed} of {} failed)",
                     counted(checked, "check")
                 );
                 violated(ID, reason, findings)
@@ -225,7 +225,9 @@ impl<'a> ObservedService<'a> {
                 let (longest, outages) = (seconds(longest), by_design(run.events));
                 let probe = match expectations.probes {
                     Some(_) => "",
-                    None => "; without a probe, outages during operator steps were not checked",
+                    None => {
+                        "; availability during operator steps was not checked, because the run had no probe client"
+                    }
                 };
                 let reason = format!(
                     "Available in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
@@ -258,8 +260,8 @@ pub(crate) fn without_starved_times(
 fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     let all = starved.iter().map(|time| time.until_ns - time.from_ns);
     format!(
-        "{found}, but the host was too busy to blame the store: its nodes waited for a CPU for {} of the run. Repeat \
-         the run on a less loaded host",
+        "{found}, but the host was overloaded, so the store may not be at fault (its nodes waited for a CPU for {} of \
+         the run). Repeat the run on a less loaded host",
         seconds(all.sum())
     )
 }
@@ -310,7 +312,7 @@ pub(crate) fn not_served_in_objects(
     });
     let findings: Vec<_> = findings.collect();
     let reason = format!(
-        "{} did not succeed for more than {}",
+        "{} kept failing for more than {}",
         counted(findings.len(), "operation type"),
         seconds(expectations.recovery_bound_ns)
     );
@@ -350,8 +352,8 @@ fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bo
     last.is_some_and(|outcome| outcome.observed.parse() != Ok(Outcome::Serves))
 }
 
-/// Returns a suffix for the verdict's reason that describes the outages by design, during which availability was not
-/// checked.
+/// Returns a suffix for the verdict's reason that describes the expected outages. Availability was not checked during
+/// them.
 fn by_design(events: &[Event]) -> String {
     let mut reasons = events.iter().filter_map(|event| match event {
         Event::Outage(outage) if outage.begins => Some(outage),
@@ -360,7 +362,7 @@ fn by_design(events: &[Event]) -> String {
     match (reasons.next(), reasons.count()) {
         (None, _) => String::new(),
         (Some(first), others) => format!(
-            "; not checked during {} by design (first at {}: {})",
+            "; not checked during {} that the plan is expected to cause (first at {}: {})",
             counted(1 + others, "outage"),
             seconds(first.time_ns),
             first.reason
@@ -485,7 +487,7 @@ fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectation
         seconds(expectations.recovery_bound_ns),
     );
     let cause = cause::between(run, stop.since_ns, stop.until_ns).map_or_else(
-        || "No exit, fault or step explains it".to_owned(),
+        || "No node exit, fault or operator step explains the outage".to_owned(),
         |cause| format!("It started when {}", cause.description),
     );
     let scope = match stop.scope {

@@ -36,7 +36,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     let (verdict, reason) = match (findings.len(), undecided.first(), &report.torn) {
         (1.., ..) => {
             let parts = counted(findings.len(), "part");
-            let broken = format!("Not linearizable in {parts}; checked {summary}");
+            let broken = format!("Not linearizable in {parts} of the history; checked {summary}");
             (Verdict::Violated, broken)
         }
         (0, Some((_, reason)), None) => (

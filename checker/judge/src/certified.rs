@@ -13,7 +13,7 @@ pub(crate) const OPERATIONS_MAX: u64 = 10_000_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {
     pub judgement: Judgement,
-    /// A certificate for each invariant that a consistency checker decides.
+    /// One certificate for each invariant whose verdict comes from a consistency checker.
     pub certified: Vec<Certified>,
 }
 

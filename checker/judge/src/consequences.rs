@@ -3,7 +3,7 @@
 //! This module finds no new anomalies. It correlates the findings of LIN, SSER, DUR, ERR and AVAIL with the steps
 //! that were in progress, and repeats them under a rollout invariant:
 //!
-//! - ROL-BARRIER covers operations that were in flight during the phase 2 cutover, and writes that never succeed
+//! - ROL-BARRIER covers operations in flight while Raft log encryption was being enabled, and writes that never succeed
 //!   afterwards. An anomaly that also occurred before the barrier is not attributed to it.
 //! - ROL-HALT covers responses from a member that has halted.
 
@@ -68,7 +68,7 @@ pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
         .collect()
 }
 
-/// Returns whether clients saw the same anomaly before phase 2 was enabled.
+/// Returns whether clients saw the same anomaly before Raft log encryption was enabled.
 fn occurred_before(
     run: &Run<'_>,
     barrier: &Barrier,
@@ -122,7 +122,7 @@ fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findi
     }
 }
 
-/// The period of the phase 2 cutover, during which a barrier blocks writes.
+/// The period in which Raft log encryption is being enabled (the cutover). A barrier blocks writes during this period.
 struct Barrier {
     /// The time just before the cutover request was sent.
     from_ns: u64,
@@ -134,7 +134,7 @@ fn barriers(run: &Run<'_>) -> Vec<Barrier> {
     let call = Call::EnableRaftEnvelope.to_string();
     let cutover = SubjectKind::Call { call };
     let calls = run.timeline.outcomes.iter().filter(|outcome| {
-        // If phase 2 is already enabled, the call has no effect.
+        // If Raft log encryption is already enabled, the call has no effect.
         outcome.facts.subject.kind == cutover
             && outcome.event.invariant != Invariant::RolIdempotent
             && matches!(
@@ -174,7 +174,7 @@ impl Barrier {
 
     fn describe(&self) -> String {
         format!(
-            "phase 2 was enabled between {} and {}",
+            "Raft log encryption was enabled between {} and {}",
             words::time(self.from_ns),
             words::time(self.until_ns)
         )

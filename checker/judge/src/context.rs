@@ -40,8 +40,8 @@ impl CheckContext {
         })
     }
 
-    /// Returns two versions of the periods in which the store must be available: with and without the periods of CPU
-    /// starvation.
+    /// Returns two versions of the periods in which the store must be available. One includes the time in which the
+    /// store was starved of CPU, and the other excludes it.
     pub fn due(&self) -> [DueTimes<'_>; 2] {
         let fault_free = [&self.survey.fault_free, &self.survey.without_starved_times];
         [0, 1].map(|at: usize| DueTimes {

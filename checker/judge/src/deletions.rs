@@ -245,7 +245,7 @@ impl DeletedKey {
             let text = match operation.observation {
                 _ if surely <= most && least <= possibly => return None,
                 KeyObservation::Size(size) => format!(
-                    "line {line} counted {}, but the key had between {surely} and {possibly}",
+                    "line {line} counted {}, but the correct count is between {surely} and {possibly}",
                     counted(size, "element")
                 ),
                 _ => format!("line {line} reported that the key exists, but it was empty"),
@@ -356,13 +356,13 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
     match (findings.is_empty(), observations) {
         (false, _) => violated(
             id,
-            format!("Results are inconsistent with the adds and deletes; checked {summary}"),
+            format!("Responses contradict the recorded additions and deletions; checked {summary}"),
             findings,
         ),
         (true, 0) => inconclusive(id, "No operation returned a result to check".to_owned()),
         (true, _) => valid(
             id,
-            format!("Results are consistent with the adds and deletes: {summary}"),
+            format!("Responses match the recorded additions and deletions: {summary}"),
         ),
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct DueTimes<'a> {
     pub halted: &'a HaltedTimes,
 }
 
-/// The availability requirement at one point in time: when its period started, and which nodes must be available.
+/// The availability requirement at one point in time. It specifies which nodes must be available, and since when.
 #[derive(Clone, Copy)]
 pub(crate) struct DueTime<'a> {
     pub since_ns: u64,

@@ -117,8 +117,8 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
 }
 
 /// Returns whether the duplicate write explains a finding. At least one of the finding's operations must have observed
-/// the duplicated value. The last one that did must have started before the write that finally replaced the value was
-/// acknowledged.
+/// the duplicated value. If a write finally replaced that value, the last such operation must have started before that
+/// write was acknowledged.
 fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool {
     let named = finding.ops.iter().filter_map(|op| of_key.get(op));
     let saw = named.filter(|one| one.saw(write.value));

@@ -2,7 +2,7 @@
 //!
 //! Only the reads of the final phase are considered. An append is lost if no final read of its key contains it. A
 //! register only shows its latest value, so a write is lost if every final read returned either nil or an older value.
-//! A value is older if its write completed before the write in question started.
+//! Value A is older than value B if the write of A completed before the write of B started.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -91,7 +91,7 @@ impl DurabilityCheck {
         }
         if !self.unread.is_empty() {
             let reason = format!(
-                "No final read succeeded for {}; the other keys lost nothing ({summary})",
+                "No final read succeeded for {}; no writes to the other keys were lost ({summary})",
                 first_few(&self.unread)
             );
             return inconclusive(ID, reason);
@@ -208,7 +208,7 @@ struct Register {
     /// The operation that wrote each value, or `None` if several operations wrote it.
     writers: FxHashMap<Value, Option<Pair>>,
     acknowledged: usize,
-    /// Of the acknowledged writes that completed before the final phase, the one that started last.
+    /// The most recently started write that was acknowledged before the final phase.
     last: Option<Pair>,
     reads: Vec<(Option<Value>, Pair)>,
 }

@@ -8,8 +8,8 @@ use keyquake_record::{Facts, FailedProcess, Leadership, ProbeLog, StarvedTime, T
 /// The thresholds for checking a run, and what is known about its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations {
-    /// The minimum number of successful operations for a conclusive verdict on a workload. Reads and writes must each
-    /// reach at least a tenth of this number.
+    /// The minimum number of successful operations for a conclusive verdict on a workload. Successful reads and
+    /// successful writes must each amount to at least a tenth of this number.
     pub min_ok_per_workload: u64,
     /// The minimum number of operations that must start while another operation on the same key is in flight. Without
     /// contention, the order of the operations is not tested.

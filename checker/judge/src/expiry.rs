@@ -50,7 +50,8 @@ pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64
     ahead_ns.saturating_add(behind_ns)
 }
 
-/// Returns whether, given the clock skew, this operation may validly find the element either present or absent.
+/// Returns whether this operation is so close to the expiry that clock skew allows the element to be either present or
+/// absent.
 fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongClock]) -> bool {
     let skew_ns = skew_ns(clocks, lifetime.added_ns, operation.end_ns);
     skew_ns > 0
@@ -58,9 +59,9 @@ fn is_in_window(operation: &OperationLines, lifetime: Lifetime, clocks: &[WrongC
         && operation.started_ns <= lifetime.must_go_ns.saturating_add(skew_ns)
 }
 
-/// Removes the operations that, given the clock skew, may validly find their element either present or absent. Returns
-/// the remaining history and the number of operations removed, or `None` if nothing was removed. Removed lines are left
-/// empty to preserve line numbers.
+/// Removes the operations that are so close to an expiry that clock skew allows their element to be either present or
+/// absent. Returns the remaining history and the number of operations removed, or `None` if nothing was removed.
+/// Removed lines are left empty to preserve line numbers.
 pub(crate) fn without_skewed_expiry(
     history: &Path,
     clocks: &[WrongClock],

@@ -16,7 +16,7 @@ pub(crate) struct FaultFreePeriod {
     pub since_ns: u64,
     /// Describes the event that starts the period, as a phrase that can follow "after".
     pub start_event: String,
-    /// The fault whose healing started the period.
+    /// The fault that was healed at the start of the period.
     pub fault: Option<u32>,
     /// The end of the period, which is when injection of the next fault began.
     pub until_ns: Option<u64>,
@@ -109,7 +109,7 @@ impl FaultFreePeriods {
             }
             Event::Outage(_) => {
                 if self.active.remove(&Disturbance::Outage) && self.active.is_empty() {
-                    self.start_disruption(event, "the outage by design ended".to_owned(), None);
+                    self.start_disruption(event, "the expected outage ended".to_owned(), None);
                 }
             }
             Event::Fault(fault) => match fault.step {

@@ -44,8 +44,8 @@ impl FaultTimes {
                 let time = self.times.entry(fault.fault);
                 let (from, until) = time.or_insert((fault.time_ns, u64::MAX));
                 if matches!(fault.step, FaultStep::Healed | FaultStep::HealFailed) {
-                    // TCP backs off exponentially, so after a link is healed, a connection can stay stalled for as long
-                    // again as the link was cut.
+                    // TCP backs off exponentially, so after a link is healed, a connection can stay stalled for up to
+                    // the duration of the cut.
                     let grace_ns = self.recovery_ns.max(fault.time_ns.saturating_sub(*from));
                     *until = fault.time_ns.saturating_add(grace_ns);
                 }

@@ -140,7 +140,7 @@ pub(crate) fn split_by_group<H: Recorded + ?Sized>(
         // search.
         let halves = half_transactions::find(history, key_groups)?;
         if !halves.is_empty() {
-            let reason = "append: Transactions remain partially applied".to_owned();
+            let reason = "append: Some transactions were only partially applied".to_owned();
             across = vec![violated(Invariant::GroupAtomic, reason, halves)];
         }
     }

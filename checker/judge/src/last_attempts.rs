@@ -9,7 +9,8 @@ use std::borrow::Cow;
 use elle_rs::history::{Event, Kind, Op};
 use keyquake_record::changes;
 
-/// The error classes that only describe the store's last attempt at a request.
+/// The error classes that only prove that the store's last attempt at a request failed. An earlier attempt may have
+/// succeeded.
 const CLASSES: [&str; 10] = [
     "write-conflict",
     "txn-locked",

@@ -1,7 +1,7 @@
 //! Checks eventually consistent reads. Each read must return a value that was written. If that value has been
 //! overwritten, the overwrite must be recent.
 //!
-//! The recovery bound limits how stale a read may be. Time during which a fault was active does not count.
+//! The recovery bound limits how stale a read may be. Staleness is measured only while no fault is active.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

@@ -141,7 +141,7 @@ impl LatencyTracker {
         }
         let window = op.time_ns / WINDOW_NS;
         let response = Responses {
-            // Failed requests don't count, because an unresponsive node is unavailable rather than slow.
+            // Ignore failed requests, because an unresponsive node is unavailable rather than slow.
             waited_ns: if op.kind == Kind::Ok {
                 op.time_ns - invoked_ns
             } else {
@@ -171,7 +171,7 @@ impl LatencyTracker {
             let last = |windows: &[(u64, Responses)]| {
                 windows[windows.len().saturating_sub(COMPARED.1)..].to_vec()
             };
-            // Only a slowdown that lasts until the end of the run counts. If the rest of the run is long, sample only
+            // Only report a slowdown that lasts until the end of the run. If the rest of the run is long, sample only
             // its first and last windows.
             let mut after = later[..later.len().min(COMPARED.1)].to_vec();
             after.extend(last(&later[after.len()..]));

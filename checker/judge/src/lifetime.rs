@@ -61,8 +61,8 @@ impl Lifetime {
         }
         let from = self.added.end.min(first.end);
         let seen = self.added.start.max(last.start);
-        // Assume that the element was removed as early as possible, because any read after the removal may validly miss
-        // it.
+        // Assume that the element was removed as early as possible, because no read after the removal is required to
+        // find it.
         let removals = self.deletions.iter().filter(|one| one.end > seen);
         let until = removals
             .map(|one| one.start.max(seen))

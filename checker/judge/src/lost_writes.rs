@@ -83,8 +83,8 @@ fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
         key: Some(key),
         ops: lost.iter().map(|one| one.index).collect(),
         explanation: format!(
-            "key {key} lost {} of {}. The store keeps every version of a row, but no disk has these values \
-             (acknowledgement times shown): {}{more}",
+            "key {key} lost {} of {}. The store keeps every version of a row, but no disk has the following values, \
+             listed with the times at which they were acknowledged: {}{more}",
             grouped(lost.len()),
             counted(all, "acknowledged write"),
             shown.join(", "),

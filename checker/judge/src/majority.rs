@@ -35,7 +35,7 @@ impl MajorityTime {
         self.members.values().copied().min().unwrap_or_default()
     }
 
-    /// Returns the time from which enough members for a quorum must be available.
+    /// Returns the earliest time at which a quorum of the members is required to be available.
     pub fn quorum_ready_ns(&self) -> u64 {
         let mut ready = Vec::from_iter(self.members.values().copied());
         ready.sort_unstable();
@@ -89,8 +89,8 @@ pub(crate) struct Majorities {
     /// Whether the periods are used to check the availability probe. If so, they also include operator steps and
     /// fault-free periods.
     is_for_probe: bool,
-    /// The steps that halted nodes or caused an outage by design. The history records these effects only after the
-    /// fact.
+    /// The operator steps that halted nodes or caused an expected outage. The history records these effects only after
+    /// the fact.
     disruptive_steps: BTreeSet<u32>,
     transitions: BTreeSet<(u64, Transition)>,
     /// The nodes that have no running process.

@@ -19,8 +19,8 @@ pub(crate) struct MalformedResponses {
 }
 
 impl MalformedResponses {
-    /// Counts an operation's error if it reports a malformed response. The operation completed at the given time.
-    /// `invocation` is the index of the operation's invocation.
+    /// Counts an operation's error if it reports a malformed response. Takes the operation's completion time and the
+    /// index of its invocation.
     pub fn add(&mut self, error: &str, invocation: u64, node: Option<u16>, time_ns: u64) {
         let Some((MALFORMED_RESPONSE_CLASS, detail)) = error.split_once(": ") else {
             return;

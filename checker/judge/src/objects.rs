@@ -208,7 +208,7 @@ impl ObjectHistory {
                         let mut verdict = self.by_model(rest)?;
                         let excluded = counted(excluded, "operation");
                         verdict.reason += &format!(
-                            " ({excluded} not checked: within the clock skew of an expiry)"
+                            " ({excluded} not checked, because clock skew makes the time of expiry uncertain)"
                         );
                         verdict
                     }
@@ -317,7 +317,7 @@ impl ObjectHistory {
     }
 }
 
-/// The result of reading a history once.
+/// The data collected in one pass over an object history.
 #[derive(Default)]
 struct Survey {
     stats: WorkloadStats,

@@ -21,13 +21,13 @@ use crate::{leaders_apart, lost_writes, operations, revisions};
 #[derive(Clone, Debug, Default)]
 pub struct DiskResults {
     pub invariants: Vec<InvariantVerdict>,
-    /// The values that appear in no row version on any disk. Empty unless the store retains old versions, which makes
-    /// their absence meaningful.
+    /// The values that appear in no row version on any disk. Empty unless the store retains old versions, because
+    /// otherwise a missing value may simply have been overwritten.
     pub never_stored: Vec<(Key, Value)>,
     pub written_twice: Vec<WrittenTwice>,
 }
 
-/// Checks a run. If several sources decide an invariant, the worst verdict wins.
+/// Checks a run. If several checks produce a verdict on the same invariant, the worst verdict wins.
 pub fn check(
     run: &RecordedRun,
     objects: &[ObjectHistory],

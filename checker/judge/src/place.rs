@@ -26,7 +26,8 @@ pub enum Place {
 }
 
 impl Place {
-    /// The kinds of location that a campaign's record of encryption nonces can refer to.
+    /// The kinds of location that can appear in the file where a campaign records the encryption nonces that it has
+    /// seen.
     pub const ALL: [Place; 7] = [
         Place::Tables,
         Place::Log,

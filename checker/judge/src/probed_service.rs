@@ -131,7 +131,7 @@ fn outages<'a>(
                 period.members.keys().copied().collect(),
                 period.quorum_ready_ns(),
             ),
-            // A step may take a single node out of service, for example to stop it gracefully.
+            // An operator step may take a single node out of service, for example to stop it gracefully.
             Some(node) => match period.members.get(&node).filter(|_| !period.has_step) {
                 Some(ready_ns) => (
                     BTreeSet::from([node]),
@@ -147,7 +147,7 @@ fn outages<'a>(
             period.since_ns.max(ready_ns)..period.until_ns,
         ) {
             match outages.last_mut() {
-                // The outage continues from the previous period, unless a new disruption restarts the bound.
+                // The outage continues from the previous period, unless a new disruption restarts the recovery timer.
                 Some(last) if last.time.end == time.start && ready_ns < time.start => {
                     (last.time.end, last.period) = (time.end, period);
                 }

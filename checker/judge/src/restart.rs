@@ -75,8 +75,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         0 if unchecked > 0 => inconclusive(
             ID,
             format!(
-                "{} failed after a step with an unknown outcome, so it is unknown whether the node was \
-                 expected to serve",
+                "{} failed after an operator step with an unknown outcome, so keyquake cannot determine whether the \
+                 failure was expected",
                 counted(unchecked, "start")
             ),
         ),
@@ -123,8 +123,8 @@ fn unchecked_failures(timeline: &Timeline) -> usize {
         .count()
 }
 
-/// Returns whether a member failed while a step was removing or replacing it, so that the failure was mistaken for the
-/// exit that the step requested.
+/// Returns whether a member failed while an operator step was removing or replacing it. Such a failure is mistaken for
+/// the exit that the step requested.
 fn is_hidden_by_step(
     process: &FailedProcess,
     timeline: &Timeline,

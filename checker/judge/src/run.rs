@@ -191,7 +191,7 @@ pub(crate) fn anomalies(findings: &[Finding]) -> String {
     names.join(", ")
 }
 
-/// Formats a time or duration for people: "1.4 s".
+/// Formats a time or duration for display, for example "1.4 s".
 pub(crate) fn seconds(ns: u64) -> String {
     let tenths = ns.saturating_add(50_000_000) / 100_000_000;
     match tenths % 10 {

@@ -55,7 +55,7 @@ impl FailedAttempts {
         }
     }
 
-    /// Records a failure. Returns an outage if the bound has expired.
+    /// Records a failure. Returns an outage if operations have been failing for longer than the recovery bound.
     fn failed(&mut self, scope: Scope, now_ns: u64, bound_ns: u64) -> Option<ServiceStop> {
         let since_ns = self.since_ns.filter(|_| !self.is_reported)?;
         let failed_ns = *self.failed_ns.get_or_insert(now_ns);

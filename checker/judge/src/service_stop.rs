@@ -24,7 +24,7 @@ pub(crate) struct ServiceStop {
     pub scope: Scope,
     /// The time of the last success. For the outage of a node, the time at which the node exited.
     pub since_ns: u64,
-    /// The time by which the bound had expired.
+    /// The time by which the recovery bound had expired.
     pub until_ns: u64,
     pub tried: Tried,
     /// The affected command, if other commands of the same type were served.

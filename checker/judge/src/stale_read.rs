@@ -9,7 +9,7 @@ use keyquake_record::{FindingFacts, Leadership, ReaderRole, changes, counted};
 use crate::finding::{Finding, Location};
 use crate::run::{Operation, Run, seconds};
 
-/// How long a leader counts as newly elected, and how long a fault counts as recently healed.
+/// How long after its election a leader is considered new, and how long after its healing a fault is considered recent.
 const NEW_NS: u64 = 2_000_000_000;
 /// The maximum lag of a healthy follower.
 const LAG_NS: u64 = 50_000_000;
@@ -140,7 +140,7 @@ impl StaleRead {
             .max_by_key(|one| one.invocation.time_ns)?;
         let stale = held(read.action());
         let responded = |one: &Operation<'_>| one.response.map(|response| response.time_ns);
-        // The stale value was present by this time, so any write that started later is newer.
+        // The stale value had been written by this time, so any write that started later is newer.
         let known_ns = match stale? {
             None => Some(0),
             Some(_) => {

@@ -48,8 +48,8 @@ struct StallTracker {
     failed_ns: Option<u64>,
     /// The start of the current period in which the store must be available.
     due_since_ns: Option<u64>,
-    /// The latest period of required availability in which an operation succeeded, as the period's start time and the
-    /// time of its first success.
+    /// The most recent period in which the store had to be available and an operation succeeded. Holds the start of
+    /// that period and the time of its first success.
     served: Option<(u64, u64)>,
 }
 
@@ -141,7 +141,7 @@ impl StallTracker {
         let what = node.map_or("the store".to_owned(), |node| words::node(node).to_string());
         let explanation = format!(
             "{what} stalled {} times between {} and {}. Each time, no pending operation succeeded for about {} (at \
-             most {}). A stall started about every {}, and no fault explains them",
+             most {}). A stall started about every {}. No fault explains these stalls",
             stops.len(),
             seconds(first.since_ns),
             seconds(last.since_ns + last.lasted_ns),

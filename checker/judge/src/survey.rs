@@ -24,7 +24,7 @@ pub(crate) struct Survey {
     pub without_starved_times: FaultFreePeriods,
     /// The periods in which a majority is intact despite a fault.
     pub majorities: Majorities,
-    /// The well-formedness checks of the history itself.
+    /// The checks that the history itself is well-formed.
     pub checks: Checks,
     /// Whether an operation that may have taken effect was recorded as failed.
     pub is_reopened: bool,

@@ -59,7 +59,7 @@ pub(crate) struct UnservedTime<'a> {
     pub stops: Vec<ServiceStop>,
     fault_free: &'a [FaultFreePeriod],
     halted: &'a HaltedTimes,
-    /// The number of periods that have started. `before_ns` is their total length, excluding the last one.
+    /// The number of fault-free periods that have started. `before_ns` is their total length, excluding the last one.
     started: usize,
     before_ns: u64,
     attempts: BTreeMap<ServiceKind, Attempts>,

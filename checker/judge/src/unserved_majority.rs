@@ -34,7 +34,7 @@ struct Attempts {
 pub(crate) struct UnservedMajority<'a> {
     pub stops: Vec<ServiceStop>,
     times: &'a [MajorityTime],
-    /// The number of periods that have started.
+    /// The number of periods with an intact majority that have started.
     started: usize,
     attempts: BTreeMap<ServiceKind, Attempts>,
     bound_ns: u64,
@@ -149,7 +149,7 @@ fn finding(run: &Run<'_>, stop: &ServiceStop, kind: ServiceKind, bound_ns: u64) 
         .map(|node| words::node(*node).to_string());
     let majority = majority.collect::<Vec<_>>().join(", ");
     let explanation = format!(
-        "no {kind} succeeded from {} on{cause}. By {}, the outage had lasted for more than {} while a majority \
+        "no {kind} succeeded from {} onward{cause}. By {}, the outage had lasted for more than {} while a majority \
          ({majority}) was intact ({})",
         seconds(stop.since_ns),
         seconds(stop.until_ns),

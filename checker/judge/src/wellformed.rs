@@ -39,7 +39,7 @@ impl Checks {
         }
         if let Some(torn) = run.stats.torn {
             let reason = format!(
-                "The history is truncated: discarded {} at offset {}; well-formed up to there ({events})",
+                "The history is truncated: discarded {} at offset {}; well-formed up to that point ({events})",
                 counted(torn.bytes, "byte"),
                 torn.offset
             );
@@ -48,8 +48,8 @@ impl Checks {
         if !run.stats.complete {
             let last = seconds(run.stats.duration_ns);
             let reason = format!(
-                "The run was interrupted: the history stops at {last} without an end marker; well-formed up to \
-                 there ({events})"
+                "The run was interrupted: the history stops at {last} without an end marker; well-formed up to that \
+                 point ({events})"
             );
             return inconclusive(ID, reason);
         }

@@ -76,8 +76,8 @@ pub(crate) fn check(
             inconclusive(
                 id,
                 format!(
-                    "{left} may be lost or still queued, because the queues were not seen empty for long enough at \
-                     the end; checked {summary}"
+                    "{left} may be lost or still queued, because the run ended before the queues were confirmed to be \
+                     empty; checked {summary}"
                 ),
             )
         }

@@ -37,8 +37,8 @@ impl Order {
         let before =
             |all: &FxHashMap<String, Maxima>, of: &str| all.get(of)?.before(response.sent_ns);
         let is_write = response.kind == RequestKind::Write;
-        // A write must return a revision above the highest one so far. Check for equality here too, because the highest
-        // revision may belong to an unacknowledged write, in which case the uniqueness check misses it.
+        // A write must return a revision above the highest one so far. Reject an equal revision here too, because the
+        // uniqueness check misses the duplicate if the highest revision belongs to an unacknowledged write.
         if let Some(revision) = response.revision
             && let Some((highest, earlier)) = before(&self.streams, &response.stream)
             && (revision < highest || is_write && revision == highest)

@@ -91,8 +91,8 @@ impl<'a> Watch<'a> {
             WatchMessage::Compacted(revision) if *revision <= self.next => Err((
                 Anomaly::FalseCompaction,
                 format!(
-                    "was canceled by a compaction at revision {revision}, although it needed no events \
-                     before revision {}",
+                    "was canceled by a compaction at revision {revision}, although it only needed events from revision \
+                     {} onward",
                     self.next
                 ),
             )),
@@ -117,7 +117,10 @@ impl<'a> Watch<'a> {
                 return violation(Anomaly::EventOutOfOrder, &why);
             }
             if !self.changes.was_attempted(change) {
-                return violation(Anomaly::UnwrittenEvent, ", which no client requested");
+                return violation(
+                    Anomaly::UnwrittenEvent,
+                    ", although no client requested that change",
+                );
             }
             lowest = *revision;
         }

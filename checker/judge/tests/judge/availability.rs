@@ -148,10 +148,10 @@ fn an_outage_by_design_is_not_checked() {
     assert_valid(&result, "AVAIL");
     let reason = &on(&result, "AVAIL").reason;
     assert!(
-        reason.contains("during 1 outage by design") && reason.contains("2 of 3 members"),
+        reason.contains("during 1 outage that the plan") && reason.contains("2 of 3 members"),
         "{reason}"
     );
-    // The bound applies again after the outage.
+    // The recovery bound applies again after the outage.
     history.outage(true).outage(false);
     for value in 60..70 {
         history.run(write(1, value), Kind::Info).wait(20);
@@ -184,7 +184,7 @@ fn service_must_continue_in_a_fault_free_period() {
     assert_violated(&result, "AVAIL", &["unavailable"]);
     let explanation = &on(&result, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.contains("No exit, fault or step explains it"),
+        explanation.contains("No node exit, fault or operator step explains the outage"),
         "{explanation}"
     );
     // An outage that is shorter than the bound is tolerated, and a period without requests is not an outage.
@@ -468,7 +468,7 @@ fn detects_a_slow_leader() {
         from_ns: 3_900 * MILLISECOND,
         until_ns: 8_100 * MILLISECOND,
     };
-    assert_inconclusive(&run_check(vec![busy]), "AVAIL", "too busy");
+    assert_inconclusive(&run_check(vec![busy]), "AVAIL", "overloaded");
 }
 
 fn check_availability(history: &History, expectations: &Expectations) -> InvariantVerdict {
@@ -492,7 +492,7 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
     let during = check_availability(&history, &starved(healed_ns, over_ns));
     assert_eq!(during.verdict, Verdict::Inconclusive, "{during}");
     assert!(
-        during.reason.contains("too busy to blame the store"),
+        during.reason.contains("the host was overloaded"),
         "{during}"
     );
     // Failures that continue after the starvation are a violation.

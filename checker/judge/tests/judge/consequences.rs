@@ -10,7 +10,7 @@ use crate::build::{
 const BARRIER: &str = "ROL-BARRIER";
 const HALT: &str = "ROL-HALT";
 
-/// Starts the admin call that enables phase 2. [`responded`] completes it.
+/// Starts the admin call that enables Raft log encryption. [`responded`] completes it.
 fn armed(history: &mut History) {
     history.fault_of("admin", 3, FaultStep::Armed);
 }
@@ -31,7 +31,7 @@ fn about(history: &mut History, subject: &str, node: Option<u16>) {
 }
 
 /// Checks a history in which a read misses an acknowledged write. `meanwhile` selects whether the write was in flight
-/// while phase 2 was being enabled.
+/// while Raft log encryption was being enabled.
 fn lost(meanwhile: bool, observed: &str) -> keyquake_judge::Judgement {
     let mut history = History::new();
     history.ok(write(1, 10));
@@ -52,7 +52,7 @@ fn a_write_lost_at_the_barrier_is_a_finding_of_the_barrier() {
     let result = lost(true, "accepted");
     assert_violated(&result, BARRIER, &["stale-read"]);
     let explanation = &on(&result, BARRIER).findings[0].explanation;
-    assert!(explanation.starts_with("phase 2 was enabled between"));
+    assert!(explanation.starts_with("Raft log encryption was enabled between"));
     assert_eq!(on(&result, "LIN").verdict, Verdict::Violated);
 
     let before = lost(false, "accepted");
@@ -127,7 +127,7 @@ fn halted(node: u16, started_anew: bool) -> keyquake_judge::Judgement {
     history.ok(write(1, 10));
     history.outcome(HALT, &["halts"], "halts ErrKEKNotConfigured");
     about(&mut history, "n3, because of it", Some(2));
-    // An outcome that describes the member's files does not end its halt.
+    // The member is still considered halted after an outcome that only describes its files.
     history.outcome(HALT, &["unchanged"], "unchanged");
     about(&mut history, "files of n3", Some(2));
     history.ok(write(1, 11));

@@ -1,4 +1,4 @@
-//! DUR.
+//! Tests of DUR: acknowledged writes are not lost.
 
 use elle_rs::history::{Kind, Phase};
 

@@ -216,6 +216,6 @@ fn an_outage_of_starved_nodes_is_inconclusive() {
         }],
         ..with_gap(&ALL, 500..900)
     };
-    assert_inconclusive(&check(&[], &starved(500..850)), "AVAIL", "too busy");
+    assert_inconclusive(&check(&[], &starved(500..850)), "AVAIL", "overloaded");
     assert_violated(&check(&[], &starved(500..700)), "AVAIL", &["unavailable"]);
 }

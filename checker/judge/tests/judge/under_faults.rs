@@ -243,5 +243,5 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
         }],
         ..planned()
     };
-    assert_inconclusive(&history.check_with(&starved), "AVAIL", "too busy");
+    assert_inconclusive(&history.check_with(&starved), "AVAIL", "overloaded");
 }
