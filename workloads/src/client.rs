@@ -42,7 +42,7 @@ impl<A> Completion<A> {
         }
     }
 
-    /// Converts the action.
+    /// Applies a function to the action, and keeps the outcome.
     pub fn map<B>(self, to: impl FnOnce(A) -> B) -> Completion<B> {
         match self {
             Completion::Ok(action) => Completion::Ok(to(action)),

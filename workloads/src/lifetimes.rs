@@ -32,7 +32,7 @@ pub(crate) struct Lifetimes {
     workload: u16,
     /// Whether elements may outlive their TTL.
     late_expiry: bool,
-    /// The elements for which synthetic operations ([`Marker`]) still have to be recorded.
+    /// The elements that still need a synthetic operation ([`Marker`]) in the history.
     elements: Mutex<HashMap<Element, Lifetime>>,
 }
 
@@ -66,8 +66,8 @@ impl Lifetimes {
         self.update(element, |lifetime, now| lifetime.send(ttl, is_change, now));
     }
 
-    /// Registers the outcome of a request. Call this before recording its completion, so that any synthetic removal
-    /// that is due is recorded before the response that reflects it.
+    /// Registers the outcome of a request. Call this before recording its completion. If a synthetic removal is due, it
+    /// then precedes the response, which may already show the element as expired.
     pub fn completed(self: &Arc<Self>, operation: &Operation, outcome: &Completion<Operation>) {
         let Some((element, action)) = element_of(operation) else {
             return;

@@ -1,4 +1,5 @@
-//! Listeners are clients that write, but use a long timeout like the [readers](crate::readers).
+//! Listeners are clients that wait a long time for the responses to their writes, as [readers](crate::readers) do for
+//! reads.
 //!
 //! A partitioned or paused node may take several seconds to respond to a write. While a listener waits for such a
 //! response, another client takes its place, so that the node receives as many requests as it would from clients that
@@ -13,8 +14,8 @@ use crate::logical_client::LogicalClient;
 use crate::recorder::RecordError;
 use crate::workload::WorkloadOptions;
 
-/// The maximum number of listeners that may keep waiting for a response after another client has replaced them, per
-/// client of the workload.
+/// Limits how many replaced listeners may still be waiting for a response. The limit is this number times the number of
+/// clients in the workload.
 const WAITING_PER_CLIENT: u32 = 8;
 
 /// A client's operation in flight.

@@ -41,10 +41,10 @@ pub(crate) struct LogicalClient {
     connections: Vec<Option<Validated<Box<dyn Client>>>>,
     /// How long the client waits for a response.
     pub(crate) op_timeout: Duration,
-    /// The number of operations sent since the driver last reset this counter.
+    /// The number of operations sent since the client loop last reset this counter.
     pub(crate) sent: u64,
     pub(crate) seen: KnownValues,
-    /// The first bug in the client implementation since the driver last took this value.
+    /// The first bug detected in the client implementation since the client loop last cleared this field.
     pub(crate) bug: Option<String>,
 }
 

@@ -48,7 +48,7 @@ pub enum OptionsError {
     },
     /// The store does not support a required operation over this protocol.
     #[error(
-        "workload {workload} cannot run over {protocol}: the store supports no {missing} operation; {}{hint}",
+        "workload {workload} cannot run over {protocol}: the store does not support {missing} operations; {}{hint}",
         remedy(workload, *protocol)
     )]
     NotOverProtocol {
@@ -136,8 +136,8 @@ impl WorkloadOptions {
         Ok(())
     }
 
-    /// Rejects options that are out of range, or that need an operation that the store does not support over the
-    /// chosen protocol.
+    /// Rejects options that are out of range. Also rejects a workload if the store does not support one of its
+    /// operations over the chosen protocol.
     pub fn check_against(&self, capabilities: Capabilities) -> Result<(), OptionsError> {
         self.check()?;
         match (self.name.missing_operation)(self, capabilities) {
@@ -452,7 +452,10 @@ mod tests {
         options.protocol = Protocol::Grpc;
         let error = options.check_against(plain).unwrap_err().to_string();
         assert!(error.contains("append cannot run over grpc"), "{error}");
-        assert!(error.contains("no list operation"), "{error}");
+        assert!(
+            error.contains("does not support list operations"),
+            "{error}"
+        );
 
         let mut options = WorkloadOptions::of(&REGISTER);
         assert!(options.check_against(plain).is_ok());
@@ -464,7 +467,10 @@ mod tests {
             ..plain
         };
         let error = options.check_against(none).unwrap_err().to_string();
-        assert!(error.contains("no read or write operation"), "{error}");
+        assert!(
+            error.contains("does not support read or write operations"),
+            "{error}"
+        );
         assert!(error.contains("choose another workload"), "{error}");
     }
 }

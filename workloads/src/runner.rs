@@ -310,8 +310,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns a client to the idle pool after its operation, or adds a new client in place of a listener (a client
-    /// with a long timeout) that is still waiting for its response.
+    /// Returns a client to the idle pool after its operation. If a listener (a client with a long timeout) is still
+    /// waiting for its response, adds a new client to the pool in its place.
     fn take_back(&mut self, progress: Progress) -> Result<(), RunError> {
         let (mut client, result, is_replaced) = match progress {
             Progress::Done(client, result) => (client, result, false),

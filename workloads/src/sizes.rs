@@ -13,8 +13,8 @@ const RANGE: Value = 1_000_000_000;
 pub(crate) const LENGTH_USUAL_MAX: u64 = 12 << 20;
 /// The highest limit on the size of a value that a plan may set.
 pub const LENGTH_MAX: u64 = 20 << 20;
-/// The index of each range of value numbers, with the size of its values in bytes. The first range has the default size
-/// and is not listed. The range of [`EMPTY_VALUE`] is omitted.
+/// Maps ranges of value numbers (see [`RANGE`]) to value sizes, as pairs of a range's index and a size in bytes. The
+/// first range has the default size and is not listed. The range of [`EMPTY_VALUE`] is omitted.
 const LENGTHS: [(Value, u64); 5] = [
     (1, 1 << 10),
     (2, 64 << 10),

@@ -86,7 +86,7 @@ pub struct KnownValues {
     values: HashMap<Key, Value>,
     /// The element that the client last added to each collection, unless it has since tried to remove it.
     added: HashMap<Key, Value>,
-    /// An element that this client added and may change the TTL of, along with its TTL in milliseconds.
+    /// An element that this client added, with its TTL in milliseconds. The client may change that TTL.
     expiring: Option<(Collection, Value, u64)>,
     /// The messages that the client has yet to acknowledge, with their queues.
     unacknowledged: VecDeque<(Key, Delivery)>,

@@ -124,8 +124,8 @@ fn only_grows(of: Collection) -> bool {
     }
 }
 
-/// Returns a read of a collection. Depending on `turn`, it lists or counts a grow-only collection, or tests one
-/// element of any other collection.
+/// Returns a read of a collection. A grow-only collection is listed or counted, depending on `turn`. For any other
+/// collection, the read tests whether the element selected by `turn` is present.
 fn read(of: Collection, turn: u64) -> ObjectAction {
     match only_grows(of) {
         true if turn.is_multiple_of(3) => ObjectAction::Size { of, size: None },
@@ -256,7 +256,7 @@ impl Generator for Elements {
                     added: None,
                 }
             }
-            // Mostly query elements that may be in the collection.
+            // Most queries are for elements that may be in the collection.
             50..90 if !only_grows(of) && active.elements > 0 => {
                 let way = turn / ELEMENTS * ELEMENTS;
                 read(of, way + 1 + turn % active.elements)

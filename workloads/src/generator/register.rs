@@ -23,7 +23,7 @@ pub static REGISTER: Workload = Workload {
     missing_operation: |options, store| {
         let missing = options.cas && !store.compare_and_set;
         if store.registers {
-            missing.then_some(("compare-and-set", "  or disable cas"))
+            missing.then_some(("compare-and-set", ", or disable `cas`"))
         } else {
             Some(("read or write", ""))
         }

@@ -111,7 +111,7 @@ struct Shared {
     summary: Mutex<Option<Summary>>,
 }
 
-/// The writer's input.
+/// An entry in the writer thread's queue.
 enum Entry {
     Event(Event),
     /// An event with its structured details. It is boxed, because it is rare and large.

@@ -54,7 +54,8 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                     Entry::Event(event) => writer.append(&event)?,
                     Entry::WithFacts(entry) => {
                         let (event, facts) = *entry;
-                        let missing = || io::Error::other("this history has no file for facts");
+                        let missing =
+                            || io::Error::other("this history has no file for event details");
                         // Write an event's details (facts) before the event, without buffering, so that no recorded
                         // event lacks them if the run is killed.
                         let file = facts_file.as_mut().ok_or_else(missing)?;
