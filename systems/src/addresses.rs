@@ -11,17 +11,18 @@ use keyquake_cluster::{NetworkKind, NodeAddresses, NodeSpec, node_name};
 
 use crate::system::SystemError;
 
-/// gRPC, which is also a node's address in its Raft group.
+/// The gRPC service. Its address also identifies the node in its Raft group.
 pub(super) const GRPC: &str = "grpc";
 /// The Redis protocol.
 pub(super) const RESP: &str = "resp";
-/// HTTP: DynamoDB and health.
+/// The HTTP service for DynamoDB requests and health checks.
 pub(super) const DYNAMO: &str = "dynamo";
-/// HTTP: S3.
+/// The HTTP service for S3 requests.
 pub(super) const S3: &str = "s3";
-/// HTTP: SQS.
+/// The HTTP service for SQS requests.
 pub(super) const SQS: &str = "sqs";
-/// HTTP: Prometheus. It always listens on the node's loopback interface, where it needs no token.
+/// The HTTP service for Prometheus metrics. It always listens on the node's loopback interface, where it needs no
+/// token.
 pub(super) const METRICS: &str = "metrics";
 
 /// The first port of a node in its own namespace.
@@ -134,7 +135,7 @@ mod tests {
 
     #[test]
     fn error_names_port_in_use() {
-        // Stay clear of the range that concurrent tests search.
+        // Avoid the port range that concurrent tests search.
         let free = (12_000..19_000)
             .step_by(18)
             .find_map(|first| assign(&SERVICES, 3, &loopback(), Some(first)).ok())

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::system::SystemError;
 
-/// The binary's path in elastickv's own images. An image that specifies another binary runs that one.
+/// The binary's path in elastickv's own images. It is not used if an image specifies a different binary.
 const IN_IMAGE: &str = "/app";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -41,8 +41,8 @@ impl LeaderWatch {
             async move {
                 loop {
                     let leader = system.leader(&nodes).await;
-                    // Without a leader, clients use a random node. In stores that need a leader, that node could return
-                    // a stale value or accept a write that is later lost, so keep the clients on the last known leader.
+                    // Keep the last known leader if no leader is found. Clients would otherwise use a random node,
+                    // which in some stores could return a stale value or accept a write that is later lost.
                     if leader.is_some() || !needs_leader {
                         last.store(leader.map_or(NONE, u32::from), Ordering::Relaxed);
                     }

@@ -272,8 +272,8 @@ pub trait System: Send + Sync {
         Release::DEFAULT
     }
 
-    /// Returns true if an older release refuses to start on a disk that has been through a cutover that the release
-    /// does not support.
+    /// Returns true if an older release refuses to start on a disk where a kind of encryption is enabled that the
+    /// release does not support.
     fn refuses_downgrades(&self) -> bool {
         false
     }
@@ -283,7 +283,8 @@ pub trait System: Send + Sync {
         true
     }
 
-    /// Returns true if nodes other than the leader reject writes by design, so that this does not count as an outage.
+    /// Returns true if nodes other than the leader reject writes by design, in which case such rejections are not
+    /// reported as an outage.
     fn changes_at_leader_only(&self) -> bool {
         false
     }

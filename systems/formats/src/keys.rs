@@ -26,13 +26,13 @@ const MAX_WRAPPED_BYTES: usize = 4096;
 #[derive(Debug, Error)]
 pub enum KeyError {
     #[error(
-        "failed to load KEK from {path}: file is group/world-accessible (mode {mode:04o}); \
-         require owner-only mode: chmod 600 it"
+        "failed to load KEK from {path}: file is group/world-accessible (mode {mode:04o}); run `chmod 600` on it to \
+         restrict it to its owner"
     )]
     Accessible { path: PathBuf, mode: u32 },
     #[error("failed to load KEK from {path}: file is {bytes} bytes, want exactly 32 raw bytes")]
     Length { path: PathBuf, bytes: u64 },
-    #[error("failed to load KEK from {path}: is not a regular file")]
+    #[error("failed to load KEK from {path}: it is not a regular file")]
     NotRegular { path: PathBuf },
     #[error("failed to load KEK from {path}: {source}")]
     Read { path: PathBuf, source: io::Error },

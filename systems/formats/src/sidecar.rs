@@ -61,9 +61,9 @@ pub struct Sidecar {
     /// The log index of the last applied encryption entry.
     pub raft_applied_index: u64,
     pub storage_envelope_active: bool,
-    /// The log index of the phase 1 cutover, or 0 before it.
+    /// The log index at which storage encryption was enabled, or 0 if it is not enabled yet.
     pub storage_envelope_cutover_index: u64,
-    /// The log index of the phase 2 cutover, or 0 before it.
+    /// The log index at which Raft log encryption was enabled, or 0 if it is not enabled yet.
     pub raft_envelope_cutover_index: u64,
     /// The active keys.
     pub active: Active,
@@ -245,7 +245,7 @@ impl Fields {
             Some(number) => Ok(number),
             None => invalid(
                 self.path(name),
-                format!("{value} is not a number 0..={max}"),
+                format!("{value} is not an integer between 0 and {max}"),
             ),
         }
     }

@@ -150,7 +150,7 @@ pub struct Start {
 pub struct Joined {
     pub each: String,
     pub between: String,
-    /// Whether to skip the first node.
+    /// Whether to expand the template for every node except the first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub others: bool,
 }

@@ -152,7 +152,7 @@ impl DescribedSystem {
         let mut client = connect.connect(Protocol::Resp, index);
         errors::within(PROBE_TIMEOUT, async {
             let completion = if self.capabilities(Protocol::Resp).queues {
-                // A queue store has no registers. Each new client creates its queue, which counts as a write.
+                // A queue store has no registers. Each new client creates its queue, which serves as the test write.
                 client
                     .invoke_object(&ObjectAction::peek(PROBED))
                     .await
@@ -320,8 +320,8 @@ impl System for DescribedSystem {
         let all = nodes.iter().map(|node| self.ready(node, deadline));
         join_all(all).await.into_iter().collect::<Result<(), _>>()?;
         loop {
-            // Send the write even if there is no leader, because the first write may be what creates the group that
-            // elects one.
+            // Send the write even if there is no leader, because some stores only create their Raft group and elect a
+            // leader on the first write.
             let leader = self.leader(nodes).await;
             let position = nodes.iter().position(|node| Some(node.index) == leader);
             let write = Action::Write {

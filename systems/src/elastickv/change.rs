@@ -183,8 +183,8 @@ fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
 }
 
 /// Checks that a node's report matches the change. The reference store includes its release in its build name. It is an
-/// error if a fully configured node does not report the encryption capability. The opposite case, a node that reports
-/// the capability without having all flags, is detected by the cutover steps.
+/// error if a fully configured node does not report the encryption capability. The steps that enable encryption detect
+/// the opposite error, in which a node reports the capability although it lacks a flag.
 fn check_report(
     name: SystemName,
     report: &NodeReport,
@@ -196,8 +196,12 @@ fn check_report(
         path,
         capable,
     } = report;
-    let has = if *path { "a" } else { "no" };
-    let can = if *capable { "capable" } else { "not capable" };
+    let has = if *path { "has a" } else { "has no" };
+    let can = if *capable {
+        "encryption-capable"
+    } else {
+        "not encryption-capable"
+    };
     let shown = format!("build {build}, {has} sidecar path, {can}");
     let release = change.release.as_deref();
     let other_release = name == SystemName::Reference
@@ -207,8 +211,8 @@ fn check_report(
         rotate_on_startup: setup.rotate_on_startup,
         ..Setup::full(setup.release)
     };
-    // Releases that predate the cutovers need not report the capability. In later releases, a node with all three flags
-    // must report it.
+    // Releases that cannot enable encryption yet need not report the encryption capability. In later releases, a node
+    // with all three flags must report it.
     let missing_capability = *setup == full && setup.release >= Release::R6D && !capable;
     if other_release || other_path || missing_capability {
         Err(format!("the node reports {shown}"))

@@ -189,9 +189,9 @@ impl NodeFiles {
             Tamper::SidecarCutover => self.edit(|sidecar| {
                 let field = "raft_envelope_cutover_index";
                 let index = sidecar.get(field).and_then(Value::as_u64).unwrap_or(0);
-                let lower = index
-                    .checked_sub(1)
-                    .ok_or("the sidecar has no raft cutover")?;
+                let lower = index.checked_sub(1).ok_or(
+                    "the sidecar has no cutover index, because Raft log encryption is not enabled",
+                )?;
                 sidecar[field] = lower.into();
                 Ok(format!(
                     "lowered the raft cutover index from {index} to {lower}"

@@ -79,8 +79,8 @@ pub(super) fn joined(node: &NodeSpec) -> NodeSpec {
     node
 }
 
-/// Returns true if the binary has a flag for joining. elastickv has one at HEAD. In earlier releases, a node that is
-/// started with the full member list waits for the members.
+/// Returns true if the binary has a flag for joining. elastickv has one at HEAD. In earlier releases, a joining node is
+/// started with the full member list instead, and waits for the members to contact it.
 fn takes_join(name: SystemName, release: &str) -> bool {
     let is_head = || stage_of(release).is_none_or(|stage| stage >= Release::R6F);
     name == SystemName::Reference || is_head()

@@ -109,7 +109,7 @@ pub(super) fn of(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     let release = stage_of(&node.release);
     let release = release.ok_or_else(|| {
         let (id, release) = (&node.id, &node.release);
-        format!("{id} has release {release}, which is not a stage of the rollout")
+        format!("{id} runs release {release}, which is not part of the encryption rollout")
     })?;
     Ok(Setup {
         release,
@@ -122,7 +122,7 @@ pub(super) fn given(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> 
     let mut setup = Setup::bare(stage_of(&node.release).unwrap_or(Release::R6F));
     let unknown_path = |path: &str, flag: EncryptionFlag| {
         format!(
-            "{} has {} {path}, which is not a file of this run",
+            "{} has {} {path}, which is not one of this run's key files",
             node.id,
             flag.name()
         )
@@ -210,7 +210,7 @@ mod tests {
         let error = of(&node, &files).unwrap_err();
         assert_eq!(
             error,
-            "n1 has --kekFile /etc/kek, which is not a file of this run"
+            "n1 has --kekFile /etc/kek, which is not one of this run's key files"
         );
     }
 

@@ -1,7 +1,8 @@
 //! The extra watchers of the `watch` workload, and the client that writes, deletes and compacts their keys.
 //!
-//! Each node has a resident watcher, which keeps its stream open during faults until the node closes it. Roaming
-//! watchers keep replacing their streams, and choose the node, the start revision and the style at random.
+//! There are two kinds of watcher. Each node has a "resident" watcher, which keeps its stream open during faults until
+//! the node closes it. "Roaming" watchers repeatedly open new streams, each with a random node, start revision and
+//! `WatchStyle`.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,7 +24,8 @@ use super::watchers::Watcher;
 
 const ROAMING_WATCHERS: usize = 4;
 const KEYS: u64 = 6;
-/// At the default rate, values of this size fill a node's buffers for a stalled watcher within a few seconds.
+/// The size of each value. At the default rate, values of this size fill a node's buffers for a stalled watcher within
+/// a few seconds.
 const VALUE_BYTES: usize = 2_048;
 const STALL_MAX_MS: u64 = 8_000;
 /// The average number of transactions between two compactions.

@@ -27,7 +27,8 @@ fn others() -> KeyRange {
     }
 }
 
-/// Adds an element. `has_others` is shared by all clients of a run and records that the other keys have been written.
+/// Adds an element. `has_others` is shared by all clients of a run, and records whether the keys that inserts compare
+/// have been written.
 pub(super) async fn insert(
     connection: &mut Connection,
     canary: &Canary,
@@ -49,7 +50,8 @@ pub(super) async fn insert(
     })
 }
 
-/// Writes the other keys unless another client already has. On error, the insert is not sent.
+/// Writes the keys that inserts compare, unless another client has already written them. On error, the insert is not
+/// sent.
 async fn write_others(connection: &mut Connection, canary: &Canary) -> Result<(), FailedRequest> {
     let puts = (0..OTHERS).map(|number| {
         let value = canary.text(Element::MAX, number);

@@ -1,4 +1,5 @@
-//! Watchers. Each node has one, which receives all changes starting from the first revision.
+//! The watchers of the `watch` workload. Each node has one, which receives all changes starting from the first
+//! revision.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;

@@ -125,7 +125,7 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Chooses the number of replicas for the streams. In a small cluster, every node has one.
+    /// Chooses the number of replicas for the streams. In a small cluster, every node holds a replica.
     pub(super) fn of_cluster(nodes: usize) -> Self {
         Streams {
             replicas: match nodes {
@@ -307,7 +307,9 @@ async fn get(
         ApiResponse {
             error: Some(error), ..
         } => Err(Failure::refused(error)),
-        _ => Err(unexpected("it has neither a message nor an error")),
+        _ => Err(unexpected(
+            "the response has neither a message nor an error",
+        )),
     }
 }
 

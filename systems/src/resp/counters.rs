@@ -23,7 +23,8 @@ pub(super) fn counter_start(canary: &Canary, key: Key) -> i64 {
             _ => 0,
         };
     }
-    // The canary is the only source of randomness that all clients of a run share.
+    // Derive the choice from a canary, because canaries are the only seeded random data that all clients of a run
+    // share.
     let mut random = canary.canary(key, 0).iter().fold(0_u64, |sum, byte| {
         sum.wrapping_mul(131).wrapping_add(u64::from(*byte))
     });

@@ -88,7 +88,7 @@ fn errors_name_file_and_field() {
         (
             |v| v["raft_applied_index"] = json!(-1),
             "raft_applied_index",
-            "not a number",
+            "not an integer",
         ),
         (
             |v| v["storage_envelope_active"] = json!(1),
@@ -108,7 +108,7 @@ fn errors_name_file_and_field() {
         (
             |v| v["active"]["storage"] = json!(1_u64 << 32),
             "active.storage",
-            "not a number",
+            "not an integer",
         ),
         (|v| v["active"] = json!(7), "active", "not a JSON object"),
         (
@@ -129,7 +129,7 @@ fn errors_name_file_and_field() {
         (
             |v| v["keys"]["7"]["local_epoch"] = json!(65536),
             "keys.7.local_epoch",
-            "not a number",
+            "not an integer",
         ),
         (
             |v| v["keys"]["7"]["created"] = json!(7),

@@ -1,4 +1,5 @@
-//! Listings, which are the items of one partition, read with single-page queries and scans.
+//! The `listing` workload on DynamoDB. A listing consists of the items of one partition, and is read with a single-page
+//! query or scan.
 
 use elle_rs::history::{Key, Value};
 use keyquake_workloads::{Completion, ObjectAction};

@@ -185,7 +185,7 @@ fn detects_report_that_contradicts_change() {
     let six_b = report("keyquake-0.1.0-6b", true, true);
     assert_eq!(
         check_report(&six_b, &full, &release("6b")).unwrap(),
-        "build keyquake-0.1.0-6b, a sidecar path, capable"
+        "build keyquake-0.1.0-6b, has a sidecar path, encryption-capable"
     );
     assert!(check_report(&six_b, &full, &release("6c")).is_err());
     assert!(check_report(&six_b, &full, &release("b")).is_err());
@@ -203,7 +203,7 @@ fn detects_report_that_contradicts_change() {
     let none = report("keyquake-0.1.0-5d", false, false);
     let error = check_report(&none, &full, &release("5d")).unwrap_err();
     assert!(
-        error.ends_with("5d, no sidecar path, not capable"),
+        error.ends_with("5d, has no sidecar path, not encryption-capable"),
         "{error}"
     );
     // elastickv's build name is a commit hash, which does not identify a release.

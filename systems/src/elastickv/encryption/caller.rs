@@ -111,7 +111,7 @@ impl Caller {
             Send::Late | Send::Older => match self.earlier(order.call, order.send) {
                 Some(request) => attempts.run(RequestSource::Earlier(&request)).await.0,
                 None if order.send == Send::Older => Answer::failed(format!(
-                    "nothing to resend: no {} request precedes the most recent one",
+                    "cannot resend an older {} request, because fewer than two were sent",
                     order.call
                 )),
                 None => Answer::failed(format!("there is no earlier {} to resend", order.call)),

@@ -163,7 +163,7 @@ impl Recipient {
         })
     }
 
-    /// Builds a cutover request: phase 1 for storage, or phase 2 for the Raft log.
+    /// Builds a request that enables encryption of the storage engine or of the Raft log.
     pub(super) fn enable(
         &self,
         purpose: Purpose,

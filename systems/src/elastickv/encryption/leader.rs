@@ -85,7 +85,7 @@ impl Leader {
         self.node.bootstrap(kek, 0).await
     }
 
-    /// Builds a cutover request: phase 1 for storage, or phase 2 for the Raft log.
+    /// Builds a request that enables encryption of the storage engine or of the Raft log.
     pub fn enable(&self, purpose: Purpose, epoch: Option<u16>) -> Result<Request, ComposeError> {
         self.node.enable(purpose, self.checked(purpose, epoch)?)
     }

@@ -153,7 +153,7 @@ impl Membership {
                     index: None,
                     first_index: None,
                     key_id: None,
-                    evidence: format!("{} is not the leader: {last}", to.id),
+                    evidence: format!("{} did not become the leader: {last}", to.id),
                 };
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -161,8 +161,8 @@ impl Membership {
     }
 }
 
-/// Returns the suffrage that a leader reports for the node once the change has taken effect, or `None` for a removed
-/// node.
+/// Returns the suffrage (voter or learner) that a leader reports for the node once the change has taken effect, or
+/// `None` for a removed node.
 fn wanted(change: MemberChange) -> Option<&'static str> {
     match change {
         MemberChange::AddLearner => Some("learner"),

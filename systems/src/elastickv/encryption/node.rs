@@ -17,7 +17,8 @@ use crate::addresses::{self, GRPC};
 pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum timeout for a query, for nodes on a busy host.
 pub(super) const MAX_QUERY_TIMEOUT: Duration = Duration::from_secs(8);
-/// The timeout for a mutating call. It is long because a cutover drains writes first.
+/// The timeout for a mutating call. It is long because the store waits for in-flight writes before it enables Raft log
+/// encryption.
 const ADMIN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the node's name in its Raft group. This differs from the node name if the node was set up to have a

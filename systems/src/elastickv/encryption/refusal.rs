@@ -38,16 +38,16 @@ refusals! {
     MemberNotCapable = "member-not-capable",
     /// The capability check could not be run.
     CapabilityNotChecked = "capability-not-checked",
-    /// The cutover raced with a rotation. It had no effect and is safe to retry.
+    /// The request to enable encryption raced with a key rotation. It had no effect and is safe to retry.
     RacedRotation = "raced-rotation",
     SeveralGroups = "several-groups",
     /// An earlier change did not finish in time.
     AnotherChangePending = "another-change-pending",
-    /// In-flight writes did not finish in time, and the barrier was lifted.
+    /// In-flight writes did not finish in time, so the store gave up and unblocked writes.
     WritesNotDrained = "writes-not-drained",
-    /// An earlier cutover had an unknown outcome, so the node must be restarted.
+    /// An earlier attempt to enable encryption had an unknown outcome, so the node must be restarted.
     CutoverUnsafe = "cutover-unsafe",
-    /// The cutover is disabled in this build of the store.
+    /// This build of the store does not support the request to enable encryption.
     CutoverNotWired = "cutover-not-wired",
     /// The cluster already has keys, and a bootstrap never replaces them.
     AlreadyBootstrapped = "already-bootstrapped",
@@ -60,7 +60,7 @@ refusals! {
 KeyActive = "key-active",
 /// A member still has data that is encrypted with the key to retire.
 KeyInUse = "key-in-use",
-/// The rewrite job has not finished yet on every member.
+/// Some members have not finished re-encrypting their data with the active key.
 RewriteRunning = "rewrite-running",
 /// The leader cannot use the KMS.
 KmsUnavailable = "kms-unavailable",

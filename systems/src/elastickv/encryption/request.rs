@@ -18,9 +18,9 @@ use super::refusal::AdminResult;
 pub enum Request {
     /// Installs the first two keys and registers every member as a writer.
     Bootstrap(BootstrapEncryptionRequest),
-    /// Starts phase 1.
+    /// Enables storage encryption (phase 1).
     EnableStorageEnvelope(EnableStorageEnvelopeRequest),
-    /// Starts phase 2.
+    /// Enables Raft log encryption (phase 2).
     EnableRaftEnvelope(EnableRaftEnvelopeRequest),
     Rotate(RotateDekRequest),
     Register(RegisterEncryptionWriterRequest),

@@ -89,7 +89,9 @@ impl Operator for StoreOperator {
         let names: Vec<_> = applied.iter().filter_map(name).collect();
         let (count, of, names) = (names.len(), of.len(), names.join(", "));
         if count * 2 > of {
-            Ok(format!("the keys on {names} are at index {index} or later"))
+            Ok(format!(
+                "{names} applied all key changes up to log index {index}"
+            ))
         } else {
             Err(format!(
                 "only {count} of {of} nodes have applied the key change [{names}]"
