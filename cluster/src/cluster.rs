@@ -1,4 +1,4 @@
-//! A cluster of nodes, together with their network and heal journal.
+//! A cluster of nodes, together with their network and the heal journal, which lists the resources to clean up.
 
 mod clocks;
 mod freeze;
@@ -36,9 +36,11 @@ pub enum ClusterError {
     Journal(#[from] JournalError),
     #[error(transparent)]
     Disk(#[from] DiskError),
-    #[error("node specs must be at positions 0, 1, 2, … of a network of the same size: {0}")]
+    #[error(
+        "the node specs must have the positions 0, 1, 2, …, one for each node of the network: {0}"
+    )]
     Specs(String),
-    #[error("failed to write the heal journal: keyquake is shutting down")]
+    #[error("the operation on the cluster was aborted because keyquake is shutting down")]
     Ending,
 }
 
@@ -136,7 +138,7 @@ impl Cluster {
         Ok(cut.map_err(|_| ClusterError::Ending)??)
     }
 
-    /// Blocks a node's process when it reaches a disk step that matches `pattern`.
+    /// Blocks a node's process when it performs a file operation that matches `pattern`.
     pub fn hold_at(&self, node: u16, pattern: StepPattern) -> Result<HeldStep, ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
@@ -160,7 +162,7 @@ impl Cluster {
         disks.ok_or_else(|| DiskError::NoPower(self.id(node).to_owned()))
     }
 
-    /// Returns the disk steps of a node since the first call to [`Cluster::hold_at`].
+    /// Returns the file operations that a node has performed since the first call to [`Cluster::hold_at`].
     pub fn disk_steps(&self, node: u16) -> Vec<(Instant, DiskStep)> {
         let disks = self.disks.as_ref();
         disks.map_or_else(Vec::new, |disks| disks.steps(node))
@@ -213,7 +215,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a node that is down and returns its PID. The undo entry is written to disk first.
+    /// Starts a node that is down and returns its PID. The node is recorded in the heal journal before it starts.
     pub async fn start(&self, node: u16) -> Result<u32, ClusterError> {
         let mut node = self.node(node)?.lock().await;
         self.start_locked(&mut node).await
@@ -224,7 +226,7 @@ impl Cluster {
         let mut locked = self.node(node)?.lock().await;
         if spec.index != node || spec.id != locked.spec.id {
             let text = format!(
-                "a spec for {} at {} was given to {} at {node}",
+                "the spec for {} at position {} was given to {} at position {node}",
                 spec.id, spec.index, locked.spec.id
             );
             return Err(ClusterError::Specs(text));
@@ -384,7 +386,8 @@ impl Cluster {
         let pid = self.runtime.start(&spec).await?;
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
-            // Errors are ignored because `heal` can find most nodes by their environment alone.
+            // Failing to record the PID is harmless in most cases, because `heal` can usually find a node by its
+            // environment variables alone.
             let _ = self.journal.started(undo, pid);
         }
         Ok(pid)

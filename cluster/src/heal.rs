@@ -1,4 +1,4 @@
-//! Cleans up after runs that died.
+//! Cleans up after runs that died, using their [heal journals](crate::journal).
 //!
 //! Only journals whose owner is dead are touched.
 
@@ -144,7 +144,7 @@ fn heal_run(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => {
             report.left_alone.push(format!(
-                "failed to read {}: {error}; run `keyquake heal` as its owner",
+                "failed to read {}: {error}; run `keyquake heal` as the file's owner",
                 path.display()
             ));
             return Ok(());
@@ -197,7 +197,7 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read ({text:?}), so all resources with the run's marker are cleaned up instead"
+            "line {number} can't be read ({text:?}), so all resources that belong to the run are cleaned up instead"
         ));
     }
     let wanted =

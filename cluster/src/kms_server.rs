@@ -1,5 +1,5 @@
-//! Starts and stops the KMS server of a run. The server runs like a node, so it is in the heal journal and exits with
-//! the suite.
+//! Starts and stops the KMS server of a run. The server is started in the same way as a node, so it exits together with
+//! keyquake and is covered by the cleanup after a crash.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -60,7 +60,7 @@ impl KmsServer {
         };
         let loopback = Arc::new(Network::Loopback {
             nodes: 1,
-            why: "the KMS server has no links".to_owned(),
+            why: "the KMS server is not part of the nodes' network".to_owned(),
         });
         let runtime =
             private.run(|| ProcessRuntime::new(loopback.clone(), journal.marker(), started))?;
@@ -140,7 +140,7 @@ async fn wait_until_ready(client: &KmsClient, process: &Cluster) -> io::Result<(
         let status = process.status(0);
         if !status.is_up() || Instant::now() > deadline {
             return Err(io::Error::other(format!(
-                "it does not serve (status: {status})"
+                "the server is not ready (status: {status})"
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -35,7 +35,7 @@ pub struct Launch {
     /// A path, or a name to look up in `PATH`.
     pub program: PathBuf,
     pub args: Vec<String>,
-    /// Variables to set in addition to the suite's own environment.
+    /// Variables to set in addition to keyquake's own environment.
     pub env: Vec<(String, String)>,
     /// The commands of companion processes, which start, pause and exit together with the node.
     pub beside: Vec<Vec<String>>,
@@ -68,7 +68,8 @@ impl Launch {
             fs::write(&new, &file.text)?;
             fs::rename(new, &file.path)?;
             if file.once {
-                // The file is never written again, so a simulated power loss must not truncate it.
+                // Sync the file and its directory. It is never written again, so it must survive a simulated power
+                // loss.
                 for path in file.path.ancestors().take(2) {
                     fs::File::open(path)?.sync_all()?;
                 }

@@ -1,4 +1,4 @@
-//! Detects whether the suite runs directly on the engine's host or in one of its containers.
+//! Detects whether keyquake runs directly on the engine's host or in one of its containers.
 
 use std::fs;
 
@@ -71,8 +71,9 @@ impl Engine {
     }
 }
 
-/// Returns the IDs of containers that this process may be in. The engine mounts three small files into each container
-/// from a directory that is named after the ID, and cgroup paths may contain the ID too.
+/// Returns the IDs of the containers that this process may be running in. The engine mounts `/etc/hostname`,
+/// `/etc/hosts` and `/etc/resolv.conf` from a directory that is named after the container's ID, and cgroup paths may
+/// contain the ID too.
 fn candidates(mounts: &str, groups: &str) -> Vec<String> {
     const OWN_FILES: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
     let sources = mounts.lines().filter_map(|line| {
@@ -153,7 +154,7 @@ mod tests {
             candidates("", &format!("3:cpu:/docker/{id}\n")).concat(),
             id
         );
-        // The host sees the mounts of all its containers. These must not be mistaken for a sign that the suite runs in
+        // The host sees the mounts of all its containers. These must not be mistaken for a sign that keyquake runs in
         // one.
         let host_mounts =
             format!("99 26 0:44 / /var/lib/docker/containers/{id}/mounts/shm rw - tmpfs shm rw\n");

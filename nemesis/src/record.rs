@@ -16,8 +16,8 @@ pub struct FaultRecord {
     pub name: String,
     /// The indexes of the target nodes.
     pub nodes: Vec<u16>,
-    /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect while it is held becomes
-    /// `Ineffective` too. `Healed` or `HealFailed` always comes last.
+    /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect before it is healed
+    /// becomes `Ineffective` too. `Healed` or `HealFailed` always comes last.
     pub state: FaultStep,
     pub facts: FaultFacts,
     /// The time from the trigger to the start of the injection. Set only in the first record after the injection.
@@ -25,8 +25,8 @@ pub struct FaultRecord {
     pub evidence: String,
 }
 
-/// The observed and allowed outcomes of an operator step, or of a node that the step affected. Outcomes are spelled
-/// as in plans and histories.
+/// The observed and allowed outcomes of an operator step, or of a node that the step affected. Outcomes have the same
+/// names as in plans and histories.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeRecord {
     /// The zero-based index of the step in the schedule.
@@ -49,7 +49,7 @@ pub trait FaultSink: Send + Sync {
     fn record(&self, record: FaultRecord);
     /// Records the outcome of an operator step.
     fn outcome(&self, record: OutcomeRecord);
-    /// Records the start (`starts`) or end of a period in which the cluster cannot serve by design.
+    /// Records the start (`starts`) or end of a period in which the cluster is expected to be unavailable.
     fn outage(&self, starts: bool, reason: String);
 }
 

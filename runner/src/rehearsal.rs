@@ -1,5 +1,5 @@
-//! Performs a dry run of the plan's rolls on the node specs, so that an impossible roll is rejected before anything
-//! is created instead of in the middle of a run.
+//! Performs a dry run of the plan's rolling restarts on the node specs, so that an impossible one is rejected before
+//! anything is created instead of in the middle of a run.
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::NodeSpec;
@@ -28,7 +28,8 @@ pub fn rehearse(
     for (number, step, roll) in rolls(plan) {
         let named = step.target.named();
         for node in &mut now {
-            // A role only resolves to a node at run time, so apply such a roll to all nodes.
+            // A role such as `leader` is only resolved at run time, so a rolling restart that targets a role is applied
+            // to all nodes.
             if !named.is_empty() && !named.contains(&node.index) {
                 continue;
             }
@@ -44,8 +45,8 @@ pub fn rehearse(
     Ok(all)
 }
 
-/// Rejects scripts. A roll is verified through the executable that the kernel reports, which for a script is the
-/// interpreter.
+/// Rejects a script that is given in place of a binary. After a rolling restart, keyquake verifies a node's release
+/// from the executable that the kernel reports, and for a script that is the interpreter.
 fn reject_script(node: &NodeSpec) -> anyhow::Result<()> {
     let path = &node.launch.program;
     let mut start = [0; 2];

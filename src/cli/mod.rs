@@ -162,7 +162,7 @@ pub enum Command {
     Merge(MergeArgs),
     /// Run the plans in a gate file and decide if a build may ship
     Gate(GateArgs),
-    /// Crash a node at every disk operation of a cluster operation
+    /// Crash a node at each disk operation of an operator step
     CrashPoints(CrashPointsArgs),
     /// Check that every seeded bug is detected by its plans
     Matrix(MatrixArgs),
@@ -218,8 +218,8 @@ pub struct RunArgs {
     /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
     #[arg(skip)]
     pub is_system_given: bool,
-    /// Run in an emulated VM with this seed, which reproduces the run byte for byte; it is separate from the plan's
-    /// seed
+    /// Run in an emulated VM with this seed, which makes the run reproducible byte for byte; this seed is independent
+    /// of the plan's seed
     #[arg(long, value_name = "SEED")]
     pub exact: Option<ExactSeed>,
     #[command(flatten)]
@@ -278,7 +278,7 @@ pub struct HistoryArgs {
     /// Treat numbers, strings and keywords as equal if they have the same text, such as 7 and "7"
     #[arg(long, requires = "model")]
     pub compare_as_text: bool,
-    /// The maximum number of search steps, per key or for an order of transactions
+    /// The maximum number of steps in the search for a valid order of each key's operations, or of the transactions
     #[arg(long, value_name = "STEPS", requires = "model")]
     pub budget: Option<u64>,
     /// The total balance of all bank accounts [default: the total in the first read]
@@ -344,10 +344,10 @@ pub struct AuditArgs {
     /// The client history (only with data directories)
     #[arg(long, value_name = "HISTORY", requires = "seed")]
     pub history: Option<PathBuf>,
-    /// The seed of the values in that history
+    /// The seed that generated the values in the --history file
     #[arg(long, value_name = "N", requires = "history")]
     pub seed: Option<u64>,
-    /// The encryption stage of the cluster at the start of that history
+    /// The encryption stage of the cluster at the start of the --history file
     #[arg(long, value_enum, default_value_t, requires = "history")]
     pub encryption: Encryption,
     /// Add all nonces to this file, and check ENC-NONCE (nonce uniqueness) across all audits recorded in it
@@ -365,7 +365,7 @@ pub struct ReportArgs {
     /// A run: ID, prefix, `latest` or directory
     #[arg(value_name = "RUN")]
     pub subject: String,
-    /// Print the reason for each verdict on a terminal; output to pipes and files always includes it
+    /// Print the reason for each verdict (the default if the output is not a terminal)
     #[arg(long)]
     pub details: bool,
     #[command(flatten)]
@@ -405,7 +405,7 @@ pub struct MatrixArgs {
     /// Write the result to this file as Markdown
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// The table of bugs and the plans that must detect them
+    /// The file that lists each bug and the plans that must detect it
     #[arg(long, value_name = "FILE", default_value = "docs/matrix.toml")]
     pub table: PathBuf,
     #[command(flatten)]
@@ -420,7 +420,7 @@ pub struct CampaignArgs {
     /// The campaign file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
-    /// How long the campaign runs; a trial is not started if it would finish later
+    /// How long the campaign runs; a trial is not started if it would exceed this limit
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
     /// The number of concurrent trials (default: enough to keep the CPUs busy)
@@ -435,7 +435,7 @@ pub struct CampaignArgs {
         "file", "time", "side_by_side", "seed", "until_found", "dry_run", "coverage", "json",
     ])]
     pub example: bool,
-    /// The store that `--example` is for: a built-in name, or the path of a store file
+    /// The store to generate the `--example` file for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
     /// Stop at the first new finding
@@ -446,7 +446,7 @@ pub struct CampaignArgs {
     /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
     #[arg(long, conflicts_with = "coverage")]
     pub dry_run: bool,
-    /// Print the combinations tried so far and exit
+    /// Print which combinations of the configured options have been tested so far, and exit
     #[arg(long)]
     pub coverage: bool,
     #[command(flatten)]
@@ -462,7 +462,7 @@ pub struct GateArgs {
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
     /// The binary of the previous release, for all releases or for one (`RELEASE=PATH`); if given, only regressions
-    /// block
+    /// fail the gate
     #[arg(long, value_name = "PATH")]
     pub previous_binary: Vec<String>,
     /// The image of the previous release, for all releases or for one (`RELEASE=IMAGE`)
@@ -488,7 +488,7 @@ pub struct GateArgs {
         "file", "previous_binary", "previous_image", "save_baseline", "seed", "side_by_side", "dry_run", "json",
     ])]
     pub example: bool,
-    /// The store that `--example` is for: a built-in name, or the path of a store file
+    /// The store to generate the `--example` file for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
     #[command(flatten)]

@@ -40,7 +40,7 @@ use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
-/// A campaign file, reduced to what this host can run.
+/// A campaign file, without the values that this host cannot run.
 struct GivenCampaign<'a> {
     path: &'a Path,
     file: CampaignFile,
@@ -204,7 +204,8 @@ fn open_setup(
 ) -> anyhow::Result<TrialSetup> {
     let dir_spec = (WORK_DIR, "campaign");
     let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;
-    let then = "stopping the running trials; the next campaign resumes from here";
+    let then =
+        "stopping the running trials; the next campaign will continue where this one stopped";
     setup.prepare(mounts_disks, then)?;
     Ok(setup)
 }
@@ -247,7 +248,7 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
     Ok(())
 }
 
-/// Returns the command that generates the same trials.
+/// Returns the command line that repeats this campaign with the same trials.
 fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     let mut argv = vec![
         "keyquake campaign".to_owned(),

@@ -43,7 +43,7 @@ use super::sharding::{open_share_store, share_options, shared_job};
 use crate::cli::GateArgs;
 use crate::exit::{Done, Failure, input};
 
-/// The maximum number of replacements for an incomplete random trial.
+/// How many times a random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
 
 /// Runs the trials in the gate file, and prints everything that blocks a release.
@@ -170,7 +170,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     });
     let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);
-    queue.give_up("the gate was stopped before it ran");
+    queue.give_up("the gate was stopped before the trial ran");
     let share = queue.share.take();
     let upload_result = share.map(|mut share| {
         share.update(None, |work| {
@@ -186,15 +186,15 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let untried = if shard.is_unsharded() {
         queue.untried
     } else {
-        // Other shards may have covered the values that this one did not.
+        // Don't report untested values for a single shard, because other shards may have covered them.
         Untried::default()
     };
     let command = command(&args, path);
     let advice = if builds.as_ref().is_some_and(ComparedBuilds::can_continue) {
         format!("To continue the comparison, run: {command}")
     } else {
-        "Raise `limit`. A comparison can be resumed only if the builds are identified by a binary or an image \
-         digest"
+        "Raise `limit` in the gate file. A comparison can be resumed only if the builds are identified by a binary or \
+         an image digest"
             .to_owned()
     };
     let trials = GateTrials {
@@ -227,7 +227,8 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     Ok(Done::Stored(report.verdict))
 }
 
-/// Returns `None` if neither the options nor the file name a previous release.
+/// Returns the current and previous builds to compare, or `None` if neither the options nor the gate file name a
+/// previous release.
 fn compared_builds(
     args: &GateArgs,
     file: &CampaignFile,
@@ -255,7 +256,8 @@ fn with_spares(trial: &Trial<GateTrial>) -> impl Iterator<Item = (String, Plan)>
         .map(|plan| (trial.about.name.clone(), plan.clone()))
 }
 
-/// Starts uploading results to the share, and removes the trials that earlier sessions of this shard already decided.
+/// Starts uploading results to the `--share` location, and skips the trials that already have a result from an earlier
+/// invocation of this shard.
 fn open_share(
     job: SharedJob,
     outline: GateOutline,
@@ -422,7 +424,7 @@ fn dry_run(
     print!("{dry_run}");
     if takes > file.gate.limit {
         println!(
-            "`limit` is {}, so not all trials will run",
+            "the gate's time limit (`limit`) is {}, so not all trials will run",
             humantime::format_duration(file.gate.limit)
         );
     }

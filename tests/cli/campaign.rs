@@ -1,4 +1,5 @@
-//! `keyquake campaign` without trials: rejected input and dry runs. `tests/fake_runner` has the tests with trials.
+//! Tests of `keyquake campaign` that run no trials: rejected input and dry runs. `tests/fake_runner` has the tests with
+//! trials.
 
 use keyquake_test_support::Scene;
 
@@ -54,7 +55,7 @@ fn dry_run_describes_the_trials_and_creates_nothing() {
     let output = scene.run(&night);
     assert_eq!(output.code, 0, "{}", output.stderr);
     for part in [
-        "about 120 trials, 2 at a time, in 1h",
+        "about 120 trials, 2 at a time, for a total of 1h",
         "plan.toml     9 s  kill; once every 10 trials",
         "release     6e",
         "unknown until a trial has run",
@@ -68,7 +69,7 @@ fn dry_run_describes_the_trials_and_creates_nothing() {
     let trials = gate["trials"].as_array().expect("a list");
     assert_eq!(trials.len(), 3, "{gate}");
     assert_eq!(trials[0]["what"], "kill");
-    // One trial of 9 s and two of 45 s, each with 15 s of overhead, run two at a time.
+    // The estimate covers one trial of 9 s and two of 45 s. Each has 15 s of overhead, and two run at a time.
     assert_eq!(gate["takes_s"], 72);
     assert!(!scene.dir.path().join("runs").exists());
 }

@@ -45,7 +45,7 @@ fn rejects_unsupported_multi_group_plans() {
         (
             "groups = 2\nencryption = \"raft\"",
             "",
-            "rejects the raft cutover",
+            "cannot enable Raft log encryption",
         ),
         ("leaders = \"apart\"", "", "needs several Raft groups"),
         (
@@ -61,7 +61,7 @@ fn rejects_unsupported_multi_group_plans() {
         (
             "groups = 2",
             "fault = \"admin\", call = \"enable-raft-envelope\"",
-            "rejects the raft cutover",
+            "cannot enable Raft log encryption",
         ),
         (
             "groups = 2",

@@ -74,7 +74,7 @@ fn errors_name_the_invalid_argument() {
     for (arguments, expected) in [
         (
             &["check", &file, "--model", "kvmap"][..],
-            "unknown model \"kvmap\"; the models are, for linearizability: register",
+            "unknown model \"kvmap\"; available models for linearizability: register",
         ),
         (
             &["check", &file, "--model", "kvmap"],

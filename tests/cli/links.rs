@@ -23,7 +23,7 @@ fn rejects_invalid_link_faults() {
             "runtime = \"docker\"",
             "\"n1\"",
             "loss = \"5%\", with = \"clients\"",
-            "links to clients cannot be impaired with containers",
+            "links to clients cannot be impaired when the nodes run in containers",
         ),
         (
             "",

@@ -27,7 +27,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(first.code, 0);
     assert_contains(
         &first.stderr,
-        "shard 1/2 (from --shard) of job rate: 0 trials",
+        "shard 1/2 (from --shard) of job rate: read 0 trials",
     );
     assert_eq!(first.json()["trials"], 2);
     assert_eq!(first.json()["verdict"], Value::Null);
@@ -35,7 +35,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(partial.code, 3);
     assert!(string(&partial.json()["lacks"][0]).starts_with("1 of 2 shards never started (2)"));
 
-    // This host does not have the finding's run.
+    // The results directory `other` simulates a host that does not have the run in which the finding occurred.
     let other = run_shard("2/2", "other");
     assert_eq!(other.code, 2);
     assert_contains(&other.stderr, "keyquake findings pin");
@@ -57,7 +57,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     // Finished trials do not run again, and are counted only once.
     let start = cli.time();
     let again = run_shard("1/2", "runs");
-    assert_contains(&again.stderr, "of job rate: 2 trials");
+    assert_contains(&again.stderr, "of job rate: read 2 trials");
     assert_eq!(cli.time().duration_since(start).as_secs(), 0);
     assert_eq!(merge().json(), rate);
 
@@ -99,7 +99,7 @@ pub fn missing_results_keep_a_job_from_being_valid(cli: &FakeCli) {
     let crashed = write_session(cli, 2, false, 2);
     let missing = gaps();
     for part in [
-        "1 of 3 shards died; rerun them as part of this job (2)",
+        "1 of 3 shards died and must be rerun as part of this job (2)",
         "1 of 3 shards never started (3)",
         "2 of 2 trials of shard 2/3 are no longer in the share",
     ] {
@@ -132,7 +132,8 @@ fn has_json_file(directory: &Path) -> bool {
     })
 }
 
-/// Runs a shard that loses its share during the first trial, and restores the share after the shard exits.
+/// Runs a shard and makes the share (the upload directory) unavailable during its first trial. Restores the share after
+/// the shard exits.
 fn run_and_lose_share(cli: &FakeCli, line: &str) -> CommandOutput {
     let (share, moved) = (cli.path("share"), cli.path("moved"));
     let mut shard = cli.pause_after(line, 0);
@@ -204,14 +205,14 @@ pub fn a_stopped_replay_must_run_again(cli: &FakeCli) {
     // The finished trial is not repeated.
     let again = cli.run(line);
     assert_eq!(again.code, 0);
-    assert_contains(&again.stderr, "of job build-1: 1 trial");
-    assert_eq!(again.stderr.matches("shows the finding").count(), 1);
+    assert_contains(&again.stderr, "of job build-1: read 1 trial");
+    assert_eq!(again.stderr.matches("reproduced the finding").count(), 1);
     let merged = cli.run("merge share --json");
     assert_eq!(merged.code, 0);
     assert_eq!(merged.json()["trials"], 2);
 }
 
-/// Shards of different versions can use one share, so the object names and fields must not change.
+/// Shards of different versions can upload to the same location, so the object names and fields must not change.
 pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
     let id = store_finding(cli);
     let plan = add_plan(cli, "plan.toml", "matrix/nothing-happens.toml", None);

@@ -24,7 +24,7 @@ fn a_run_in_containers_is_valid_and_cleans_up() {
     assert!(!run_dir.join("agents").exists());
 }
 
-/// Saves a node's files, adds a member, and triggers a pause and a power loss.
+/// A plan that saves a node's files, adds a member, and triggers a pause and a power loss.
 const STEPS_AND_TRIGGERS: &str = r#"
 format = 1
 seed = 1
@@ -63,7 +63,7 @@ fn members_are_added_triggers_fire_and_fuse_disks_lose_power_in_containers() {
     assert!(run_dir.join("saved/n2/kept/keys/sidecar.json").exists());
 }
 
-/// The second `network-hold` fault names a method that no node calls.
+/// A plan with link and clock faults. Its second `network-hold` fault names a gRPC method that no node calls.
 const LINKS_AND_CLOCKS: &str = r#"
 format = 1
 seed = 1

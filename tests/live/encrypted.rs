@@ -112,7 +112,7 @@ fn rolling_restarts_turn_encryption_flags_on_and_off() {
     }
 }
 
-/// Runs a plan that starts unencrypted on 5d and finishes on 6f with both envelopes enabled.
+/// Runs a plan that starts unencrypted on 5d and finishes on 6f with storage and Raft log encryption enabled.
 fn live(plan: &str, args: &[&str]) {
     let scene = Scene::new();
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join(plan);
@@ -168,7 +168,8 @@ fn evidence(dir: &Path, name: &str) -> Vec<String> {
     marks.map(str::to_owned).collect()
 }
 
-/// Kills the leader 20 ms after a rotation is requested. The seeded bug is exposed only during a window of 50 ms.
+/// A plan that kills the leader 20 ms after a rotation is requested. The seeded bug is exposed only during a window of
+/// 50 ms.
 const IN_THE_WINDOW: &str = r#"
 format = 1
 seed = 1
@@ -229,7 +230,8 @@ mod slow {
         }
     }
 
-    /// Kills nodes between the steps and while calls are in flight, so it also covers the plan without kills.
+    /// Kills nodes between the operator steps and while admin calls are in flight. This makes a separate test of the
+    /// rollout without kills unnecessary.
     #[test]
     fn a_rollout_from_5d_to_6f_under_kills_is_valid() {
         live("docs/plans/whole-life-with-kills.toml", &[]);
@@ -260,13 +262,13 @@ mod slow {
         }
         assert_eq!(result["stats"]["faults"]["effective"], 8);
         let run_dir = scene.run_dir();
-        let hits = evidence(&run_dir, " was sent, before its response: ");
+        let hits = evidence(&run_dir, " was sent and was still in flight: ");
         assert_eq!(hits.len(), 4, "each fault reports when it hit its call");
     }
 
     #[test]
     fn a_trigger_finds_a_bug_with_a_50_ms_window() {
-        // On a busy host the window opens later and at varying times, so try several delays.
+        // On a busy host the time at which a kill exposes the bug is later and less predictable, so try several delays.
         let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
         retry(delays.len(), || {
             let delay = delays.next().expect("a delay for each attempt");

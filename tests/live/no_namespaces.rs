@@ -44,6 +44,6 @@ fn no_permission_for_namespaces() {
     assert!(
         fallen_back
             .stderr
-            .contains("network: loopback, so no partitions")
+            .contains("network: loopback, so partitions are unavailable")
     );
 }

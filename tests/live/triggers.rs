@@ -54,7 +54,7 @@ fn missed_triggers_are_inconclusive() {
     }
 }
 
-/// Pauses a follower while a key is rotated.
+/// A plan that pauses a follower while a key is rotated.
 const AWAY: &str = r#"
 format = 1
 seed = 1
@@ -168,7 +168,7 @@ mod slow {
         let run_dir = scene.run_dir();
         let report_text = report(&run_dir);
         for evidence in [
-            " has entries up to at most ",
+            "the last log index of ",
             " caught up from a snapshot at index ",
         ] {
             assert_eq!(report_text.matches(evidence).count(), 1, "{evidence}");

@@ -1,4 +1,5 @@
-//! Listeners are clients that write, but use a long timeout like the [readers](crate::readers).
+//! Listeners are clients that wait a long time for the responses to their writes, as [readers](crate::readers) do for
+//! reads.
 //!
 //! A partitioned or paused node may take several seconds to respond to a write. While a listener waits for such a
 //! response, another client takes its place, so that the node receives as many requests as it would from clients that
@@ -13,7 +14,8 @@ use crate::logical_client::LogicalClient;
 use crate::recorder::RecordError;
 use crate::workload::WorkloadOptions;
 
-/// The maximum number of replaced listeners that may be waiting, per client of the workload.
+/// Limits how many replaced listeners may still be waiting for a response. The limit is this number times the number of
+/// clients in the workload.
 const WAITING_PER_CLIENT: u32 = 8;
 
 /// A client's operation in flight.
@@ -21,7 +23,7 @@ pub(crate) type PendingOperation = BoxFuture<'static, Progress>;
 
 pub(crate) enum Progress {
     Done(LogicalClient, Result<bool, RecordError>),
-    /// The operation of a replaced client has completed.
+    /// A listener's operation has completed after another client took the listener's place.
     Late(LogicalClient, Result<bool, RecordError>),
     /// The client with this index is still waiting for its response.
     Waits(u32, PendingOperation),
@@ -33,7 +35,7 @@ pub(crate) struct Listeners {
     /// The timeout of a listener, or `None` if there are no listeners.
     patience: Option<Duration>,
     nodes: u32,
-    /// The number of replaced clients with an operation in flight, limited by `waiting_max`.
+    /// The number of listeners that were replaced and are still waiting for a response. At most `waiting_max`.
     waiting: u32,
     waiting_max: u32,
 }

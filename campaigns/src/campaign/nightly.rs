@@ -196,7 +196,7 @@ impl TrialQueue for CampaignQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
         if !self.backoff.wait().is_zero() {
-            // A running trial may still succeed and reset the backoff.
+            // Wait for the running trials before sleeping, because one of them may succeed and reset the backoff.
             if self.running > 0 {
                 return Ok(NextTrial::Nothing);
             }
@@ -244,7 +244,7 @@ impl TrialQueue for CampaignQueue<'_> {
         let done = trials.filter(|trial| trial.started >= self.began).count();
         let pairs = self.coverage.summary();
         format!(
-            "{done} done, {}, {} of pairs covered, runs until {}",
+            "{done} done, {}, {} of feature pairs covered, ends at {}",
             counted(self.open as u64, "open finding"),
             percent(pairs.pairs, pairs.pairs_possible),
             (clock::local() + self.time_left()).strftime("%H:%M")

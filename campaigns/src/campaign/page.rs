@@ -23,7 +23,7 @@ const SHOWN: usize = 240;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// Returns all tables except the findings and trials tables.
+/// Returns the tables that describe the campaign as a whole. This excludes the lists of findings and trials.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
     let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
@@ -41,7 +41,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
         .iter()
         .map(|(phase, mean)| vec![phase_label(phase).to_owned(), format!("{mean:.1} s")]);
     [
-        Section::new("Gaps in this campaign", &["reason"], gaps),
+        Section::new("Gaps in testing", &["reason"], gaps),
         Section::new(
             "Hosts",
             &["shard", "state", "trials", "host", "last seen"],
@@ -161,14 +161,15 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
         });
         let [first, second] = pair.each_ref().map(|feature| feature_name(feature));
         rows.push(row(
-            "oldest gap",
+            "least recently covered pair",
             format!("\"{first}\" with \"{second}\": {last}"),
         ));
     }
     rows
 }
 
-/// Returns the display name of a plan feature. The stored key `brings` marks events that a plan is expected to cause.
+/// Returns the display name of a plan feature. The prefix `brings`, which marks an event that the plan is expected to
+/// cause, is displayed as `expected`.
 fn feature_name(feature: &str) -> String {
     let event = feature.strip_prefix("brings ");
     event.map_or_else(|| feature.to_owned(), |event| format!("expected {event}"))
@@ -205,7 +206,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
         id.into(),
         finding.severity.to_string().into(),
         what.into(),
-        format!("{tonight}, {all} in total ({rate:.1} %)").into(),
+        format!("{tonight} in this campaign, {all} in total ({rate:.1} %)").into(),
         minute(finding.first).into(),
         releases.join(", ").into(),
         LinkedText::run(&finding.shortest),

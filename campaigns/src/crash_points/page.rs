@@ -9,7 +9,7 @@ use super::point::CrashPoint;
 /// Returns the table of results. `all` is the number of requested crashes.
 pub fn table(points: &[CrashPoint], all: usize) -> String {
     let mut text =
-        "| step | crash | after | next start | verdict |\n|---|---|---|---|---|\n".to_owned();
+        "| step | crash | crashed after | restart | verdict |\n|---|---|---|---|---|\n".to_owned();
     for point in points {
         let verdict = point.verdict.map_or("none", Verdict::as_str);
         let broken = if point.broken.is_empty() {
@@ -26,12 +26,12 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
         );
     }
     let passed = points.iter().filter(|point| point.is_passed());
-    let _ = writeln!(text, "\n{} of {all} crashes are valid", passed.count());
+    let _ = writeln!(text, "\n{} of {all} crash trials are valid", passed.count());
     let missed: Vec<_> = points.iter().filter(|point| !point.hit).collect();
     if !missed.is_empty() {
         let _ = writeln!(
             text,
-            "{} missed the target step, so the following remain untested:",
+            "{} missed the target step, so these steps remain untested:",
             missed.len()
         );
     }
@@ -84,7 +84,7 @@ mod tests {
         let one = [point(1, true), point(2, false)];
         assert_eq!(verdict(&one, 2), Verdict::Inconclusive);
         let text = table(&one, 2);
-        assert!(text.contains("1 of 2 crashes are valid"), "{text}");
+        assert!(text.contains("1 of 2 crash trials are valid"), "{text}");
         assert!(text.contains("step 2, kill: step-2 renamed"), "{text}");
     }
 }

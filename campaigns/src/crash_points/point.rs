@@ -25,7 +25,7 @@ pub struct CrashPoint {
     pub at: String,
     /// The outcome of the node's restart.
     pub then: String,
-    /// The verdict. If it is `None`, `then` has the reason.
+    /// The verdict. If there is none, the `then` field contains the reason.
     pub verdict: Option<Verdict>,
     /// The violated invariants.
     pub broken: Vec<String>,
@@ -66,7 +66,7 @@ impl fmt::Display for CrashPoint {
         let by = self.by.to_string();
         write!(f, "{:>4} {by:<10} {verdict:<12} {}", self.step, self.at)?;
         if !self.hit {
-            write!(f, "\n     the crash missed the step {}", self.wanted)?;
+            write!(f, "\n     the crash missed its target: {}", self.wanted)?;
         }
         if self.verdict != Some(Verdict::Valid) {
             write!(f, "\n     {} {}", self.violated(), self.then)?;

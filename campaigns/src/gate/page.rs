@@ -73,7 +73,7 @@ fn sections(report: &GateReport) -> [Section; 5] {
         };
         let (now, before) = (speed(line.speed), speed(line.before));
         let before = if line.is_other_machine {
-            "measured on a different kind of host".to_owned()
+            "measured on different hardware".to_owned()
         } else {
             before
         };
@@ -142,7 +142,7 @@ fn compared_row(finding: &ComparedFinding) -> Vec<LinkedText> {
     };
     let trials = |build: Occurrences| format!("{} of {}", build.shown, build.trials);
     let elsewhere = if finding.is_known_from_another_plan() {
-        ", but under another plan"
+        ", but seen with a different plan"
     } else {
         ""
     };

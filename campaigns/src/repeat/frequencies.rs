@@ -1,4 +1,5 @@
-//! Stores how often replays of a plan reproduced a finding. `findings pin` writes this rate into the pinned plan.
+//! Stores how often replays of a plan reproduced a finding. `findings pin` writes this rate into the plan that it saves
+//! as a regression test.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ pub const WORK_DIR: &str = ".repeat";
 /// Separates the plan from the job name in a key. No plan contains such a line.
 const JOB: &str = "\njob ";
 
-/// Returns the ledger key, which consists of the finding and the plan without its `[must]`.
+/// Returns the ledger key, which consists of the finding and the plan without its `[must]` table.
 fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     let plan = Plan {
         must: None,

@@ -136,7 +136,7 @@ impl TrialQueue for Round<'_> {
         let Trials {
             done, found, left, ..
         } = &*self.trials;
-        format!("{done} done, {found} with the finding, at most {left} remaining")
+        format!("{done} done, {found} hit the finding, at most {left} remaining")
     }
 
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
@@ -156,7 +156,8 @@ impl TrialQueue for Round<'_> {
         };
         self.failures = 0;
         if self.trials.until_found && self.trials.found > 0 {
-            // This trial finished at the same time as the one that showed the finding, so discard it.
+            // Another trial has already shown the finding, and this one finished before it could be stopped. Discard
+            // it.
             return remove(&run_dir);
         }
         let shows = record.find(&self.trials.wanted).is_some();
@@ -175,7 +176,11 @@ impl TrialQueue for Round<'_> {
         }
         self.trials.done += 1;
         self.trials.found += u32::from(shows);
-        let what = if shows { "shows" } else { "does not show" };
+        let what = if shows {
+            "reproduced"
+        } else {
+            "did not reproduce"
+        };
         log(format_args!(
             "trial {} {what} the finding",
             self.trials.done

@@ -91,7 +91,7 @@ impl SharedJob {
         let shard_source =
             (self.shard_source).map_or(String::new(), |source| format!(" (from {source})"));
         note(format_args!(
-            "shard {shard}{shard_source} of job {job}: {} from the share {}, read in {:.1} s",
+            "shard {shard}{shard_source} of job {job}: read {} from the share {} in {:.1} s",
             counted(trials as u64, "trial"),
             self.location,
             started.elapsed().as_secs_f64()
@@ -101,11 +101,13 @@ impl SharedJob {
     /// Checks that a shard has completed. `uploaded` is an error if some of its results are not in the share.
     ///
     /// # Errors
-    /// If the job is missing results of this shard. The resulting exit code lets a scheduler rerun the shard.
+    /// Fails if any results of this shard are missing from the share. The resulting exit code lets a scheduler rerun
+    /// the shard.
     pub fn check_end(&self, uploaded: anyhow::Result<()>, is_done: bool) -> anyhow::Result<()> {
         let JobShard { job, shard } = &self.part;
         let result = uploaded.and_then(|()| {
-            // A process without a job identity cannot be resumed, so stopping it by hand is not an error.
+            // A process that was started without a shard or job name cannot be resumed, so stopping it early is not an
+            // error.
             ensure!(
                 is_done || !self.is_resumable,
                 "the shard was stopped before it finished"

@@ -24,7 +24,7 @@ use super::store::ShareStore;
 
 /// The maximum number of records in one object. The last object is rewritten after each trial.
 const SEGMENT: usize = 250;
-/// The number of attempts at each upload after the last trial.
+/// The maximum number of attempts for each upload that is still pending after the last trial.
 const ATTEMPTS: usize = 3;
 /// The delay after a failed upload.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -52,7 +52,8 @@ pub struct Uploader<W> {
     results: PathBuf,
     /// The temporary file for the archive of a run.
     packed: PathBuf,
-    /// `None` for gates and replays, which have few enough trials to store them in the session.
+    /// The trial records to upload. It is `None` for gates and replays, which have so few trials that the session
+    /// itself holds them.
     ledger: Option<SharedLedger>,
     /// Whether the session or the records changed since their last upload.
     is_changed: bool,
@@ -181,8 +182,8 @@ impl<W: ShardWork> Uploader<W> {
                 self.results.display()
             ));
         }
-        // Upload the `is_done` flag last. Once a session is marked as done, rerunning the campaign gives it its full
-        // time budget again.
+        // Upload the `is_done` flag last. Once it is set, rerunning the shard starts over with the full time budget
+        // instead of resuming.
         (self.session.is_done, self.is_changed) = (is_done, true);
         self.flush()
     }
@@ -284,15 +285,15 @@ impl<W: ShardWork> Uploader<W> {
         let uploaded = self.upload_archive(&archive.trial, archive.part);
         if uploaded.is_err() {
             self.runs.failed(archive);
-            // Upload the session before retrying, so that an outage of the whole share costs each archive only one
-            // attempt.
+            // Force an upload of the session before the next attempt. If the whole share is down, that upload fails
+            // first, so the outage does not use up this archive's attempts.
             self.is_changed = true;
         }
         uploaded
     }
 
     fn upload_archive(&mut self, trial: &TrialRecord, part: RunPart) -> anyhow::Result<()> {
-        // A run may have been deleted.
+        // The run may have been deleted since it was queued.
         let Ok(run) = Runs::at(&self.results).find(&trial.id) else {
             return Ok(());
         };

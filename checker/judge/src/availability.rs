@@ -1,12 +1,13 @@
 //! AVAIL: while no fault is active, operations succeed within the recovery bound.
 //!
-//! Recovery is checked at the start of the run, and whenever the last active fault is healed. A period is skipped if it
-//! ends before any operation succeeds and before the bound expires, because the next fault starts or the history ends.
-//! Availability is not checked during an outage by design (when a majority must not apply committed entries), and the
-//! verdict mentions such outages. For a workload that starts late, the bound is measured from the workload's start.
+//! Recovery is checked at the start of the run, and whenever the last active fault is healed. The next fault or the end
+//! of the history may cut a fault-free period short. Such a period is skipped if no operation has succeeded and the
+//! bound has not expired yet. Availability is not checked during an expected outage, in which a majority of the nodes
+//! must not apply committed entries. The verdict mentions such outages. For a workload that starts late, the bound is
+//! measured from the workload's start.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
-//! outage ([`crate::cause`]), which may be much earlier.
+//! outage ([`crate::cause`]), which may have occurred long before the outage was detected.
 
 use elle_rs::history::{Event, Kind, OutcomeEvent, words};
 use keyquake_invariants::{Anomaly, Invariant};
@@ -82,7 +83,7 @@ fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     }
 }
 
-/// The service that clients observed in a list of fault-free periods.
+/// Tracks whether clients' operations succeeded during a list of fault-free periods.
 struct ObservedService<'a> {
     fault_free: &'a [FaultFreePeriod],
     service: Service<'a>,
@@ -204,7 +205,7 @@ impl<'a> ObservedService<'a> {
                 violated(ID, reason, vec![stalls])
             } else if !findings.is_empty() {
                 let reason = format!(
-                    "A workload or node did not recover within {bound} in {failed} of {}",
+                    "A workload or node did not recover within {bound} ({failed} of {} failed)",
                     counted(checked, "check")
                 );
                 violated(ID, reason, findings)
@@ -224,10 +225,12 @@ impl<'a> ObservedService<'a> {
                 let (longest, outages) = (seconds(longest), by_design(run.events));
                 let probe = match expectations.probes {
                     Some(_) => "",
-                    None => "; without a probe, outages during operator steps were not checked",
+                    None => {
+                        "; availability during operator steps was not checked, because the run had no probe client"
+                    }
                 };
                 let reason = format!(
-                    "Served in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
+                    "Available in {periods}; slowest recovery {longest}, limit {bound}{outages}{probe}"
                 );
                 valid(ID, reason)
             },
@@ -257,8 +260,8 @@ pub(crate) fn without_starved_times(
 fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     let all = starved.iter().map(|time| time.until_ns - time.from_ns);
     format!(
-        "{found}, but the host was too busy to blame the store: its nodes waited for a CPU for {} of the run. Repeat \
-         the run on a less loaded host",
+        "{found}, but the host was overloaded, so the store may not be at fault (its nodes waited for a CPU for {} of \
+         the run). Repeat the run on a less loaded host",
         seconds(all.sum())
     )
 }
@@ -279,7 +282,7 @@ fn not_served_under_faults(
     (!findings.is_empty()).then(|| violated(ID, reason, findings))
 }
 
-/// Returns a violation if some type of operation in an object history was not served.
+/// Returns a violation if an object history shows an outage of some type of operation, such as writes on one node.
 pub(crate) fn not_served_in_objects(
     run: &Run<'_>,
     stops: &[ServiceStop],
@@ -309,7 +312,7 @@ pub(crate) fn not_served_in_objects(
     });
     let findings: Vec<_> = findings.collect();
     let reason = format!(
-        "{} did not succeed for more than {}",
+        "{} kept failing for more than {}",
         counted(findings.len(), "operation type"),
         seconds(expectations.recovery_bound_ns)
     );
@@ -323,8 +326,8 @@ fn is_rejected_by_design(stop: &ServiceStop, expectations: &Expectations) -> boo
     is_change_at_node && expectations.changes_at_leader_only
 }
 
-/// Returns whether an operator step affected the node after its last success, and left it not known to be serving.
-/// The node may have been removed, or may have halted as expected.
+/// Returns whether an operator step explains the outage of a node. This is the case if the last step to affect the node
+/// during the outage had an outcome other than `serves`, for example because it removed or halted the node.
 fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bool {
     let Some(node) = kind.node else { return false };
     let steps = |step: u32| {
@@ -349,8 +352,8 @@ fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bo
     last.is_some_and(|outcome| outcome.observed.parse() != Ok(Outcome::Serves))
 }
 
-/// Returns a suffix for the verdict's reason that describes the outages by design, during which availability was not
-/// checked.
+/// Returns a suffix for the verdict's reason that describes the expected outages. Availability was not checked during
+/// them.
 fn by_design(events: &[Event]) -> String {
     let mut reasons = events.iter().filter_map(|event| match event {
         Event::Outage(outage) if outage.begins => Some(outage),
@@ -359,7 +362,7 @@ fn by_design(events: &[Event]) -> String {
     match (reasons.next(), reasons.count()) {
         (None, _) => String::new(),
         (Some(first), others) => format!(
-            "; not checked during {} by design (first at {}: {})",
+            "; not checked during {} that the plan is expected to cause (first at {}: {})",
             counted(1 + others, "outage"),
             seconds(first.time_ns),
             first.reason
@@ -367,8 +370,7 @@ fn by_design(events: &[Event]) -> String {
     }
 }
 
-/// Returns whether an operator step affected the node after the node's last success, and the node is not known to have
-/// been serving afterwards. For example, it may have been removed, or may have halted as expected.
+/// Whether a workload has recovered in one fault-free period.
 enum Recovery {
     /// No operation has succeeded yet. Holds the invocation indices of the attempts.
     Waiting(Vec<u64>),
@@ -485,7 +487,7 @@ fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectation
         seconds(expectations.recovery_bound_ns),
     );
     let cause = cause::between(run, stop.since_ns, stop.until_ns).map_or_else(
-        || "No exit, fault or step explains it".to_owned(),
+        || "No node exit, fault or operator step explains the outage".to_owned(),
         |cause| format!("It started when {}", cause.description),
     );
     let scope = match stop.scope {
@@ -504,8 +506,8 @@ fn service_stopped(run: &Run<'_>, stop: &ServiceStop, expectations: &Expectation
     finding
 }
 
-/// Returns the finding for a type of operation whose time without a success, summed over several fault-free periods,
-/// exceeds the bound.
+/// Returns the finding for a type of operation that kept failing for longer than the recovery bound, summed over
+/// several fault-free periods.
 fn not_served(
     run: &Run<'_>,
     stop: &ServiceStop,

@@ -1,5 +1,4 @@
-//! Finds the periods of a run that have neither a fault nor an outage by design. Operations must succeed in these
-//! periods.
+//! Finds the periods of a run with no active fault and no expected outage. Operations must succeed in these periods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,9 +16,9 @@ pub(crate) struct FaultFreePeriod {
     pub since_ns: u64,
     /// Describes the event that starts the period, as a phrase that can follow "after".
     pub start_event: String,
-    /// The fault whose healing started the period.
+    /// The fault that was healed at the start of the period.
     pub fault: Option<u32>,
-    /// The time at which the next fault was armed.
+    /// The end of the period, which is when injection of the next fault began.
     pub until_ns: Option<u64>,
     /// The time of each workload's last success before the period.
     pub last_ns: [Option<u64>; Workload::ALL.len()],
@@ -110,7 +109,7 @@ impl FaultFreePeriods {
             }
             Event::Outage(_) => {
                 if self.active.remove(&Disturbance::Outage) && self.active.is_empty() {
-                    self.start_disruption(event, "the outage by design ended".to_owned(), None);
+                    self.start_disruption(event, "the expected outage ended".to_owned(), None);
                 }
             }
             Event::Fault(fault) => match fault.step {

@@ -26,8 +26,9 @@ use crate::unserved_majority::UnservedMajority;
 struct FailedAttempts {
     /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
-    /// The time of the first failure since `since_ns`. The bound is measured from this time. After a pause of the whole
-    /// host, many requests fail together and the next ones succeed, and that must not count as an outage.
+    /// The time of the first failure since `since_ns`. The bound is measured from this time. Measuring from the last
+    /// success would mistake a pause of the whole host for an outage, because many requests fail together after such a
+    /// pause even though the next ones succeed.
     failed_ns: Option<u64>,
     tried: Tried,
     is_reported: bool,
@@ -54,7 +55,7 @@ impl FailedAttempts {
         }
     }
 
-    /// Records a failure. Returns an outage if the bound has expired.
+    /// Records a failure. Returns an outage if operations have been failing for longer than the recovery bound.
     fn failed(&mut self, scope: Scope, now_ns: u64, bound_ns: u64) -> Option<ServiceStop> {
         let since_ns = self.since_ns.filter(|_| !self.is_reported)?;
         let failed_ns = *self.failed_ns.get_or_insert(now_ns);

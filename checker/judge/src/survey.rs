@@ -24,7 +24,7 @@ pub(crate) struct Survey {
     pub without_starved_times: FaultFreePeriods,
     /// The periods in which a majority is intact despite a fault.
     pub majorities: Majorities,
-    /// The well-formedness checks of the history itself.
+    /// The checks that the history itself is well-formed.
     pub checks: Checks,
     /// Whether an operation that may have taken effect was recorded as failed.
     pub is_reopened: bool,
@@ -101,8 +101,8 @@ impl Survey {
 }
 
 impl Keys {
-    /// Adds an operation's size to the total for its key. A transaction is counted under its first key, because keys
-    /// that are in use at the same time are checked together.
+    /// Adds an operation's size to the total for its key. A transaction's size is added only to its first key. This is
+    /// accurate enough, because keys that are in use at the same time are checked in the same batch.
     fn add(&mut self, op: &Op, size: u64) {
         let mut first = None;
         for key in keys(&op.action) {

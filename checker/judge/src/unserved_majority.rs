@@ -1,7 +1,7 @@
 //! AVAIL, during faults: an intact majority serves each type of operation.
 //!
-//! A fault may end before the recovery bound expires. The time without a success is therefore summed over several
-//! faults, and only a success during a fault resets it.
+//! A fault may end before the recovery bound expires. The time without a successful operation is therefore summed over
+//! several faults. Only a success during a fault resets the sum.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ struct Attempts {
 pub(crate) struct UnservedMajority<'a> {
     pub stops: Vec<ServiceStop>,
     times: &'a [MajorityTime],
-    /// The number of periods that have started.
+    /// The number of periods with an intact majority that have started.
     started: usize,
     attempts: BTreeMap<ServiceKind, Attempts>,
     bound_ns: u64,
@@ -101,8 +101,8 @@ impl<'a> UnservedMajority<'a> {
 }
 
 impl Attempts {
-    /// Processes an entry during a fault. `due_in` is the number of the period, or `None` if the cluster may still be
-    /// recovering.
+    /// Processes an entry during a fault. `due_in` is the index of the current period with an intact majority, or
+    /// `None` if the cluster may still be recovering.
     fn take(&mut self, entry: &ServiceEntry, due_in: Option<usize>) {
         match entry.kind {
             Kind::Ok => {
@@ -149,7 +149,7 @@ fn finding(run: &Run<'_>, stop: &ServiceStop, kind: ServiceKind, bound_ns: u64) 
         .map(|node| words::node(*node).to_string());
     let majority = majority.collect::<Vec<_>>().join(", ");
     let explanation = format!(
-        "no {kind} succeeded from {} on{cause}. By {}, the outage had lasted for more than {} while a majority \
+        "no {kind} succeeded from {} onward{cause}. By {}, the outage had lasted for more than {} while a majority \
          ({majority}) was intact ({})",
         seconds(stop.since_ns),
         seconds(stop.until_ns),

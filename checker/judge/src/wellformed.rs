@@ -21,7 +21,8 @@ const FINDINGS_MAX: usize = 10;
 impl Checks {
     /// Returns the verdict. Call it after all events have been processed.
     pub fn conclude(mut self, run: &Run<'_>) -> InvariantVerdict {
-        // Pairing also rejects a response that does not match its request.
+        // Pairing invocations with completions can fail for one more reason: a response that does not match its
+        // request.
         if let Err(error) = &run.pairs
             && self.findings.is_empty()
         {
@@ -38,7 +39,7 @@ impl Checks {
         }
         if let Some(torn) = run.stats.torn {
             let reason = format!(
-                "The history is truncated: discarded {} at offset {}; well-formed up to there ({events})",
+                "The history is truncated: discarded {} at offset {}; well-formed up to that point ({events})",
                 counted(torn.bytes, "byte"),
                 torn.offset
             );
@@ -47,8 +48,8 @@ impl Checks {
         if !run.stats.complete {
             let last = seconds(run.stats.duration_ns);
             let reason = format!(
-                "The run was interrupted: the history stops at {last} without an end marker; well-formed up to \
-                 there ({events})"
+                "The run was interrupted: the history stops at {last} without an end marker; well-formed up to that \
+                 point ({events})"
             );
             return inconclusive(ID, reason);
         }

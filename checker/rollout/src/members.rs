@@ -106,13 +106,15 @@ impl MemberStep {
         let (next, members) = self.joined(world, role);
         prediction.case(Outcome::Accepted, next.clone(), members.clone(), false);
         if members.contains_key(&self.node) {
-            // The operator waits for the joining node to serve, so it observes the halt.
+            // The operator waits for the joining node to become ready, so a halt of that node can also be the outcome
+            // of the step itself.
             prediction.may(Outcome::Halts(None), next.clone());
         }
         if self.disturbed {
             prediction.case(Outcome::Indeterminate, next, members, false);
         }
-        // The store can't query a joining node's KEK, so it may also accept the node, which must then halt.
+        // A node with another cluster's KEK may be rejected. This is not required, because the store can't query a
+        // joining node's KEK. If the node is accepted, it must halt.
         if self.setup.kek == KekFile::Foreign {
             prediction.nothing(Outcome::Refused(None), world);
         }
@@ -139,13 +141,13 @@ impl MemberStep {
         }
         if is_incapable {
             return refuse(
-                "a cutover is active, and the node is not encryption-capable",
+                "an encryption phase is enabled, but the node is not encryption-capable",
                 &NOT_CAPABLE,
             );
         }
         let because = match (world.any_phase(), world.bootstrapped()) {
             (true, _) => "the node is encryption-capable and is registered before it joins",
-            (false, true) => "no cutover is active",
+            (false, true) => "neither storage nor Raft log encryption is enabled",
             (false, false) => "no keys exist yet",
         };
         Prediction::new(Invariant::RolMember, because)
@@ -165,7 +167,7 @@ impl MemberStep {
         let mut prediction = Prediction::new(
             Invariant::RolMember,
             if gated {
-                "a cutover is active, and the learner is down or not encryption-capable"
+                "an encryption phase is enabled, but the learner is down or not encryption-capable"
             } else {
                 "the learner may be promoted"
             },
@@ -216,7 +218,7 @@ impl MemberStep {
     }
 }
 
-/// Returns the first release that supports every enabled phase.
+/// Returns the first release that supports every enabled encryption phase.
 fn stage(world: &World) -> Release {
     if world.raft_phase() {
         Release::R6E

@@ -213,8 +213,9 @@ global_asm!(
     "jz 1f",
     "mov [rdi], rax",
     "1: ret",
-    // Go's system call wrapper. The call number is in rax, and the arguments are in rbx, rcx, rdi, rsi, r8 and r9.
-    // Every call except `clock_gettime` resumes at the original instruction, because it may block for a long time.
+    // The replacement for Go's system call wrapper. The call number is in rax, and the arguments are in rbx, rcx, rdi,
+    // rsi, r8 and r9. Calls other than `clock_gettime` may block for a long time, so they jump back to the wrapper's
+    // own `syscall` instruction instead of blocking in this page.
     ".Lprocess_clock_go:",
     "mov r10, rsi",
     "mov rdx, rdi",
@@ -235,8 +236,8 @@ global_asm!(
     "jmp r11",
     ".Lprocess_clock_end:",
     ".balign 8",
-    // A table for `code()`: the distance back to the start of the code, then the offsets of each function and of the
-    // end.
+    // A table that `code()` reads. It holds the distance back to the start of the code, followed by the offset of each
+    // function and the offset of the end of the code.
     ".globl process_clock_places",
     ".hidden process_clock_places",
     "process_clock_places:",
@@ -295,6 +296,6 @@ pub fn target_of(head: &[u8; JUMP]) -> Option<u32> {
     (*head == jump_to(address)).then_some(address)
 }
 
-/// The length of an encoded jump. It must end before [`GO_SYSCALL`] because the kernel may restart a system call
+/// The length of an encoded jump. The jump must end before [`GO_SYSCALL`] because the kernel may restart a system call
 /// there.
 pub const JUMP: usize = 9;

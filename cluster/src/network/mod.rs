@@ -79,11 +79,12 @@ impl NetworkKind {
         }
     }
 
-    /// Returns the addresses at which nodes may reach the suite. One of them is assigned to a local interface.
+    /// Returns the addresses at which nodes may reach keyquake. One of them is assigned to a local interface.
     pub(crate) fn suite_addresses(&self) -> Vec<Ipv4Addr> {
         match self {
             NetworkKind::Namespace => vec![hub::HUB_ADDRESS],
-            // The suite has .253 if it runs in a container, and otherwise the host's end of the bridge.
+            // If keyquake runs in a container, its address is .253. Otherwise it uses .254, the host's end of the
+            // bridge.
             NetworkKind::Container { subnet } => [253, 254]
                 .map(|host| Ipv4Addr::from(u32::from(*subnet) + host))
                 .into(),
@@ -169,12 +170,12 @@ pub enum NetworkError {
     #[error("a container network must be created by the container engine")]
     NoEngine,
     #[error(
-        "some links still drop packets {seconds} s after the network was created: {seen} (the last node listed is \
-         keyquake itself); check whether a firewall applies to new network namespaces"
+        "some links still drop packets {seconds} s after the network was created: {seen} (the highest-numbered \
+         node stands for keyquake itself); check whether a firewall applies to new network namespaces"
     )]
     NotOpen {
         seconds: u64,
-        /// The last measurement.
+        /// The reachability that the last probe measured.
         seen: Matrix,
     },
     #[error("failed to {what}: {source}")]

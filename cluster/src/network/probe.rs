@@ -14,7 +14,7 @@ use crate::matrix::Matrix;
 
 /// The interval at which a probe that has not arrived is resent.
 const RESEND_AFTER: Duration = Duration::from_millis(25);
-/// How long to keep listening for probes over cut links after all other probes have arrived.
+/// How long to keep listening on links that should be cut, after the probes on all other links have arrived.
 const SETTLE: Duration = Duration::from_millis(25);
 /// The magic number that identifies probe datagrams.
 const MAGIC: &[u8; 8] = b"kqprobe2";
@@ -58,7 +58,7 @@ pub struct ProbeArrival {
     pub took: Duration,
 }
 
-/// Returns a new, unique round number.
+/// Returns a unique round number, which tags probe datagrams so that receivers can ignore those of other rounds.
 pub(super) fn new_round() -> u64 {
     static ROUNDS: AtomicU64 = AtomicU64::new(0);
     ROUNDS.fetch_add(1, Ordering::Relaxed)

@@ -1,5 +1,5 @@
-//! Computes the outcomes that the model expects of a plan's steps. Plans with different outcomes test different
-//! behavior.
+//! Computes the outcomes that the model expects of a plan's steps. Two plans with different expected outcomes test
+//! different behavior.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ pub fn expected_outcomes(
 }
 
 /// Returns the expected outcomes of a step and of the members that it affects, or an empty list if any outcome is
-/// allowed. There are few enough distinct outcomes that each can be tested often.
+/// allowed. The labels are deliberately coarse, so that a campaign can test each of them many times.
 pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
     let expected = model.expect(step);
     let outcome = expected.outcomes.first();

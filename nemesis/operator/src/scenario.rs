@@ -36,7 +36,7 @@ pub struct Scenario {
     pub time: Duration,
     /// The release that all nodes start on.
     pub release: Release,
-    /// Whether both cutovers happen before the workloads start.
+    /// Whether storage and Raft encryption are both enabled before the workloads start.
     pub starts_encrypted: bool,
     steps: fn(&mut Script),
 }
@@ -53,7 +53,7 @@ pub static SCENARIOS: [Scenario; 3] = [
     },
     Scenario {
         name: "rollout",
-        about: "The same, continued to 6F through both encryption cutovers",
+        about: "The same, then upgrade to 6F and enable storage and Raft encryption",
         time: Duration::from_secs(40),
         release: Release::R6A,
         starts_encrypted: false,
@@ -271,7 +271,8 @@ impl Script {
         self.call_with_gap(call, AFTER_KILL);
         let downtime = self.rng.between(DOWNTIME);
         self.entries.push(PlannedFault {
-            // A delay below 1 ms does not use the timer, so the trigger fires even if the response is fast.
+            // For a delay below 1 ms, the trigger blocks instead of using tokio's timer, so it fires even if the
+            // response arrives quickly.
             at: Duration::from_micros(500 + 100 * self.rng.below(5)),
             when: Some(When {
                 trigger: Trigger::During(call.as_str().to_owned()),

@@ -16,12 +16,13 @@ const DELAY: Duration = Duration::from_millis(200);
 
 pub static DISK_SLOW: FaultKind = FaultKind {
     name: "disk-slow",
-    does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; with a \
-         `delay` longer than the fault, the disk hangs until the fault is healed",
+    does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; if \
+        `delay` is longer than the fault's duration, the disk hangs until the fault is healed",
     needs: failing_disk::NEEDS,
     proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves",
     needs_power: true,
-    // keyquake kills and restarts a node that has closed its ports. The slow disk itself terminates no process.
+    // A slow disk never terminates a process, so the only expected exit is the SIGKILL that keyquake sends to restart a
+    // node that has closed its ports.
     explains: |ending| ending == Ending::Signal(SIGKILL),
     fields: &[Field::of::<Seconds>("delay"), Field::of::<String>("file")],
     describe: |details| {

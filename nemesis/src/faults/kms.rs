@@ -16,11 +16,11 @@ use crate::record::OutcomeRecord;
 use crate::schedule::Seconds;
 use crate::target::Target;
 
-/// The default delay of a request.
+/// The default delay that `kms-slow` adds to each request.
 const DELAY: Duration = Duration::from_millis(400);
 /// How long a probe must remain without a response to show that the KMS is unreachable or slow.
 const SILENCE: Duration = Duration::from_millis(200);
-/// How long a node gets to react to the pending requests that fail when the fault is healed.
+/// Healing makes a node's pending KMS requests fail. This is how long to wait for the node to react to that.
 const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -28,7 +28,7 @@ const KMS_FAULT: FaultKind = FaultKind {
     needs: "a cluster with `kms`",
     needs_kms: true,
     only_by_name: true,
-    // Nodes can be restarted during the fault.
+    // Don't reserve the nodes, so that other schedule entries can restart them during the fault.
     holds_nodes: false,
     draw_target: |rng, order| {
         if rng.once_in(2) {
@@ -42,7 +42,7 @@ const KMS_FAULT: FaultKind = FaultKind {
 
 pub static KMS_UNREACHABLE: FaultKind = FaultKind {
     name: "kms-unreachable",
-    does: "leaves a node's requests to the KMS without a response",
+    does: "makes the KMS stop responding to a node's requests",
     proves: "a request to the node's KMS endpoint times out, and succeeds after healing",
     ..KMS_FAULT
 };
@@ -109,7 +109,7 @@ fn delay(details: &Table) -> Result<Duration, String> {
 struct FailingKms {
     nodes: Vec<u16>,
     failure: KmsFailure,
-    /// The nodes for which the KMS fails, each with its number of affected requests before this fault.
+    /// The nodes for which the KMS fails, each with the number of its requests that earlier KMS faults had affected.
     applied: Vec<(u16, u64)>,
     /// The nodes that were running at the start, and that no other fault or step has affected since.
     undisturbed: BTreeSet<u16>,
@@ -192,7 +192,8 @@ impl FailingKms {
         if kms.counts(node).affected == affected_before {
             return Ok(restored);
         }
-        // A node that another entry is starting may still exit because of this fault.
+        // If another entry is starting the node, wait for it to finish, because the start may still fail as a result of
+        // this fault.
         let deadline = Instant::now() + HEAL_WITHIN;
         while context.is_held_by_another(node) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -290,7 +290,7 @@ pub fn full_disk() {
         let empty = async { fs::remove_file(ballast).unwrap() };
         let full = fault(&FULL_DISK, Target::Leader, LONG);
         let reason = lost(&fixture, full.clone(), empty).await;
-        assert!(reason.contains("0 bytes of ballast left"), "{reason}");
+        assert!(reason.contains("has shrunk to 0 bytes"), "{reason}");
         fixture.end().await;
         let fixture = serving(&kind(), 2).await;
         let reason = never(&fixture, full).await;

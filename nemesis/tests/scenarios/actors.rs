@@ -19,9 +19,9 @@ use crate::stage::{Fixture, launch_part, until};
 
 /// The environment variable with the release that a node reports.
 pub const RELEASE: &str = "KEYQUAKE_TEST_RELEASE";
-/// A release that exits on startup.
+/// The name of a release whose nodes exit on startup.
 pub const BROKEN: &str = "broken";
-/// A release that reports itself as a different release.
+/// The name of a release whose nodes report a different release.
 pub const LIAR: &str = "liar";
 
 /// The states of a fault that stayed in effect for its whole duration.
@@ -178,7 +178,7 @@ impl FaultSink for Records {
     fn record(&self, record: FaultRecord) {
         let effective = record.state == FaultStep::Effective;
         self.all.lock().unwrap().push(record);
-        // A step finishes as soon as it takes effect, so the flag must stay set.
+        // Never clear the flag. A step finishes as soon as it takes effect, so a waiter could otherwise miss it.
         self.effective.send_modify(|so_far| *so_far |= effective);
     }
 

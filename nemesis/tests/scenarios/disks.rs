@@ -121,7 +121,7 @@ pub fn full_disk_emptied() {
         let empty = async { fs::remove_file(ballast).unwrap() };
         let reason = lost(fixture, fault(&FULL_DISK, Target::Leader, LONG), empty).await;
         assert!(
-            reason.contains("has 0 bytes of ballast left of "),
+            reason.contains("has shrunk to 0 bytes from "),
             "{reason}"
         );
     });

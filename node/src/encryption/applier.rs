@@ -97,7 +97,7 @@ pub fn apply(
                 wrapped: wrapped.clone(),
             };
             match state.key(key.id) {
-                // This is a late duplicate, which must not reactivate an old key.
+                // This entry is a late duplicate of an earlier rotation, which must not reactivate an old key.
                 Some(known) if *known == key => {
                     change.state = super::seeded::put_back(state, known);
                     if let Some(next) = &mut change.state {
@@ -187,7 +187,9 @@ fn knows(encryption: &Encryption, entry: &KeyEntry) -> Result<(), ApplyError> {
         encryption.can_hold_keys().or_else(halt)?;
     }
     if release < stage {
-        return halt(format!("entry is of release {stage}, this is {release}"));
+        return halt(format!(
+            "entry requires release {stage}, but this node runs {release}"
+        ));
     }
     Ok(())
 }
@@ -202,7 +204,7 @@ fn unwrap(encryption: &Encryption, id: u32, wrapped: &[u8]) -> Result<Dek, Apply
     })
 }
 
-/// Halts unless each new wrap contains the key that this node already has.
+/// Halts unless each rewrapped key unwraps to the same key that this node already has under that ID.
 fn check_same_keys(
     encryption: &Encryption,
     state: &State,
@@ -226,7 +228,8 @@ fn check_same_keys(
     Ok(())
 }
 
-/// Applies a registration entry (`0x03`). The node halts unless the row is new or has a higher epoch.
+/// Applies a writer registration entry (opcode `0x03`). The node halts unless the registry row is new or has a higher
+/// epoch.
 fn register_once(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
@@ -252,7 +255,8 @@ fn register_once(
     }
 }
 
-/// Adds a registry row that is part of an entry with a key. The row's epoch may already be registered.
+/// Adds a registry row from a bootstrap, rotation or cutover entry. Unlike in a registration entry, the row may repeat
+/// an epoch that is already registered.
 fn merge(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

@@ -1,5 +1,5 @@
 //! The log format of encryption entries, which matches elastickv's: `0x03` is a registration, `0x04` a bootstrap and
-//! `0x05` the rotation family. All integers are big-endian.
+//! `0x05` the rotation family (rotations, cutovers, rewraps and retirements). All integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes};
 use thiserror::Error;
@@ -10,7 +10,7 @@ use crate::release::Release;
 pub const REGISTER: u8 = 0x03;
 /// Opcode of a bootstrap.
 pub const BOOTSTRAP: u8 = 0x04;
-/// Opcode of the rotation family.
+/// Opcode shared by rotations, cutovers, rewraps and retirements.
 pub const ROTATION: u8 = 0x05;
 
 const VERSION: u8 = 0x01;
@@ -26,7 +26,7 @@ pub const ROWS_MAX: usize = 16_384;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Purpose {
-    /// Values in the LSM.
+    /// Values in the state database.
     Storage,
     /// Proposal payloads in the Raft log.
     Raft,
@@ -66,12 +66,12 @@ pub enum KeyEntry {
         /// The proposer's registry row for the new key.
         row: WriterRow,
     },
-    /// Starts phase 1, in which values are encrypted.
+    /// Enables storage encryption (phase 1), so that stored values are encrypted.
     EnableStorage {
         /// The proposer's registry row for the active storage key.
         row: WriterRow,
     },
-    /// Starts phase 2, in which all later log entries are encrypted.
+    /// Enables Raft log encryption (phase 2), so that all later log entries are encrypted.
     EnableRaft {
         /// The proposer's registry row for the active Raft key.
         row: WriterRow,

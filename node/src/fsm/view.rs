@@ -29,8 +29,8 @@ pub type Writes = BTreeMap<Vec<u8>, Option<Value>>;
 /// For `hash-field-returns`: the values of deleted hash fields, by user key.
 pub(super) type DeletedFields = Arc<BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// For `expiry-forgotten`: a leader's election. The new leader has no expiry timers for keys that expire after its
-/// election.
+/// For `expiry-forgotten`: the log index and time at which this node became the leader. Keys that were written before
+/// the election and are due to expire after it never expire on this leader.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
     /// The last log index at the time of the election.
@@ -114,7 +114,7 @@ impl<'a> View<'a> {
         self.saw_recent_expiry.get()
     }
 
-    /// Returns the longest body that was written, if any. That body is assumed to be a user's value rather than
+    /// Returns the longest body among this view's writes, if any. That body is assumed to be a user's value rather than
     /// metadata.
     pub fn longest_body(&self) -> Option<&[u8]> {
         let bodies = self.writes.values().flatten().map(|value| &value.body[..]);

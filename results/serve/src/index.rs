@@ -57,7 +57,7 @@ type Version = [Option<SystemTime>; 3];
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether loading of the run's trial record is finished, so that no further attempt is needed.
+    /// Whether loading the run's trial record has finished, so that it need not be attempted again.
     is_complete: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Errors from the run store. Each message includes a suggested fix.
+//! Errors from finding, reading and writing stored runs. Each message includes a suggested fix.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ pub enum StoreError {
         file: &'static str,
         hint: &'static str,
     },
-    /// Too many runs have the same ID.
+    /// No unique ID is available, because too many runs have the same start time and seed.
     #[error("failed to find an unused name for run {id} in {}", root.display())]
     Crowded {
         id: String,

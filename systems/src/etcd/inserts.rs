@@ -12,14 +12,14 @@ use super::collections::put_element;
 use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, exist, put};
 
-/// The number of other keys. etcd allows 128 steps per transaction.
+/// The number of other keys that each insert compares. etcd allows 128 steps per transaction.
 const OTHERS: u64 = 100;
 /// How many times each insert compares all other keys. Killing a node during the comparisons reveals whether it
-/// persists an entry's index before the entry itself. More comparisons widen that window, but each takes 0.16 ms of CPU
-/// time away from the other clients.
+/// persists its applied index before the entry's data. More comparisons widen that window, but each takes 0.16 ms of
+/// CPU time away from the other clients.
 const COMPARISONS: usize = 5;
 
-/// Returns the range of the other keys. `.` is the character after `-`.
+/// Returns the range of the keys that each insert compares. `.` is the character after `-`.
 fn others() -> KeyRange {
     KeyRange {
         first: "kq-o-".into(),
@@ -27,7 +27,8 @@ fn others() -> KeyRange {
     }
 }
 
-/// Adds an element. `has_others` is shared by all clients of a run and records that the other keys have been written.
+/// Adds an element. `has_others` is shared by all clients of a run, and records whether the keys that inserts compare
+/// have been written.
 pub(super) async fn insert(
     connection: &mut Connection,
     canary: &Canary,
@@ -49,7 +50,8 @@ pub(super) async fn insert(
     })
 }
 
-/// Writes the other keys unless another client already has. On error, the insert is not sent.
+/// Writes the keys that inserts compare, unless another client has already written them. On error, the insert is not
+/// sent.
 async fn write_others(connection: &mut Connection, canary: &Canary) -> Result<(), FailedRequest> {
     let puts = (0..OTHERS).map(|number| {
         let value = canary.text(Element::MAX, number);

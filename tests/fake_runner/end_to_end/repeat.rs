@@ -8,7 +8,8 @@ use keyquake_test_support::run_dirs;
 
 use super::{Cli, assert_contains, string};
 
-/// Followers always drop writes, so the faults and the second workload are unnecessary.
+/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults and the second
+/// workload.
 pub const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -65,7 +66,8 @@ fn replay(cli: &impl Cli, id: &str) {
 }
 
 fn shrink(cli: &impl Cli, id: &str) {
-    // The default concurrency depends on the host, and affects how the 40 trials are spent.
+    // The default concurrency depends on the host, and affects which candidate plans are tried within the limit of 40
+    // trials.
     let shrink = format!("shrink {id} --trials 40 --parallel 6 --out small.toml");
     assert_eq!(cli.run(&shrink).code, 0);
     let plan = cli.read("small.toml");

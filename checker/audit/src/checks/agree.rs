@@ -70,8 +70,8 @@ impl InvariantChecker for Agreement {
     }
 }
 
-/// Returns the reason for the verdict. `compared` is the number of `sidecars` that were compared. `lagging` lists the
-/// nodes whose active keys differ, each with a description.
+/// Returns the reason for the verdict. `sidecars` is the total number of sidecars, and `compared` is the number that
+/// were compared. `lagging` lists the nodes whose active keys differ, each with a description.
 fn summarize(
     known: &Known<'_>,
     compared: usize,
@@ -79,12 +79,12 @@ fn summarize(
     lagging: Vec<(String, String)>,
 ) -> Result<String, String> {
     let mut reason = format!(
-        "Compared {}: the keys match, and so do the contents at equal applied indexes",
+        "Compared {}: all have the same keys, and those at the same applied index have the same contents",
         counted(compared, "sidecar")
     );
     if compared < sidecars {
         let others = sidecars - compared;
-        reason += &format!("; skipped {others} that the plan modified");
+        reason += &format!("; skipped {others} that the plan tampered with");
     }
     for (node, text) in lagging {
         match known
@@ -108,7 +108,7 @@ fn same_at_same_index<'a>(
     findings: &mut Findings,
 ) {
     let mut first_at: BTreeMap<u64, (Location, Agreed)> = BTreeMap::new();
-    // Some releases leave the index at 0.
+    // Skip sidecars with an applied index of 0, because some releases never update that field.
     for (location, sidecar) in sidecars.filter(|(_, one)| one.raft_applied_index != 0) {
         let (index, agreed) = (sidecar.raft_applied_index, Agreed::of(sidecar));
         let first = first_at.entry(index);
@@ -212,7 +212,7 @@ fn keys_complete(
         }
     };
     for (node, sidecar) in own {
-        // Skip what the other checks already cover: sidecars at the same index, and the active keys of all nodes.
+        // Skip sidecars at the same applied index and active keys, because other checks already compare them.
         let is_compared = index != 0 && sidecar.raft_applied_index == index;
         if !is_compared && is_past(&node.name, index) {
             compare(node, sidecar, &|id| index != 0 && active.contains(&id));

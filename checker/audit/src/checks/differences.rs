@@ -14,7 +14,8 @@ use crate::finding::{Findings, finding};
 use crate::inspect::{Clock, shown_user};
 use crate::wording::list;
 
-/// The minimum number of missing entries that counts as a range of the log. Fewer could be adjacent by chance.
+/// The minimum number of adjacent missing entries that is reported as a lost range of the log. Fewer entries could be
+/// adjacent by chance.
 const STRETCH: usize = 10;
 
 /// How a node differs from another.
@@ -36,7 +37,7 @@ pub(super) struct ReplicaRow<'a> {
     pub(super) applied: u64,
     /// The index of the replica's newest snapshot, or 0 if it has none.
     pub(super) snapshot: u64,
-    /// The stamp of the row, or `None` if the replica does not have the row.
+    /// The row's stamp (the log index or timestamp of its write), or `None` if the replica does not have the row.
     pub(super) has: Option<u64>,
 }
 
@@ -45,7 +46,7 @@ struct NodeDifferences {
     applied: u64,
     snapshot: u64,
     others: BTreeSet<String>,
-    /// Maps each user key to its stamp on this node and on the other node.
+    /// Maps each user key to the log index or timestamp of its row on this node and on the other node.
     rows: BTreeMap<Vec<u8>, (Option<u64>, Option<u64>)>,
     /// A description of the first differing row.
     first: String,
@@ -54,7 +55,7 @@ struct NodeDifferences {
 #[derive(Default)]
 pub(super) struct Differences {
     found: BTreeMap<(String, DifferenceKind), NodeDifferences>,
-    /// Maps each node to the stamps of its rows that are identical on another node.
+    /// Maps each node to the log indexes or timestamps of its rows that are identical on another node.
     shared: BTreeMap<String, BTreeSet<u64>>,
 }
 
@@ -90,7 +91,8 @@ impl Differences {
         }
     }
 
-    /// Classifies a node's missing entries, based on the rows that it does have in the same range.
+    /// Determines whether a node lost a contiguous range of the log or individual entries, by checking whether it has
+    /// any rows that were written between the first and the last missing entry.
     ///
     /// The returned strings are part of finding IDs and must not change.
     fn mechanism(
@@ -136,12 +138,12 @@ impl Differences {
                     written.describe()
                 ),
                 DifferenceKind::OtherValue => format!(
-                    "{node} has different values from {others} in {counted} committed {}",
+                    "{node} differs from {others} in the values of {counted} committed {}",
                     written.describe()
                 ),
                 DifferenceKind::Alone => format!(
-                    "{node} is missing {counted} present on {others} at the same applied index {applied}, \
-                     committed {} (lost on this node, or never deleted on the others)",
+                    "{node} is missing {counted} present on {others} at the same applied index {applied}; the data \
+                     was committed {}, and was either lost on this node or never deleted on the others",
                     written.describe()
                 ),
             };
@@ -179,7 +181,7 @@ fn first(how: DifferenceKind, key: &[u8], node: ReplicaRow<'_>, other: ReplicaRo
         DifferenceKind::Outdated | DifferenceKind::Alone => "",
     };
     format!(
-        "for key {}, for example, {} and {}{same}",
+        "for example, for key {}, {} and {}{same}",
         shown_user(key),
         has(node),
         has(other)

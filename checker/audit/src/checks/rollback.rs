@@ -21,14 +21,14 @@ use crate::disk::{Data, EngineState, Stamps};
 use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, State, shown_user};
 
-/// The time allowed for a new process to take over the node's files, for example by restoring a snapshot.
+/// How long a new process may take to open and update the node's files, for example by restoring a snapshot.
 const STARTUP_GRACE_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
 struct Observation {
     time_ns: u64,
     applied: u64,
-    /// Maps each user key to the stamp of its newest version.
+    /// Maps each user key to the log index or timestamp of its newest version.
     rows: BTreeMap<Vec<u8>, u64>,
     engine_states: Vec<EngineState>,
 }
@@ -237,8 +237,8 @@ fn check_state_not_rolled_back(
     }
 }
 
-/// Checks that no row is older than in an earlier observation, and returns the number of rows checked. `now` must
-/// have applied at least as much as `before`.
+/// Checks that no row is older than in an earlier observation, and returns the number of rows checked. The applied
+/// index of `now` must be at least that of `before`.
 fn check_rows_not_rolled_back(
     at: &DiskSnapshot<'_>,
     path: &Path,
@@ -277,7 +277,7 @@ fn check_rows_not_rolled_back(
         }
     }
     if at.found.stamps == Stamps::Clock {
-        // This store always keeps the newest version of a key, even if it is a tombstone.
+        // A store with timestamped rows always keeps the newest version of a key, even if it is a tombstone.
         for (key, &had) in before
             .rows
             .iter()

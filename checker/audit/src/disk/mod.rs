@@ -173,7 +173,7 @@ pub(crate) struct DiskContents {
     pub(crate) deleted_rows: Vec<DeletedRows>,
     /// The newest row of each writer in the live state's writer registry.
     pub(crate) registry: Vec<Registered>,
-    /// How to interpret the rows' stamps.
+    /// Whether the rows' keys end in a log index or a timestamp.
     pub(crate) stamps: Stamps,
     /// The key prefixes of rows that each process writes locally, and that therefore differ between nodes.
     pub(crate) unlogged: &'static [&'static [u8]],
@@ -190,7 +190,7 @@ pub(crate) struct DiskContents {
 }
 
 impl DiskContents {
-    /// Returns the sorted paths in a directory. If it is unreadable, records a gap and returns no paths.
+    /// Returns the sorted paths in a directory. If it is unreadable, adds the error to `gaps` and returns no paths.
     fn paths_in(&mut self, dir: &Path) -> Vec<PathBuf> {
         entries(dir).unwrap_or_else(|error| {
             self.gaps.push(error);
@@ -198,7 +198,7 @@ impl DiskContents {
         })
     }
 
-    /// Returns the contents of a file. If it is unreadable, records a gap and returns `None`.
+    /// Returns the contents of a file. If it is unreadable, adds the error to `gaps` and returns `None`.
     fn file(&mut self, path: &Path) -> Option<Vec<u8>> {
         read_file(path).map_err(|error| self.gaps.push(error)).ok()
     }

@@ -28,12 +28,12 @@ pub struct RunEvidence {
     /// Maps each node to the time at which the plan first tampered with its files. The store cannot be blamed for
     /// anything in that node's later evidence.
     pub tampered: BTreeMap<String, u64>,
-    /// The nodes among `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
+    /// The nodes in `tampered` whose files the plan corrupted. Their final disks are scanned, but not parsed.
     pub damaged: BTreeSet<String>,
     /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
     /// were discarded.
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,
-    /// The times at which the KMS had created a new version of the KEK.
+    /// For each KEK rotation, a time by which the KMS had created the new version.
     pub kek_rotations: Vec<u64>,
 }
 
@@ -56,12 +56,13 @@ pub enum CallKind {
 #[derive(Clone, Debug)]
 pub struct KeyCall {
     pub kind: CallKind,
-    /// When the step started, or 0 for a request made before the workloads started.
+    /// When the operator step that sent the request started, or 0 for a request made before the workloads started.
     pub started_ns: u64,
     /// When the response arrived, or 0 for a request made before the workloads started.
     pub time_ns: u64,
     pub accepted: bool,
-    /// Whether acceptance implies a change. A repeated or redundant request may be accepted without effect.
+    /// Whether the request must have changed the keys if it was accepted. A repeated or redundant request may be
+    /// accepted without effect.
     pub must_change: bool,
     /// The maximum number of log entries that the request may have created, whether or not it was accepted.
     pub entries_max: u32,
@@ -83,7 +84,7 @@ impl RunEvidence {
             .any(|call| call.kind == CallKind::Retire { key_id } && call.entries_max > 0)
     }
 
-    /// Returns whether a node is a member at the end of the run, with files that only the store has written.
+    /// Returns whether a node is a member at the end of the run, and the plan never tampered with its files.
     pub(crate) fn is_intact_member(&self, node: &str) -> bool {
         let is_listed = |catch_up: &CatchUp| catch_up.nodes.iter().any(|one| one.node == node);
         !self.is_tampered(node, u64::MAX) && self.index.settled.as_ref().is_none_or(is_listed)
@@ -162,7 +163,7 @@ impl RunEvidence {
     /// If a node's final state is allowed to differ from that of the other nodes, returns the reason.
     pub(crate) fn excused(&self, node: &str) -> Option<String> {
         if self.is_tampered(node, u64::MAX) {
-            return Some("the plan modified its files".to_owned());
+            return Some("the plan tampered with its files".to_owned());
         }
         let catch_up = self.index.settled.as_ref()?;
         match catch_up.nodes.iter().find(|one| one.node == node) {

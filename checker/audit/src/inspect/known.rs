@@ -36,9 +36,9 @@ pub(crate) struct Known<'a> {
     pub(crate) malformed_sidecars: Vec<(Location, String)>,
     /// The keys in final sidecars that the KEK fails to unwrap.
     pub(crate) unwrap_failures: Vec<Location>,
-    /// The log index of the phase 1 cutover, or 0 if it has not happened.
+    /// The log index at which storage encryption was enabled, or 0 if it is not enabled.
     pub(crate) storage_cutover: u64,
-    /// The log index of the phase 2 cutover, or 0 if it has not happened.
+    /// The log index at which Raft log encryption was enabled, or 0 if it is not enabled.
     pub(crate) raft_cutover: u64,
     rings: Vec<Keyring>,
     /// Every key that appeared in any sidecar during the run.
@@ -128,7 +128,8 @@ impl<'a> Known<'a> {
 
     /// Adds fallback keys to the keyrings of nodes whose sidecar is missing or was tampered with.
     fn complete_rings(&mut self, missing: &mut Missing) {
-        // If no sidecars were collected during the run, a node without a sidecar may have lost one.
+        // Without sidecar copies from the run, it is unknown whether a node with no final sidecar had one earlier, so
+        // assume that it did.
         let may_have_had = self
             .evidence()
             .is_none_or(|one| one.index.sidecars.is_empty() && !one.index.lost.is_empty());
@@ -152,7 +153,8 @@ impl<'a> Known<'a> {
                 for keys in had.chain(others) {
                     self.rings[at].add(keys, kek);
                 }
-                // Data under a retired key violates RET-GONE, and need not be reported as undecryptable too.
+                // Add the retired keys too. Data encrypted with them already violates RET-GONE, and should not also be
+                // reported as undecryptable.
                 for (_, sidecar) in self.states.all() {
                     self.rings[at].add_if(sidecar, kek, |id| self.states.retired.contains_key(&id));
                 }

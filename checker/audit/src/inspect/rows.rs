@@ -13,7 +13,7 @@ use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 pub(crate) const BOOKKEEPING: [&[u8]; 2] = [b"_meta_", b"!encryption|"];
 /// The size of the inverted commit timestamp that follows the user key in a row's key.
 pub(crate) const STAMP_BYTES: usize = 8;
-/// The anomaly reported for a row without a stamp or header.
+/// The anomaly reported for a row without a timestamp or a value header.
 pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
 /// The two flag bits that specify the format of the value's body.
@@ -30,7 +30,8 @@ impl Row {
 }
 
 impl Reader<'_> {
-    /// Reads the rows of a table. `among` lists the tables from which a value may have been moved.
+    /// Reads the rows of a table. If a value fails to decrypt, the tables in `among` are searched for a row that it was
+    /// moved from.
     pub(super) fn rows<'l>(
         &mut self,
         node: &Node<'_>,
@@ -122,10 +123,11 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns whether a row was written after the phase 1 cutover.
+    /// Returns whether a row was written after storage encryption was enabled (the cutover).
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
-        // The cutover has no index in the logs of the other groups. If it happened while clients were writing, only
-        // canaries can reveal a leak.
+        // The cutover is an index in the default group's log, so it cannot be compared with rows of other groups. If it
+        // happened before the workloads started, every row was written after it. Otherwise, only the canary scan can
+        // reveal a leak.
         if !node.is_default_group() {
             return self.known.subject.reported_cutovers.storage.is_some();
         }

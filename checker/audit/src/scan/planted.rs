@@ -4,7 +4,7 @@
 //! the first 24 bytes of any occurrence and lies within it. The search has four stages:
 //!
 //! 1. Decode a window if its bytes are consistent with some encoding.
-//! 2. Look up the 8 decoded characters in a Bloom filter of all such pieces of all canaries.
+//! 2. Look up the 8 decoded characters in a Bloom filter of all such substrings of all canaries.
 //! 3. Look up each possible alignment by the 16 characters in the middle of the canary.
 //! 4. Compare the entire canary.
 
@@ -28,7 +28,7 @@ const MIDDLE_BYTES: usize = MIDDLE.end - MIDDLE.start;
 
 type CanaryChars = [u8; CANARY_BYTES];
 
-/// A canary's index among the planted values, and the encoding in which it was found.
+/// A canary's index among the values that the run wrote, and the encoding in which it was found.
 pub(super) type CanaryMatch = (usize, Spelling);
 
 /// A window that may contain part of a canary.
@@ -81,7 +81,8 @@ impl PlantedCanaries {
         }
     }
 
-    /// Decodes a window under each guess in `shapes`, and adds the plausible results to `noted`.
+    /// Decodes a window with each candidate encoding and alignment in `shapes`, and adds the plausible results to
+    /// `noted`.
     pub(super) fn note(
         &self,
         bytes: &[u8],
@@ -119,7 +120,7 @@ impl PlantedCanaries {
         }
     }
 
-    /// Tries each alignment of a canary around the piece at the start of `frame`.
+    /// Tries each offset at which a canary could start so that it contains the decoded window at the start of `frame`.
     fn around(
         &self,
         frame: &Frame<'_>,
@@ -139,7 +140,7 @@ impl PlantedCanaries {
             let Some(start) = frame.first_character(before) else {
                 break;
             };
-            // Skip an occurrence that a different window is responsible for reporting.
+            // Report an occurrence only from the window that starts in its first 24 bytes, so that it is reported once.
             if start > at || at - start >= STRIDE_BYTES {
                 continue;
             }

@@ -1,4 +1,5 @@
-//! Builds the disks of a reference store cluster that went through plaintext writes, phase 1 and phase 2.
+//! Builds the disks of a reference store cluster that wrote plaintext, then enabled storage encryption, and finally
+//! enabled Raft log encryption.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -217,7 +218,7 @@ impl Disks {
             rows.insert(deleted, [1, 0, 0, 0, 0, 0, 0, 0, 0]).unwrap();
             rows.insert("_meta_applied_index", 91_u64.to_le_bytes())
                 .unwrap();
-            // The full ID of writer `..` must end in its 16-bit ID.
+            // The two dots are the writer's 16-bit node ID. The full ID in the value must end in the same two bytes.
             rows.insert("!encryption|writers|....|..", b"\0\0\0\0\0\0..\0\0\0\0")
                 .unwrap();
         });

@@ -301,16 +301,16 @@ fn why(proof: &Proof) -> Vec<String> {
             &["no combination of the additions produces the observed value"]
         }
         "crowded" => &[
-            "acquires and releases must alternate, but these operations have too few of the opposite kind between them",
+            "acquires and releases must alternate, but too few operations of the other kind can separate these",
         ],
         "search" => &["no order of these operations allows the result of the red one"],
-        _ => &["no order explains these operations"],
+        _ => &["no order of these operations explains their results"],
     };
     explanation.iter().map(|&line| line.to_owned()).collect()
 }
 
-/// Returns the color of an operation. The color identifies which of two conflicting blocks the operation belongs to, or
-/// marks it as the operation with the impossible result.
+/// Returns the color of an operation. The color shows which side of a conflict the operation is on, or marks it as the
+/// operation with the impossible result.
 fn colour(proof: Option<&Proof>, position: u64) -> &'static str {
     let Some(proof) = proof else { return PLAIN };
     let at = proof.ops.iter().position(|&op| op == Some(position));

@@ -107,7 +107,7 @@ impl<'a> Queue<'a> {
         match self.operations[id].did {
             Effect::Enqueue(value) if self.puts[&value].len() == 1 => Ok(value),
             _ => Err(
-                "the proof expects the only enqueue of a value but refers to another operation"
+                "the proof refers to an operation that is not the only enqueue of its value"
                     .to_owned(),
             ),
         }
@@ -116,10 +116,7 @@ impl<'a> Queue<'a> {
     fn take(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Dequeue(Some(value)) => Ok(value),
-            _ => Err(
-                "the proof expects the dequeue of a value but refers to another operation"
-                    .to_owned(),
-            ),
+            _ => Err("the proof refers to an operation that did not dequeue a value".to_owned()),
         }
     }
 
@@ -171,7 +168,7 @@ impl<'a> Queue<'a> {
                 let ranks = self.ranks()?;
                 let mut dequeues = dequeue_range(self.operations, culprit).rev();
                 let refuted = |id| self.never_free(id, there, &ranks);
-                // One impossible dequeue is enough.
+                // The proof holds if any one of a drain's dequeues is impossible.
                 let found = dequeues.find_map(|id| refuted(id).ok().filter(|&refuted| refuted));
                 found.map_or_else(|| refuted(culprit), Ok)
             }
@@ -203,8 +200,8 @@ impl<'a> Queue<'a> {
         Ok(one_is_taken_later || unseen < stayed.len())
     }
 
-    /// Checks that at every time at which the culprit could take effect, one of the values in `there` is in the queue
-    /// and makes the culprit's result impossible.
+    /// Checks that the result of the dequeue `culprit` is impossible, because at every time at which it could take
+    /// effect, one of the values in `there` is in the queue and contradicts that result.
     fn never_free(
         &self,
         culprit: usize,
@@ -218,9 +215,7 @@ impl<'a> Queue<'a> {
             Effect::Dequeue(None) => {}
             Effect::Dequeue(Some(value)) if self.model == "priority-queue" => {
                 let [put] = self.puts.get(&value).map_or(&[][..], |puts| puts) else {
-                    return Err(
-                        "the dequeued value was enqueued more than once, or never".to_owned()
-                    );
+                    return Err("the dequeued value was not enqueued exactly once".to_owned());
                 };
                 now = now.max(self.operations[*put].invoked);
                 greater_than = number(value);
@@ -261,7 +256,7 @@ impl<'a> Queue<'a> {
         Ok(true)
     }
 
-    /// Takes the enqueues whose values have no known dequeue, and ranks them by completion time.
+    /// Returns the rank, by completion time, of each enqueue whose value has no known dequeue.
     fn ranks(&self) -> Result<FxHashMap<usize, usize>, String> {
         let mut left = Vec::new();
         for (value, puts) in &self.puts {

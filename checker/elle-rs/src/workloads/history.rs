@@ -10,14 +10,14 @@ use crate::sort::sort_by_number;
 
 use super::error::WorkloadError;
 
-/// A history in memory, with all values on one tape.
+/// A history in memory, with the tokens of all values in one buffer.
 pub(super) struct Recorded {
     tape: Vec<Token>,
     records: Vec<Record>,
     pub symbols: Symbols,
     pub entries: u64,
     pub torn: Option<Torn>,
-    /// Whether a response returns a number from a request with quotes added or removed.
+    /// Whether some number is quoted in a request but unquoted in a response, or vice versa.
     pub has_other_form: bool,
 }
 
@@ -30,7 +30,7 @@ struct Record {
     times_ns: [Option<i64>; 2],
     function: Option<Symbol>,
     is_final: bool,
-    /// The start offsets on the tape of the key, input, output and error, followed by the end offset.
+    /// The start offsets in the token buffer of the key, input, output and error, followed by the end offset.
     at: [usize; 5],
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Operation<'a> {
     pub line: u64,
     pub function: &'a str,
     pub invoked: u64,
-    /// `None` if the operation is indeterminate.
+    /// The position of the completion, or `None` if the operation is indeterminate.
     pub completed: Option<u64>,
     pub outcome: Outcome,
     pub times_ns: [Option<i64>; 2],
@@ -152,7 +152,7 @@ impl Recorded {
             .iter()
             .map(|record| record.at[1]..record.at[2])
             .flat_map(|at| self.tape[at].iter());
-        // A number, and whether it is quoted.
+        // Returns the number in a token, and whether it is quoted.
         let form = |token: &Token| match *token {
             Token::Int(number) => Some((number, false)),
             token => Some((quoted(token)?, true)),

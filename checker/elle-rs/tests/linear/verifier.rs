@@ -169,7 +169,7 @@ fn refused(tamper: impl Fn(&mut Certificate), message: &str) {
 fn detects_tampering() {
     refused(
         |c| c.entries = 9,
-        "entry count is 9, but the history's is 8",
+        "an entry count of 9, but this history has 8",
     );
     refused(
         |c| c.kind = "opinion".to_owned(),
@@ -193,11 +193,11 @@ fn detects_tampering() {
     );
     refused(
         |c| c.parts[1].witness = Some(vec![4, 6]),
-        "event 6 does not invoke",
+        "event 6 is not the invocation",
     );
     refused(
         |c| c.parts[1].witness = Some(vec![0]),
-        "event 0 does not invoke",
+        "event 0 is not the invocation",
     );
     for (text, message) in [
         ("{}", "missing field `format`"),
@@ -228,7 +228,7 @@ fn transactions_need_no_function() {
     assert_eq!(result.verdict, "valid");
 }
 
-/// The duplicated element was never added.
+/// A read that returns an element twice gets a certificate even if that element was never added.
 #[test]
 fn duplicate_of_unadded_element_is_certified() {
     let text = "
@@ -240,7 +240,7 @@ fn duplicate_of_unadded_element_is_certified() {
     assert_eq!(verified(&certificate, text).unwrap().verdict, "violated");
 }
 
-/// The response to a write doesn't determine its key.
+/// The key of a write is taken from its request, so a response that looks like `[key value]` doesn't introduce one.
 #[test]
 fn write_key_comes_from_the_request() {
     let text = "

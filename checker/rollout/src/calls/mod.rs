@@ -122,7 +122,8 @@ impl CallStep {
             Call::RotateStorage => return self.rotations(nodes, Change::RotateStorage),
             Call::RotateRaft => return self.rotations(nodes, Change::RotateRaft),
             Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => {
-                // A repeated rewrap commits another entry, and a repeated retirement may not.
+                // A replayed request may or may not commit another entry. A replayed rewrap does, but a replayed
+                // retirement need not.
                 let entry = if self.send.is_earlier() {
                     Entry::possible
                 } else {
@@ -172,7 +173,7 @@ impl CallStep {
         let rotated = world.has(Change::RotateStorage);
         if let Some(row) = world.registered.get_mut(usize::from(self.at)) {
             row.possible = row.possible.max(epoch);
-            // A rotation may reset the epochs, so they match the number of starts only until the first rotation.
+            // A key rotation may reset the epochs, so this epoch is a lower bound only if there has been no rotation.
             if !rotated {
                 row.certain = row.certain.max(epoch);
             }
@@ -220,11 +221,11 @@ impl CallStep {
         match self.call {
             Call::EnableStorageEnvelope => (
                 Invariant::RolCapable,
-                "every member is encryption-capable, so phase 1 is enabled".to_owned(),
+                "every member is encryption-capable, so storage encryption is enabled".to_owned(),
             ),
             Call::EnableRaftEnvelope => (
                 Invariant::RolBarrier,
-                "every member is encryption-capable, so phase 2 is enabled and its barrier is lifted".to_owned(),
+                "every member is encryption-capable, so log encryption is enabled and blocked writes resume".to_owned(),
             ),
             call => (Invariant::RolGate, format!("{all}, so {call} is accepted")),
         }

@@ -1,5 +1,5 @@
-//! Generates the call that ends half of all schedules. This call must be rejected or have no effect. A store that
-//! proposes it without validating it may halt permanently, so no other step follows.
+//! Generates the final admin call, which is appended to half of all schedules. A correct store rejects this call or
+//! ignores it. A store that proposes it to Raft without validation may halt permanently, so no other step follows.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
@@ -20,7 +20,7 @@ impl ScheduleBuilder<'_> {
         if !all_up(&self.model) {
             return;
         }
-        // Each kind is equally likely.
+        // Group the candidates into four categories, so that each category is equally likely regardless of its size.
         let (older, repeated) = (self.repeated().into_iter()).partition(is_older);
         let mut kinds = vec![older, repeated, self.with_epochs(), self.with_mistakes()];
         if !self.tried.is_empty() {
@@ -37,8 +37,8 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Adds the call to the plan if it has no effect on a correct store. If that depends on which node is the leader,
-    /// the plan first transfers leadership to a suitable node.
+    /// Adds the call to the plan if it has no effect on a correct store. If its effect depends on which node is the
+    /// leader, the plan first transfers leadership to a suitable node.
     fn take_last(&mut self, step: &Step) -> bool {
         let all = self.call_targets(&[]);
         let mut fitting = all.clone();

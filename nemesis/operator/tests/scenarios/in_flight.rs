@@ -1,4 +1,4 @@
-//! Faults that hit a call while it is in flight.
+//! Tests faults that are injected while a call is in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub fn hit() {
     assert!(rest.contains("n2 was running"), "{kill}");
     assert_eq!(
         evidence(&records, 0, FaultStep::Effective),
-        "rotate-storage was sent, but its response was lost: no response; it may have been committed"
+        "rotate-storage was sent, but its response was lost: no response; the call may have been committed"
     );
 }
 

@@ -48,7 +48,7 @@ pub fn roll_takes_effect() {
             "{healed}"
         );
         assert_eq!(release(&fixture, 0).await, "6b");
-        // After a later kill, the node restarts on the rolled release.
+        // After a later kill, the node restarts on the release that the `roll` step gave it.
         let kill = fault(&KILL, Target::Nodes(vec![0]), 50);
         perform(&fixture, kill, async {}).await;
         assert!(fixture.log(0).matches("serving as 6b").count() == 2);
@@ -116,7 +116,7 @@ pub fn roll_undone() {
     let kind = loopback();
     block_on(async {
         let fixture = serving(&kind, 2).await;
-        // Steps normally have no duration. This one is held so that the test has time to undo it.
+        // Steps normally have no duration. Set one here, so that the test has time to undo the step.
         let held = PlannedFault {
             hold: std::time::Duration::from_secs(20),
             ..roll(&[0], "6b")

@@ -28,7 +28,7 @@ const NETWORK: FaultKind = FaultKind {
     nodes_min: 2,
     needs_links: true,
     needs_switch: true,
-    // Stored schedules were generated without these faults, so enabling them by default would change those schedules.
+    // Keep these faults opt-in. Enabling them by default would change the schedules that existing seeds generate.
     only_by_name: true,
     targets: Targets {
         fits: |_| true,
@@ -49,8 +49,8 @@ pub static NETWORK_DEGRADED: FaultKind = FaultKind {
     does: "makes links delay packets (`delay`, `jitter`), drop them (`loss`), duplicate them (`duplicate`), reorder \
         them (`reorder`) or flip a bit in them (`corrupt`), reset connections (`reset`), or limit their bandwidth \
         (`bandwidth`)",
-    proves: "probe datagrams between all endpoints show the impairment on the affected links and arrive on all others; \
-         after healing, all of them arrive without delay",
+    proves: "probe datagrams between all endpoints show the impairment on the affected links and still arrive on all \
+        other links; after healing, all of them arrive without delay",
     draw_details: random::degraded,
     fields: fields::DEGRADED,
     describe: |details| fields::describe(details, fields::DEGRADED, false),

@@ -46,7 +46,8 @@ impl Executor {
         }
         match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => {
-                // Adding a new member also writes the head row of its collection.
+                // Limit the bug to updates of existing members. Adding a member to a collection also writes the
+                // collection's head row, which exceeds `most_writes`.
                 let most_writes = match op {
                     op if has_condition(op) && bugs::on(Bug::ConditionsOnOldState) => {
                         return self.decide_by_old_state(command).await;
@@ -145,7 +146,7 @@ impl Executor {
         for single in singles {
             let executed = self.execute_correctly(single).await;
             let (reply, index) = executed.map_err(|error| match error {
-                // Steps that were already proposed must not be retried on another node.
+                // Once a step has been proposed, the transaction must not be retried on another node.
                 LocalError::NotLeader if last > 0 => RequestRejection::LeadershipLost.into(),
                 error => error,
             })?;

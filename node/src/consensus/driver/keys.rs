@@ -1,8 +1,8 @@
 //! Proposes encryption entries on the leader, one at a time. Each entry is validated against the state as of the end of
-//! the log. Also implements the phase-2 barrier.
+//! the log. Also implements the phase-2 barrier, which blocks user proposals during the Raft cutover.
 //!
-//! A leader applies its backlog before it proposes anything. The only exception is its own registration, because the
-//! leader cannot encrypt the values in the backlog until its registration is committed.
+//! A new leader applies its backlog of log entries before it proposes anything. The only exception is its own
+//! registration as a writer, because it cannot encrypt the values in the backlog until that registration is committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -24,28 +24,29 @@ use crate::entry::{self, Payload};
 use crate::fsm::{FsmError, Writes};
 use crate::wire::Command;
 
-/// How long to wait for in-flight proposals to drain before the barrier is lifted.
+/// How long the phase-2 barrier waits for in-flight proposals to drain. After that, the cutover is rejected and the
+/// barrier is lifted.
 const DRAIN: Duration = Duration::from_secs(3);
 /// The maximum number of user proposals to hold back while a barrier is active or a new leader is applying its backlog.
 const HELD_MAX: usize = 16_384;
 /// How long a leader with the bug `leader-hesitates` blocks writes.
 const HESITATES: Duration = Duration::from_secs(60);
 
-/// Proposals that the leader has queued but not yet proposed.
+/// The encryption entries and user commands that the leader has queued but not yet proposed.
 #[derive(Default)]
 pub(super) struct Keys {
     waiting: VecDeque<(KeyEntry, Responder<KeysApplied>)>,
     barrier: Option<Barrier>,
     held: VecDeque<(Command, Responder<Applied>)>,
-    /// User proposals are held until this index is applied.
+    /// User proposals are held back until this index is applied.
     pause_until: u64,
     /// The last log index at the time this node became the leader.
     term_start: u64,
     elected: Option<Instant>,
-    /// Whether user proposals are being held because of a cutover.
+    /// Whether user proposals are being held back because of a cutover.
     after_cutover: bool,
-    /// Whether this process has been asked to register itself. Requests are coalesced per loop iteration, because they
-    /// pile up on a busy host and each one requires a scan of the unapplied tail of the log.
+    /// Whether this process has a pending request to register as a writer. All requests in one iteration of the main
+    /// loop are coalesced, because they pile up on a busy host and each would scan the unapplied tail of the log.
     pub(super) registers: bool,
 }
 
@@ -78,7 +79,7 @@ enum PreviewError {
 }
 
 impl Driver {
-    /// Records that this node became the leader at the current end of the log.
+    /// Records the time and the last log index when this node becomes the leader.
     pub(super) fn keys_elected(&mut self) {
         self.keys.term_start = self.node.raft.raft_log.last_index();
         self.keys.pause_until = 0;
@@ -274,7 +275,7 @@ impl Driver {
         }
         let preview = match self.preview()? {
             Ok(preview) => preview,
-            // The registration would come after an entry that cannot be applied.
+            // A committed entry cannot be applied, so a registration appended after it would never be applied either.
             Err(PreviewError::Halt(index, reason))
                 if index <= self.node.raft.raft_log.committed =>
             {
@@ -360,7 +361,7 @@ impl Driver {
         Ok(Ok(preview))
     }
 
-    /// Returns true if user proposals must currently be held.
+    /// Returns true if user proposals must currently be held back.
     fn holds(&self) -> bool {
         let state = self.fsm.keys();
         let sealed = state.raft_envelope_cutover_index != 0 && self.encryption.seals_entries();
@@ -376,7 +377,7 @@ impl Driver {
             || self.seeded.stops_writes(&self.node, self.keys.elected)
     }
 
-    /// Proposes a user command, or holds it until user proposals are unblocked.
+    /// Proposes a user command, or queues it until user proposals are unblocked.
     pub(super) fn take_command(
         &mut self,
         command: Command,

@@ -1,5 +1,5 @@
-//! The main loop of the consensus thread. It drains the inbox, steps raft-rs, processes the result (`ready`) and
-//! sends responses.
+//! The main loop of the consensus thread. It drains the inbox, steps raft-rs, processes the resulting `Ready` and sends
+//! responses.
 
 mod apply;
 mod keys;
@@ -101,10 +101,11 @@ pub struct Driver {
     reads: Reads,
     inbox: Receiver<Input>,
     status: watch::Sender<Arc<Status>>,
-    /// The term in which this node is the leader, from the perspective of pending requests.
+    /// The term in which this node is the leader, as of the last leadership check. Pending requests belong to this
+    /// term.
     leads: Option<u64>,
     first_campaign: Option<Instant>,
-    /// The index and origin of the snapshot being received.
+    /// The index of the snapshot being received, and the membership information that was sent with it.
     incoming: Option<(u64, Origin)>,
     last_contact: Option<Instant>,
     halted: bool,
@@ -289,7 +290,8 @@ impl Driver {
             Input::Step(message) => self.step(message),
             Input::Snapshot(message, origin) => {
                 let index = message.get_snapshot().get_metadata().index;
-                // Installation cannot wait for the KMS, so drop the message. The leader sends the snapshot again.
+                // Installing a snapshot must not block on the KMS, so drop the message. The leader will resend the
+                // snapshot.
                 if !self.fsm.snapshot_waits_for_kms(index) {
                     self.incoming = Some((index, origin));
                     self.step(message);
@@ -388,7 +390,7 @@ impl Driver {
             return Ok(());
         }
         if self.leads.is_some() {
-            // Respond to committed proposals with their actual result before failing the rest.
+            // Respond to committed proposals with their actual result before failing the other pending requests.
             if self.node.has_ready() {
                 self.handle_ready()?;
             }
@@ -487,8 +489,8 @@ impl Driver {
             last_contact: self.last_contact,
             halted: self.halted,
         };
-        // Do not wake tasks for index changes. No task waits for them, and waking every task for each new index would
-        // cost more than the step itself.
+        // Do not wake tasks if only a log index has changed. No task waits for that, and waking all of them would cost
+        // more than processing the entry.
         self.status.send_if_modified(|status| {
             let should_wake = next.wakes(status);
             *status = Arc::new(next);

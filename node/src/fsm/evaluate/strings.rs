@@ -84,7 +84,7 @@ fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, Ste
     }
 }
 
-/// Applies one side of a transfer. The sum of the replies for the two sides equals the reply of [`transfer`].
+/// Applies the debit or the credit of a transfer. The sum of the two replies equals the reply of [`transfer`].
 pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     let old = balance(view, &book.key, book.opening_balance)?;
     let new = match book.pays {
@@ -97,8 +97,8 @@ pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     Ok(integer(book.pays.into()))
 }
 
-/// Like the original script, this reads both balances before writing either. A transfer from an account to itself
-/// therefore increases its balance by the amount.
+/// Transfers an amount between two accounts. Like the Lua script that it implements, this reads both balances before
+/// writing either. A transfer from an account to itself therefore increases its balance by the amount.
 pub(super) fn transfer(view: &mut View<'_>, transfer: &wire::Transfer) -> StepResult {
     let [from, to] = &transfer.keys[..] else {
         return Err(StepError::Refused(super::INVALID));

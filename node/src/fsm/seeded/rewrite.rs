@@ -13,7 +13,8 @@ impl Fsm {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the rows of a batch, so that only its cursor is committed now. Returns true if there were any.
+    /// Removes the rows from a batch and saves them for later, so that only the job's cursor is committed now. Returns
+    /// true if any rows were deferred.
     pub(in crate::fsm) fn defer_rows(&self, rows: &mut Vec<Row>) -> bool {
         let defers = !rows.is_empty()
             && (bugs::acts(Bug::CursorBeforeRows) || bugs::acts(Bug::RewriteRevivesRows));
@@ -23,7 +24,8 @@ impl Fsm {
         defers
     }
 
-    /// Writes the previous batch. `rewrite-revives-rows` also writes rows that have been deleted in the meantime.
+    /// Writes the rows that were deferred from the previous batch. `rewrite-revives-rows` also writes rows that have
+    /// been deleted in the meantime.
     pub(in crate::fsm) fn write_deferred_rows(&self) -> Result<(), FsmError> {
         let table = self.rows();
         for (key, value) in self.deferred().drain(..) {

@@ -69,13 +69,13 @@ fn finding_link(id: &str, depth: usize) -> Markup {
     html! { a.id href={ (up(depth)) "findings/" (segment(id)) ".html" } { (id) } }
 }
 
-/// Renders notices about any data that is not reflected in the findings on a page.
+/// Renders notices if runs are still loading, or if the file of accepted findings could not be read.
 fn notes(overview: &Overview) -> Markup {
     html! {
         @if overview.unread > 0 {
             p.soft { "Still loading " (keyquake_results::counted(overview.unread as u64, "run")) ". "
                 "Some findings may be missing until loading finishes." }
         }
-        @if let Some(problem) = &overview.problem { p.soft { "No finding is shown as accepted: " (problem) } }
+        @if let Some(problem) = &overview.problem { p.soft { "Accepted findings cannot be marked: " (problem) } }
     }
 }

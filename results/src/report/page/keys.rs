@@ -1,5 +1,5 @@
-//! The chart of keys over time. Below the faults, each node has a lane that shows its processes, its sidecar state,
-//! and the times at which it refused to start or halted.
+//! The chart of encryption keys over time. Below the faults, each node has a lane that shows its processes, its sidecar
+//! state, and the times at which it refused to start or halted.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
 use maud::{Markup, html};
@@ -10,7 +10,7 @@ use super::timeline::TimeChart;
 use crate::report::describe::{shortened, timestamp};
 
 const LANE: f64 = 56.0;
-/// The vertical offsets of the two bars in a lane.
+/// The vertical offsets of the process bar and the sidecar bar within a node's lane.
 const PROCESS: f64 = 6.0;
 const SIDECAR: f64 = 28.0;
 /// The maximum number of table rows. A run of several hours has thousands of process starts.
@@ -40,8 +40,8 @@ pub fn section(view: &View) -> Markup {
                     span.soft {
                         "Each node has a lane. The upper bar shows its processes, with their release and flags. "
                         "The lower bar shows its sidecar state, and a vertical line marks each change. "
-                        "✗ means that the node refused to start or halted. A tick at the bottom marks a copy of "
-                        "its files, and is as wide as the time for which the node was paused. "
+                        "✗ means that the node refused to start or halted. A tick at the bottom marks when its "
+                        "files were copied, and the tick's width shows how long the node was paused. "
                         "Copies: " (evidence.collections.len()) ", "
                         (format!("{:.1} MB", evidence.bytes as f64 / 1e6)) " in total; longest pause: "
                         (pause_length(longest_pause(evidence))) "."
@@ -196,7 +196,7 @@ fn sidecar_state(state: &SidecarCopy) -> String {
         parts.push("values encrypted".to_owned());
     }
     if state.raft_cutover > 0 {
-        parts.push(format!("raft cutover at {}", state.raft_cutover));
+        parts.push(format!("log encrypted after index {}", state.raft_cutover));
     }
     parts.join(", ")
 }

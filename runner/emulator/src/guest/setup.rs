@@ -24,7 +24,7 @@ pub fn set_up() -> anyhow::Result<()> {
         let mounted = mount(Some(kind), dir, Some(kind), MsFlags::empty(), None::<&str>);
         mounted.with_context(|| format!("failed to mount {dir}"))?;
     }
-    // The kernel had no console to open when it started this process.
+    // Attach the standard streams to the console, which did not exist yet when the kernel started this process.
     let console = File::options()
         .read(true)
         .write(true)
@@ -54,6 +54,6 @@ pub fn run_before_all_others() -> anyhow::Result<()> {
     let priority = libc::sched_param { sched_priority: 50 };
     // SAFETY: the kernel only reads the priority.
     let set = unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &priority) };
-    nix::errno::Errno::result(set).context("failed to raise the priority")?;
+    nix::errno::Errno::result(set).context("failed to set real-time priority")?;
     Ok(())
 }

@@ -12,11 +12,12 @@ use toml::Table;
 use crate::{ClusterPlan, Encryption};
 
 const KEY: [u8; 32] = *b"faults and steps of raft groups ";
-/// How long before a fault to schedule a step, so that the fault hits while the step's effects are still fresh.
+/// How long before a fault an operator step is scheduled, so that the fault hits shortly after the step takes effect.
 const BEFORE_FAULT: Duration = Duration::from_millis(300);
 /// The interval between steps in a run without faults.
 const STEP_EVERY: Duration = Duration::from_millis(2 * FAULT_GAP.1);
-/// The characters at which ranges are split. They are the ones that occur in key names.
+/// The characters that follow the slot prefix in the names of the workloads' keys. Key ranges are split at these
+/// characters.
 const KINDS: &str = "abcdehlrstz";
 
 /// Redirects each fault that targets the leader of group 1 to the leader of a random group.
@@ -30,7 +31,8 @@ pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     }
 }
 
-/// Returns the time of the step that accompanies a fault. A KMS fault only affects the steps that it overlaps.
+/// Returns when to run the operator step that accompanies a fault. The step normally runs just before the fault. With a
+/// KMS fault, it runs during the fault, because the fault would otherwise not affect it.
 fn step_time(fault: &PlannedFault) -> Duration {
     if fault.kind.needs_kms {
         fault.at + fault.hold / 4
@@ -39,7 +41,8 @@ fn step_time(fault: &PlannedFault) -> Duration {
     }
 }
 
-/// Inserts a step for each fault: a split, a leadership transfer in a group, or a change of the storage key.
+/// Inserts one operator step for each fault. The step splits a key range, transfers the leadership of a group, or
+/// changes the storage key.
 pub fn with_steps(
     faults: Vec<PlannedFault>,
     cluster: &ClusterPlan,
@@ -66,7 +69,7 @@ pub fn with_steps(
             _ => Some(Call::RotateStorage),
         };
         let call = call.filter(|call| !without.contains(call));
-        // The cutover comes early, so that values are written after it.
+        // Enable storage encryption in the first step, so that clients still write values afterwards.
         let is_turn = level == Encryption::Keys || rng.once_in(3);
         let step = if let Some(call) = call.filter(|_| is_turn) {
             level = Encryption::Storage;

@@ -25,7 +25,7 @@ pub(super) enum Field {
     Other,
 }
 
-/// The role of an essential field of an operation.
+/// One of the essential fields of an operation, regardless of the name that a tool gives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Process,
@@ -84,7 +84,7 @@ impl Field {
         }
     }
 
-    /// Resolves other spellings. For example, `Value`, `:value` and `VALUE` all mean `value`.
+    /// Recognizes alternative spellings of a field name. For example, `Value`, `:value` and `VALUE` all mean `value`.
     #[cold]
     fn otherwise(written: &[u8], symbols: &mut Symbols) -> Field {
         let name = written.strip_prefix(b":").unwrap_or(written);

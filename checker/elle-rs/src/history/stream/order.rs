@@ -72,10 +72,12 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
             "the history is missing its beginning: line {line} completes an operation that was invoked earlier"
         );
         if !verdict.is_violated() {
-            // These operations may have started at any earlier time, so also try the latest possible start.
+            // The first check assumed that these operations started before the first entry. They may have started
+            // later, so also check the history with the latest possible start times.
             let replay = Replay::with_late_invocations(loaded, started_before, order);
             if let Ok(other) = check(Reader::replay(replay)) {
-                let reason = format!("{reason}, and the verdict depends on when it was invoked");
+                let reason =
+                    format!("{reason}, and the verdict depends on when that operation was invoked");
                 verdict = verdict.undecided_unless(&other, &reason);
             }
         }
@@ -123,11 +125,12 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
 }
 
 pub(crate) const OTHER_FORM: &str = "a read returned a value that was written in a different form, such as 7 and \
-     \"7\", :red and \"red\", or nil and :not-found; if these are the same value, pass --compare-as-text or record \
-     both in the same form; if it is the initial value, pass --initial";
+    \"7\", :red and \"red\", or nil and :not-found; if both forms mean the same value, pass --compare-as-text or \
+    record them in the same form; if the read returned the initial value, pass --initial";
 
 const NO_INVOCATIONS: &str = "the history has no invocations, and the verdict depends on when the operations \
-     started; record invocations too or, for transactions, check a level that ignores real time, such as serializable";
+     started; record the invocations, or (for transactions) check an isolation level that ignores real time, such as \
+     serializable";
 
 /// Reads a history in index order if its entries are indexed. This is for checks that don't depend on time.
 pub(crate) fn by_index<T, E: From<ReadError>>(
@@ -170,12 +173,13 @@ fn check_by_index<T, E: From<ReadError>>(
             suspect.begun_before = started_before;
             (check(Reader::replay(replay)), Some(suspect))
         }
-        // Report the first error.
+        // If the check had already failed, report its error rather than this later one.
         Err(error) => (verdict.and(Err(error.into())), None),
     }
 }
 
-/// Returns the ordering summary of all entries. Rereads the history if the first reader stopped early.
+/// Returns a summary of whether all entries are in index and time order. Rereads the history if the first reader
+/// stopped early.
 fn watch_to_end(origin: &Origin) -> Result<Watch, ReadError> {
     if let Some(watch) = origin.watch.get() {
         return Ok(*watch);

@@ -42,7 +42,7 @@ pub struct Reader {
     torn: Option<Torn>,
     ended: bool,
     watch: Watch,
-    /// `None` for a replay.
+    /// The information needed to reopen the input, or `None` if the history is replayed from memory.
     origin: Option<Arc<Origin>>,
     /// How numbers, strings and keywords are normalized, if at all.
     spelling: Option<Spelling>,
@@ -163,7 +163,7 @@ impl Reader {
             is_own,
         };
         let format = match format {
-            // Porcupine's key-value histories are maps.
+            // Porcupine's key-value histories consist of EDN maps, unlike its logs.
             Some(Format::Porcupine) if first_byte(&start) == Some(b'{') => Format::Edn,
             Some(format) => format,
             None if is_own => Format::Keyquake,
@@ -235,7 +235,8 @@ impl Reader {
         }
     }
 
-    /// Returns how the history is truncated, if it is. This is known only after the last entry has been read.
+    /// Returns a description of the truncation if the history is truncated. This is known only after the last entry has
+    /// been read.
     pub fn torn(&self) -> Option<&Torn> {
         self.torn.as_ref()
     }
@@ -291,7 +292,8 @@ impl Reader {
             .map_err(|syntax_error| self.form_error(self.fields.line, syntax_error))
     }
 
-    /// Returns the quoted names of the non-empty unlisted fields, or `None` if there are none.
+    /// Returns the quoted names of the non-empty fields that are not part of the operation format, or `None` if there
+    /// are none.
     pub(crate) fn unlisted(&self) -> Option<String> {
         self.fields_that(|_| true)
     }
@@ -377,7 +379,7 @@ impl Reader {
         Ok(false)
     }
 
-    /// Saves the ordering summary for later readers of the same history.
+    /// Saves the summary of whether the entries are in order, for later readers of the same history.
     fn keep_watch(&self) {
         if let Some(origin) = &self.origin {
             // If another reader has already saved a summary, it is identical.

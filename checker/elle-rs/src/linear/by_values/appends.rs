@@ -2,8 +2,9 @@
 //!
 //! A *piece* is a string that an operation put or appended. If no piece is a prefix of another, the result of a read
 //! can be split uniquely into pieces, which reveals their order. An append whose piece was read then becomes an update
-//! from the preceding string to that string plus the piece. Any other append becomes a write of a value that is never
-//! read, because later appends also remain unobserved until the next put.
+//! from the preceding string to that string plus the piece. An append whose piece was never read becomes a write of a
+//! value that is never read. This is correct because no read can have observed the string between that append and the
+//! next put.
 //!
 //! If several operations put or append the same piece, an occurrence of it cannot be attributed to one of them.
 //! However, a piece with a single writer makes the string that precedes it unique. That string existed during a single
@@ -24,11 +25,11 @@ use crate::linear::values::{NIL, ValueId};
 /// A string that one or more operations put or appended.
 struct Fragment<'a> {
     text: &'a [u8],
-    /// The first operation with this piece.
+    /// The first operation that put or appended this string.
     id: u32,
-    /// Whether the piece was only put, never appended.
+    /// Whether the string was only ever put, and never appended.
     begins: bool,
-    /// Whether several operations have this piece.
+    /// Whether several operations put or appended this string.
     many: bool,
 }
 
@@ -36,14 +37,14 @@ struct Fragment<'a> {
 #[derive(Clone, Copy)]
 enum Prefix {
     Nothing,
-    /// A string that existed during a single interval.
+    /// A string that the key held during only one interval of time.
     Value(u64),
-    /// A string that may have existed several times.
+    /// A string that the key may have held during several separate intervals.
     Unclear,
 }
 
-/// Returns the register value for a string that ends with this operation's piece. It cannot collide with a value from
-/// the history.
+/// Returns the register value for a string that ends with the text that this operation put or appended. The result
+/// cannot collide with a value from the history.
 pub(super) fn value(id: u32) -> u64 {
     (1 << 32) + u64::from(id)
 }
@@ -54,12 +55,13 @@ pub(super) struct Effects {
     pub each: Vec<Option<Effect>>,
     /// Synthetic effects that replace some of the omitted operations.
     pub others: Vec<Effect>,
-    /// Whether the effects capture everything that the reads reveal. If a piece was read after several different
-    /// prefixes, only one prefix is used. This is sound but incomplete, so finding a linearization then proves nothing.
+    /// Whether the effects capture everything that the reads reveal. If reads disagree about the prefix that precedes
+    /// an appended string, only one prefix is used. This is sound but incomplete, so finding a linearization then
+    /// proves nothing.
     pub is_all: bool,
 }
 
-/// Returns the effects of a part, or `None` if one piece is a prefix of another.
+/// Returns the effects of a part, or `None` if one put or appended string is a prefix of another.
 pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effects> {
     let text = |value_id: ValueId| match operations.values.value(value_id).token() {
         Token::Text(text) => Some(operations.symbols.spelling(text).as_bytes()),
@@ -136,17 +138,18 @@ pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effect
 }
 
 struct Joined {
-    /// The parse of each string that was read. A string that cannot be split into pieces keeps its own value ID,
-    /// which no operation writes.
+    /// Maps each string that was read to the result of splitting it into pieces. A string that cannot be split keeps
+    /// its own value ID, which no operation writes.
     whole: FxHashMap<ValueId, Prefix>,
-    /// For each operation, the prefix that precedes its piece, if a read revealed that prefix.
+    /// For each operation, the prefix that precedes the string that it put or appended, if a read revealed that prefix.
     before: Vec<Option<Prefix>>,
     others: Vec<Effect>,
-    /// Whether all reads agree on the prefix that precedes each piece.
+    /// Whether all reads agree on the prefix that precedes each put or appended string.
     agree: bool,
 }
 
-/// Splits the result of each read into pieces. The reads are sorted, so a common prefix is parsed only once.
+/// Splits the result of each read into the strings that were put or appended. The reads are sorted, so a common prefix
+/// is parsed only once.
 fn join(fragments: &[Fragment], reads: &[(&[u8], ValueId)], operations: u32) -> Joined {
     let mut together = Joined {
         whole: FxHashMap::default(),

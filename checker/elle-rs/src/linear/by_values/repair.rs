@@ -91,8 +91,8 @@ impl Repair<'_> {
             .iter()
             .filter(|&&id| matches!(self.operation(id).effect, Effect::Refused { .. }))
             .count();
-        // An indeterminate write may be added to the window if it started before some operation in the window started,
-        // because no operation after the window can have finished by then.
+        // An indeterminate write may be added to the window if it started before the latest start in the window. This
+        // respects real time, because no operation that is ordered after the window can have finished by then.
         let latest = candidates
             .iter()
             .map(|&id| self.operation(id).start)
@@ -107,7 +107,7 @@ impl Repair<'_> {
         &self.operations[id as usize]
     }
 
-    /// Returns the value before each operation.
+    /// Returns the value that the register holds before each operation.
     fn replay(&self, before: Option<Value>, order: &[Id]) -> Vec<Option<Value>> {
         let mut value = before;
         order

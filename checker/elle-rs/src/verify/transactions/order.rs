@@ -148,7 +148,7 @@ pub(super) fn serial(history: &History, level: Level, order: &[u64]) -> Result<S
 
 struct Running {
     own: HashMap<i64, Vec<i64>>,
-    /// For each key that the transaction writes, the number of commits to it so far.
+    /// For each key that the transaction writes, the number of commits to that key when the transaction started.
     commits: Vec<(i64, u64)>,
 }
 
@@ -199,7 +199,8 @@ pub(super) fn apart(history: &History, level: Level, events: &[i64]) -> Result<S
             let now = commits.entry(*key).or_insert(0);
             if *now != *seen {
                 return Err(format!(
-                    "transaction {position} commits to key {key}, which has changed since it started"
+                    "transaction {position} commits a write to key {key}, but the key has changed since the \
+                     transaction started"
                 ));
             }
             *now += 1;

@@ -185,7 +185,7 @@ impl Definition for Counter {
         });
         if let Some(read) = wrong {
             return Err(format!(
-                "the read invoked at event {} is out of bounds",
+                "the read invoked at event {} returned a value outside the range that the additions allow",
                 read.start
             ));
         }
@@ -194,7 +194,10 @@ impl Definition for Counter {
                 .last()
                 .any(|read| self.is_complete(read) == Some(false))
         {
-            return Err("one of the last reads is out of bounds".to_owned());
+            return Err(
+                "one of the last reads returned a value that the additions cannot produce"
+                    .to_owned(),
+            );
         }
         if self.has_additions && self.reads.is_empty() {
             return Err("the counter was never read".to_owned());
@@ -239,8 +242,9 @@ impl Definition for Counter {
         Some(is_impossible || (self.is_eventual && !named.is_empty() && are_last && are_wrong))
     }
 
-    /// In an `eventual-counter`, a read is always wrong if no subset of the additions explains it. A last read that is
-    /// merely stale could still be followed by a correct one.
+    /// Returns whether operations missing from the end of the history could explain the anomaly. In an
+    /// `eventual-counter`, a stale last read could still be followed by a correct one, but a read that no subset of the
+    /// additions explains is always wrong.
     fn is_final(&self, _: &str) -> bool {
         self.is_eventual && self.reads.iter().all(|read| is_in(read, read.any))
     }
