@@ -40,8 +40,10 @@ pub enum ClusterError {
         "the node specs must have the positions 0, 1, 2, …, one for each node of the network: {0}"
     )]
     Specs(String),
-    #[error("the operation on the cluster was aborted because keyquake is shutting down")]
-    Ending,
+    #[error("the operation on the cluster was aborted: {0}")]
+    Aborted(#[from] tokio::task::JoinError),
+    #[error("cannot cut the power of {node}, because it is still {status}")]
+    StillUp { node: String, status: NodeStatus },
 }
 
 /// A set of nodes that can be started, disrupted and healed. Nodes are identified by their zero-based position. All
@@ -131,11 +133,13 @@ impl Cluster {
         // Hold the lock so that the node cannot be started concurrently.
         let _locked = self.node(node)?.lock().await;
         let status = self.status(node);
-        let (Some(disks), false) = (self.disks.clone(), status.is_up()) else {
-            return Err(DiskError::NoPower(format!("{} ({status})", self.id(node))).into());
-        };
+        let name = self.id(node).to_owned();
+        if status.is_up() {
+            return Err(ClusterError::StillUp { node: name, status });
+        }
+        let disks = self.disks.clone().ok_or(DiskError::NoPower(name))?;
         let cut = tokio::task::spawn_blocking(move || disks.cut_power(node, loss)).await;
-        Ok(cut.map_err(|_| ClusterError::Ending)??)
+        Ok(cut??)
     }
 
     /// Blocks a node's process when it performs a file operation that matches `pattern`.
@@ -210,7 +214,7 @@ impl Cluster {
             starts.spawn(async move { cluster.start(node).await });
         }
         while let Some(started) = starts.join_next().await {
-            started.map_err(|_| ClusterError::Ending)??;
+            started??;
         }
         Ok(())
     }
@@ -263,7 +267,7 @@ impl Cluster {
         let mut outcome = Ok(());
         while let Some(stopped) = stops.join_next().await {
             let stopped = stopped
-                .map_err(|_| ClusterError::Ending)
+                .map_err(ClusterError::from)
                 .and_then(|stopped| stopped.map(drop));
             outcome = outcome.and(stopped);
         }
@@ -373,7 +377,7 @@ impl Cluster {
         {
             let journal = Arc::clone(&self.journal);
             let recorded = tokio::task::spawn_blocking(move || journal.record(undo)).await;
-            node.undo = Some(recorded.map_err(|_| ClusterError::Ending)??);
+            node.undo = Some(recorded??);
         }
         node.spec.launch.write_files().map_err(|source| {
             let (node, what) = (node.spec.id.clone(), "write the launch files of");
@@ -408,6 +412,6 @@ impl Cluster {
         };
         let journal = Arc::clone(&self.journal);
         let noted = tokio::task::spawn_blocking(move || journal.done(id)).await;
-        Ok(noted.map_err(|_| ClusterError::Ending)??)
+        Ok(noted??)
     }
 }
