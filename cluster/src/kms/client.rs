@@ -1,4 +1,4 @@
-//! The suite's own requests to the KMS server. They bypass the gateway, so faults never affect them.
+//! keyquake's own requests to the KMS server. They bypass the gateway, so faults never affect them.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Mutex, PoisonError};

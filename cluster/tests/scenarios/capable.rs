@@ -88,7 +88,7 @@ pub fn killed_suite() {
     let (mut suite, pids, journal) = suite(dir.path());
     kill(&mut suite.0);
     block_on(until(
-        "the node and its child have died with the suite",
+        "the node and its child have died with keyquake",
         || !pids.iter().any(|&pid| lives(pid)),
     ));
     let report = heal(&journal, &[]).unwrap();
@@ -98,7 +98,7 @@ pub fn killed_suite() {
 pub fn orphan() {
     let dir = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(dir.path());
-    let guard = guard_of(suite.0.id()).expect("the suite has no guard process");
+    let guard = guard_of(suite.0.id()).expect("keyquake has no guard process");
     nix::sys::signal::kill(guard, nix::sys::signal::Signal::SIGKILL).unwrap();
     kill(&mut suite.0);
     // Root has every capability, so the kernel still kills the node when its parent dies.

@@ -123,7 +123,7 @@ pub fn killed_suite() {
     suite.0.kill().unwrap();
     assert_eq!(suite.0.wait().unwrap().signal(), Some(9));
     block_on(async {
-        until("every node has died with the suite", || {
+        until("every node has died with keyquake", || {
             pids.iter().all(|&pid| !lives(pid))
         })
         .await;

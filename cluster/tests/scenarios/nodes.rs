@@ -44,7 +44,7 @@ pub fn namespace_survives() {
         assert_eq!(
             different.len(),
             4,
-            "the suite and each node must have distinct namespaces: {before:?}"
+            "keyquake and each node must have distinct namespaces: {before:?}"
         );
         cluster.kill(1).await.unwrap();
         cluster.start(1).await.unwrap();

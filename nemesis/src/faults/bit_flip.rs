@@ -14,7 +14,7 @@ use crate::kind::{FaultKind, Field};
 pub static BIT_FLIP: FaultKind = FaultKind {
     name: "bit-flip",
     does: "kills and restarts a node, and flips one bit in its first read of a file whose path ends with `file`; the \
-        number `draw` selects the bit; on healing, reads are correct again, and the node is restarted if it has \
+        seed `draw` selects the bit; on healing, reads are correct again, and the node is restarted if it has \
         exited",
     needs: failing_disk::NEEDS,
     proves: "the node was killed by SIGKILL and read the flipped bit; after healing, the disk works and the node \

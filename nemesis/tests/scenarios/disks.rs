@@ -120,10 +120,7 @@ pub fn full_disk_emptied() {
         let ballast = fixture.dir.path().join("disks/n2/ballast");
         let empty = async { fs::remove_file(ballast).unwrap() };
         let reason = lost(fixture, fault(&FULL_DISK, Target::Leader, LONG), empty).await;
-        assert!(
-            reason.contains("has shrunk to 0 bytes from "),
-            "{reason}"
-        );
+        assert!(reason.contains("has shrunk to 0 bytes from "), "{reason}");
     });
 }
 

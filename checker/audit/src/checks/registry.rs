@@ -43,7 +43,11 @@ impl InvariantChecker for Registry {
             if row.full_node_id as u16 != row.node_id || row.first_seen > row.last_seen {
                 add(
                     Anomaly::RowNotRight,
-                    format!("the registry row of {name} is inconsistent: {row:?}"),
+                    format!(
+                        "the registry row of {name} is inconsistent: its full node ID is {:#x}, its first epoch is {}, \
+                         and its last epoch is {}",
+                        row.full_node_id, row.first_seen, row.last_seen
+                    ),
                 );
             }
             let known = *self.writers.entry(slot).or_insert(row.full_node_id);

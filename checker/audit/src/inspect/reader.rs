@@ -85,8 +85,8 @@ impl<'a> Reader<'a> {
         let unplaced = std::mem::take(&mut self.clock(node.group).unplaced);
         if unplaced > 0 {
             let gap = format!(
-                "cannot determine whether {} were written before storage encryption was enabled, because no log still \
-                 contains the writes or any entry from around that time",
+                "cannot determine for {} whether the write happened before storage encryption was enabled, because no \
+                 log still contains it or any entry from around that time",
                 counted(unplaced, "plaintext value")
             );
             self.tally.gap(node, gap);
