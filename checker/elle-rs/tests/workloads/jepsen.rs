@@ -32,7 +32,7 @@ fn detects_consumer_anomalies() {
     polls(
         &["[0 10] [1 11]"],
         "undecided",
-        "have skipped, 1 acknowledged message;",
+        "1 acknowledged message that no consumer received",
     );
     polls(&["[0 10]", "[2 12]"], "violated", "lost-write: ");
     polls(&["[1 11] [2 12]"], "violated", "lost-write: ");
