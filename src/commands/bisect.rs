@@ -47,7 +47,8 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     if !try_build(&mut session, args, &mut builds[last], FIRST)? {
         let name = &builds[last].name;
         let error = anyhow!(
-            "failed to build {name}, which must reproduce the finding; see the output of --build above"
+            "failed to build {name}, the build that is expected to reproduce the finding; see the output of --build \
+             above"
         );
         session.close(false)?;
         return Err(input(error));

@@ -278,7 +278,10 @@ fn open_share(
     setup.options.mark = Some(share.mark.clone());
     let earlier = earlier.into_iter().flat_map(|work| work.done).collect();
     for (trial, result) in take_settled(trials, earlier, queue.baseline, queue.slower)? {
-        eprintln!("gate: {} already ran as {}", trial.name, result.trial.id);
+        eprintln!(
+            "gate: {} was already completed in run {}",
+            trial.name, result.trial.id
+        );
         if let Some(tried) = result.trial.tried() {
             queue.untried.note(&trial.named, tried);
         }

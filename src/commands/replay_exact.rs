@@ -118,7 +118,7 @@ fn branches(
         return Ok(Done::Fine);
     }
     println!(
-        "{id}  {what}\nreproduced in {} of {} runs that continued from that time with a new seed",
+        "{id}  {what}\nreproduced in {} of {} runs that switched to a new seed at the time given by --from",
         tally.shown, tally.trials
     );
     if let Some(run) = run {

@@ -78,7 +78,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
                 eprintln!("{note}");
             } else if args.shape.wants_faults() && generated.plan.faults.is_empty() {
                 eprintln!(
-                    "warning: {} is too short for any fault, so none will be injected",
+                    "warning: a run of {} is too short for any fault, so none will be injected",
                     humantime::format_duration(generated.plan.time)
                 );
             }

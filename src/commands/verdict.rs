@@ -38,7 +38,7 @@ const MAIN_CHECKS: [(Invariant, &str); 10] = [
     (Invariant::Conv, "all replicas match"),
     (
         Invariant::EncPlain,
-        "no value written after a cutover is on disk in plaintext",
+        "no value written after encryption was enabled is on disk in plaintext",
     ),
     (Invariant::EncNonce, "no nonce was reused"),
     (

@@ -168,7 +168,7 @@ pub enum SystemError {
         /// The node's log.
         log: PathBuf,
     },
-    #[error("the cluster has no serving leader: {0}; see the nodes' logs")]
+    #[error("the cluster has no leader that is serving requests: {0}; see the nodes' logs")]
     NoLeader(String),
     #[error("failed to {what}: {source}")]
     Io {

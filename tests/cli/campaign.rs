@@ -86,7 +86,7 @@ fn rejects_invalid_share_shard_and_job() {
         (&["--shard", "4/3"][..], "more than the number of shards"),
         (
             &["--share", "/none/such/folder"],
-            "failed to create the share directory",
+            "failed to create the shared results directory",
         ),
         (&["--job", "a/b"], "letters, digits"),
     ] {

@@ -69,7 +69,7 @@ pub fn shards_of_a_gate_have_one_verdict(cli: &FakeCli) {
     }
 
     // A plan that has a result does not run again.
-    assert_contains(&run_shard("1/2").stderr, "already ran as");
+    assert_contains(&run_shard("1/2").stderr, "was already completed in run");
     assert_eq!(merge().json()["trials"], *trials);
 }
 

@@ -101,7 +101,7 @@ pub fn missing_results_keep_a_job_from_being_valid(cli: &FakeCli) {
     for part in [
         "1 of 3 shards died and must be rerun as part of this job (2)",
         "1 of 3 shards never started (3)",
-        "2 of 2 trials of shard 2/3 are no longer in the share",
+        "2 of 2 trials of shard 2/3 are no longer in the shared results location",
     ] {
         assert_contains(&missing, part);
     }
@@ -182,7 +182,7 @@ pub fn a_campaign_that_lost_its_share_must_run_again(cli: &FakeCli) {
     let line = "campaign nightly.toml --job build-1 --parallel 1 --seed 1 --time 21s";
     assert_must_run_again(
         &run_and_lose_share(cli, line),
-        "1 trial is not in the share",
+        "1 trial is not in the shared results location",
     );
     let job = || cli.run("merge share --results merged --json").json()["jobs"][0].clone();
     assert_eq!(job()["trials"]["all"], 0);

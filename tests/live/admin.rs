@@ -195,6 +195,6 @@ fn follower_names_the_leader_and_unreachable_cluster_fails() {
     }
     let after_exit = scene.run(&args);
     assert_eq!(after_exit.code, 4);
-    assert!(after_exit.stderr.contains("failed, nothing was changed"));
+    assert!(after_exit.stderr.contains("failed (nothing was changed)"));
     assert_eq!(nodes.admin(&scene, &["status"]).code, 4);
 }

@@ -120,7 +120,7 @@ fn check_adapter(file: &Path) {
     assert!(
         output
             .stdout
-            .contains("every response is consistent with the data after a kill during writes")
+            .contains("killed during writes, its data is consistent with every response")
     );
 }
 

@@ -38,7 +38,9 @@ pub enum OptionsError {
         /// A description of the valid range.
         range: &'static str,
     },
-    #[error("workload {workload} has no option {option:?}; it belongs to workload {owner}")]
+    #[error(
+        "workload {workload} has no option {option:?}; that option belongs to workload {owner}"
+    )]
     UnsupportedOption {
         workload: &'static Workload,
         /// The option's name in plans.
@@ -428,11 +430,11 @@ mod tests {
             ),
             (
                 "name = \"append\"\ncas = true",
-                "it belongs to workload register",
+                "that option belongs to workload register",
             ),
             (
                 "name = \"register\"\nappends-per-key = 3",
-                "it belongs to workload append",
+                "that option belongs to workload append",
             ),
         ] {
             let error = parse(text).unwrap_err();

@@ -234,7 +234,7 @@ impl CampaignFile {
         );
         ensure!(
             file.gate.slower > 1.0,
-            "`slower` is {}, but must be above 1, or an equally fast build would fail",
+            "`slower` is {}, but must be above 1; otherwise a build that is as fast as the baseline would fail",
             file.gate.slower
         );
         for FixedPlan { file, every } in &file.plans {

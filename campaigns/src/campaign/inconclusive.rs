@@ -83,8 +83,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     let (waiting, decided): (Vec<&TrialRecord>, Vec<&TrialRecord>) =
         violated.partition(|trial| is_waiting(trial));
     let silent = decided.iter().filter(|trial| trial.sightings.is_empty());
-    let spoilt =
-        "host load may have affected the result, and no time was left for a repeat in isolation";
+    let spoilt = "host load may have affected the result, and there was no time to repeat the trial in isolation";
     let unexplained = "violated, but no finding explains the violation";
     for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
         if count > 0 {

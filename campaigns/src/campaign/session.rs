@@ -110,7 +110,7 @@ fn missing(
         });
         if lost > 0 && !may_have_arrived_since {
             missing.push(format!(
-                "{lost} of {} trials of shard {} are no longer in the share",
+                "{lost} of {} trials of shard {} are no longer in the shared results location",
                 session.work.trials, session.part.shard
             ));
         }

@@ -53,7 +53,7 @@ impl<'a> OpenShare<'a> {
         if let Err(error) = &read {
             let error = with_causes(error);
             warn(format_args!(
-                "{error}; continuing without the coverage of other hosts"
+                "{error}; continuing without knowing what other hosts have already tested"
             ));
         }
         let is_read = read.is_ok();

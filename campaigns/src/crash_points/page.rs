@@ -31,7 +31,7 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
     if !missed.is_empty() {
         let _ = writeln!(
             text,
-            "{} missed the target step, so these steps remain untested:",
+            "the crash missed its target step in {} of the trials, so these steps remain untested:",
             missed.len()
         );
     }

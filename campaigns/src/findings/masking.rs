@@ -83,8 +83,8 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     if let Some(companion) = companion(finding, &trials) {
         let (with, shown) = companion.with;
         return Some(format!(
-            "it occurred in {shown} of {with} trials with `{}`, and in none of {} without that feature; to \
-             find the bugs that this finding masks, {}",
+            "the finding occurred in {shown} of {with} trials with `{}`, and in none of the {} trials without that \
+             feature; to find the bugs that this finding masks, {}",
             companion.feature,
             companion.without,
             advice(&companion.feature)?
@@ -142,7 +142,7 @@ mod tests {
         let finding = &findings(trials.iter())[0];
         let advice_text = unmasking_advice(finding, &trials).unwrap();
         assert!(
-            advice_text.contains("4 of 4 trials with `step rotate-raft`, and in none of 4"),
+            advice_text.contains("4 of 4 trials with `step rotate-raft`, and in none of the 4"),
             "{advice_text}"
         );
         assert!(

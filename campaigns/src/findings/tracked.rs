@@ -73,8 +73,12 @@ impl TrackedFinding {
     pub fn in_common(&self) -> Option<String> {
         let features =
             Vec::from_iter(self.common.iter().map(|feature| format!("`{feature}`"))).join(", ");
-        (!features.is_empty())
-            .then(|| format!("All {} occurrences have {features}", self.trials.len()))
+        (!features.is_empty()).then(|| {
+            format!(
+                "All {} affected trials have these plan features: {features}",
+                self.trials.len()
+            )
+        })
     }
 
     /// Returns the title and the ID of each consequence.

@@ -226,8 +226,8 @@ impl GateReport {
                 && !is_allowed
                 && !is_blocked
             {
-                let text = "a known finding ended the trial early, so other bugs may have been missed; fix that \
-                     finding, or list the plan in `inconclusive`";
+                let text = "the trial ended early because of a known finding, so other bugs may have been missed; \
+                     fix that finding, or list the plan in `inconclusive`";
                 add(ProblemKind::Inconclusive, text.to_owned());
             }
             if !trial.is_decided() && !is_allowed {

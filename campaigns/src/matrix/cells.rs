@@ -130,7 +130,7 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
     }
     ensure!(
         !rows.is_empty(),
-        "the table lists no bug for these plans; select one with --bug, or pass --clean"
+        "the table lists no bug for these plans; select a bug with --bug, or pass --clean"
     );
     Ok(rows)
 }

@@ -136,7 +136,7 @@ impl TrialQueue for Round<'_> {
         let Trials {
             done, found, left, ..
         } = &*self.trials;
-        format!("{done} done, {found} hit the finding, at most {left} remaining")
+        format!("{done} done, {found} reproduced the finding, at most {left} remaining")
     }
 
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {

@@ -23,7 +23,7 @@ pub fn fetch_run(
     if !dir.join("run.json").is_file() {
         let archive = share_store
             .get(&object(RunPart::Results))?
-            .context("the run is not in the share")?;
+            .context("the run is not in the shared results location")?;
         let unpacked = work_dir.results().join(id);
         unpack(&*archive, &unpacked)?;
         keep(&unpacked, results)?;

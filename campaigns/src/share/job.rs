@@ -77,7 +77,8 @@ impl SharedJob {
         });
         match taken {
             Some(kind) => bail!(
-                "the share {} already has a {kind} named {job}; use --job to give this {own} a different name",
+                "the shared results location {} already has a {kind} named {job}; use --job to give this {own} a \
+                 different name",
                 share_store.name()
             ),
             None => Ok(()),
@@ -91,7 +92,7 @@ impl SharedJob {
         let shard_source =
             (self.shard_source).map_or(String::new(), |source| format!(" (from {source})"));
         note(format_args!(
-            "shard {shard}{shard_source} of job {job}: read {} from the share {} in {:.1} s",
+            "shard {shard}{shard_source} of job {job}: read {} from the shared results location {} in {:.1} s",
             counted(trials as u64, "trial"),
             self.location,
             started.elapsed().as_secs_f64()

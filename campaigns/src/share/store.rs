@@ -57,7 +57,9 @@ impl ShareStore {
         let (store, prefix) = match name.split_once("://") {
             None => (folder(Path::new(name))?, ""),
             Some(("s3", path)) => bucket(path)?,
-            Some(_) => bail!("the share {name} is neither a directory nor s3://BUCKET/PREFIX"),
+            Some(_) => bail!(
+                "the shared results location {name} is neither a directory nor s3://BUCKET/PREFIX"
+            ),
         };
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -66,8 +68,9 @@ impl ShareStore {
         Ok(ShareStore {
             name: name.to_owned(),
             store,
-            prefix: Key::parse(prefix)
-                .with_context(|| format!("the share {name} has an invalid prefix"))?,
+            prefix: Key::parse(prefix).with_context(|| {
+                format!("the shared results location {name} has an invalid prefix")
+            })?,
             runtime: runtime.context("failed to start the async runtime")?,
             timeout: OBJECT_TIMEOUT,
         })
@@ -116,7 +119,10 @@ impl ShareStore {
         // objects.
         let is_unresponsive = Cell::new(false);
         let contents = names.iter().map(|name| async {
-            ensure!(!is_unresponsive.get(), "the share stopped responding");
+            ensure!(
+                !is_unresponsive.get(),
+                "the shared results location stopped responding"
+            );
             let content = timeout(self.timeout, read(&*self.store, self.key(name))).await;
             is_unresponsive.set(is_unresponsive.get() || content.is_err());
             content
@@ -183,7 +189,12 @@ impl ShareStore {
             Ok(done) => done.map_err(Into::into),
             Err(_) => Err(timed_out(limit)),
         };
-        done.with_context(|| format!("failed to {what} {name} in the share {}", self.name))
+        done.with_context(|| {
+            format!(
+                "failed to {what} {name} in the shared results location {}",
+                self.name
+            )
+        })
     }
 }
 
@@ -201,8 +212,12 @@ async fn read(store: &dyn ObjectStore, key: Key) -> anyhow::Result<Option<Bytes>
 fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
     // Do not create parent directories. A missing parent more likely means that a disk is not mounted.
     match fs::create_dir(path) {
-        Err(error) if !path.is_dir() => Err(error)
-            .with_context(|| format!("failed to create the share directory {}", path.display()))?,
+        Err(error) if !path.is_dir() => Err(error).with_context(|| {
+            format!(
+                "failed to create the shared results directory {}",
+                path.display()
+            )
+        })?,
         _ => {}
     }
     // Records are replaced after each trial. Use fsync, so that a crash cannot persist the rename but lose the data.
@@ -217,11 +232,12 @@ fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
     let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
     ensure!(
         !bucket.is_empty(),
-        "the share s3://{path} has no bucket name"
+        "the shared results location s3://{path} has no bucket name"
     );
     match CredentialSource::of(|name| env::var(name).ok()) {
         CredentialSource::Missing => bail!(
-            "there are no credentials for the share s3://{path}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+            "there are no credentials for the shared results location s3://{path}; set AWS_ACCESS_KEY_ID and \
+             AWS_SECRET_ACCESS_KEY"
         ),
         CredentialSource::Instance {
             ignores_profile: true,
@@ -248,7 +264,11 @@ fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
         .with_retry(retries);
     let store = builder.build();
     Ok((
-        Arc::new(store.with_context(|| format!("failed to open the share s3://{path}"))?),
+        Arc::new(
+            store.with_context(|| {
+                format!("failed to open the shared results location s3://{path}")
+            })?,
+        ),
         prefix,
     ))
 }
@@ -312,7 +332,10 @@ mod tests {
         for (name, why) in [
             ("gs://bucket/x", "neither a directory nor s3://"),
             ("s3:///x", "has no bucket name"),
-            ("/none/such/folder", "failed to create the share directory"),
+            (
+                "/none/such/folder",
+                "failed to create the shared results directory",
+            ),
         ] {
             let error = ShareStore::open(name)
                 .err()

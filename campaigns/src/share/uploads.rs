@@ -89,8 +89,9 @@ impl<W: ShardWork> Uploads<W> {
     pub fn end(self, is_done: bool) -> anyhow::Result<()> {
         let _ = self.inbox.send(Message::End { is_done });
         let joined = self.worker.join();
-        let uploaded =
-            joined.unwrap_or_else(|_| bail!("the last results may be missing from the share"));
+        let uploaded = joined.unwrap_or_else(|_| {
+            bail!("the last results may be missing from the shared results location")
+        });
         self.job.check_end(uploaded, is_done)
     }
 }
@@ -167,7 +168,7 @@ impl<W: ShardWork> Uploader<W> {
         if !self.runs.is_empty() {
             let runs = counted(self.runs.len() as u64, "run");
             print_timestamped(format_args!(
-                "uploading {runs} to the share {}",
+                "uploading {runs} to the shared results location {}",
                 self.share_store.name()
             ));
         }
@@ -176,7 +177,7 @@ impl<W: ShardWork> Uploader<W> {
         // help.
         for archive in self.runs.rejected() {
             print_timestamped(format_args!(
-                "warning: the share {} keeps rejecting {}; the run remains in {}",
+                "warning: the shared results location {} keeps rejecting {}; the run remains in {}",
                 self.share_store.name(),
                 self.session.run_object(archive.part, &archive.trial.id),
                 self.results.display()
@@ -208,7 +209,8 @@ impl<W: ShardWork> Uploader<W> {
 
     fn describe_pending(&self) -> String {
         if self.ledger.is_none() {
-            return "some results of this shard were not uploaded to the share".to_owned();
+            return "some results of this shard were not uploaded to the shared results location"
+                .to_owned();
         }
         let what = match self.runs.len() as u64 {
             0 => "the last results are".to_owned(),
@@ -216,7 +218,7 @@ impl<W: ShardWork> Uploader<W> {
             left => format!("{} are", counted(left, "trial")),
         };
         format!(
-            "{what} not in the share {}; the next campaign will upload them from {}",
+            "{what} not in the shared results location {}; the next campaign will retry the upload from {}",
             self.share_store.name(),
             self.results.display()
         )

@@ -132,7 +132,8 @@ fn check_key(three: &TestCluster) -> anyhow::Result<()> {
     let maintenance = three.system.maintenance(&three.specs);
     ensure!(
         maintenance.is_none_or(|store| store.with_next_key(&three.specs[0]).is_ok()),
-        "the key cannot be rotated; use {{key}} in [encryption], and {{encryption}} in the command or in [files]"
+        "the key cannot be rotated; the store file must use the placeholder {{key}} in [encryption], and the \
+         placeholder {{encryption}} in the command or in [files]"
     );
     Ok(())
 }

@@ -72,7 +72,8 @@ pub(super) async fn during_a_kill(one: &TestCluster) -> anyhow::Result<String> {
         "no write was acknowledged before the kill"
     );
     Ok(format!(
-        "every response is consistent with the data after a kill during writes: {acknowledged} ok, {} fail, {} info",
+        "after the node was killed during writes, its data is consistent with every response: {acknowledged} ok, {} \
+         fail, {} info",
         count(Promise::Failed),
         count(Promise::Unknown)
     ))

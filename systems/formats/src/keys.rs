@@ -44,7 +44,7 @@ pub enum KeyError {
     Random(getrandom::Error),
     #[error("line {line} of the KMS record {path} is malformed")]
     Record { path: PathBuf, line: usize },
-    #[error("a wrapped key must have between 60 and 4096 bytes, but its length is {0}")]
+    #[error("a wrapped key must be between 60 and 4096 bytes long, but its length is {0}")]
     WrappedLength(usize),
     /// The key was wrapped with a different KEK or has been modified.
     #[error(

@@ -217,7 +217,7 @@ impl DescribedSystem {
             Ok(())
         } else {
             Err(Rejected("not-ready").with(format!(
-                "the response to [ready] does not match: {response}"
+                "the response to the [ready] query does not have the expected values: {response}"
             )))
         }
     }

@@ -122,7 +122,7 @@ pub(super) fn given(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> 
     let mut setup = Setup::bare(stage_of(&node.release).unwrap_or(Release::R6F));
     let unknown_path = |path: &str, flag: EncryptionFlag| {
         format!(
-            "{} has {} {path}, which is not one of this run's key files",
+            "{} is configured with {} {path}, which is not one of this run's key files",
             node.id,
             flag.name()
         )
@@ -210,7 +210,7 @@ mod tests {
         let error = of(&node, &files).unwrap_err();
         assert_eq!(
             error,
-            "n1 has --kekFile /etc/kek, which is not one of this run's key files"
+            "n1 is configured with --kekFile /etc/kek, which is not one of this run's key files"
         );
     }
 

@@ -76,6 +76,6 @@ fn notes(overview: &Overview) -> Markup {
             p.soft { "Still loading " (keyquake_results::counted(overview.unread as u64, "run")) ". "
                 "Some findings may be missing until loading finishes." }
         }
-        @if let Some(problem) = &overview.problem { p.soft { "Accepted findings cannot be marked: " (problem) } }
+        @if let Some(problem) = &overview.problem { p.soft { "Cannot show which findings are accepted: " (problem) } }
     }
 }

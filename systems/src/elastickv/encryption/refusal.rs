@@ -209,11 +209,11 @@ pub enum AdminError {
     #[error("invalid argument: {text}")]
     InvalidArgument { text: String },
     /// The request was never sent, or it was read-only.
-    #[error("failed, nothing was changed: {text}")]
+    #[error("failed (nothing was changed): {text}")]
     Failed { text: String },
-    #[error("committed, and every replica that applies it halts: {text}")]
+    #[error("the change was committed, but every replica that applies it halts: {text}")]
     Halts { text: String },
-    #[error("indeterminate, the change may have been committed: {text}")]
+    #[error("indeterminate (the change may have been committed): {text}")]
     Indeterminate { text: String },
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn split(nodes: &[NodeSpec], key: &str) -> Result<String, Strin
             Ok(Some(shown)) => return Err(format!("there was nothing to split: {shown}")),
             Ok(None) if Instant::now() < until => {}
             Ok(None) => {
-                return Err("the split was accepted, but the catalog does not show it".to_owned());
+                return Err("the split was accepted, but the store's catalog of key ranges does not show it".to_owned());
             }
             Err(error) if Instant::now() >= until => return Err(error),
             Err(_) => sleep(RETRY_INTERVAL).await,
@@ -58,7 +58,7 @@ async fn try_split(
         .routes
         .iter()
         .find(has_key)
-        .ok_or_else(|| format!("no range in the catalog contains {key:?}"))?;
+        .ok_or_else(|| format!("none of the store's key ranges contains {key:?}"))?;
     if route.start == split_key {
         return Ok(Some(format!(
             "catalog version {} on {} has {} ranges; a range of group {} starts at {key:?}",
