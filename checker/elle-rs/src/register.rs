@@ -98,7 +98,8 @@ pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String>
         let response = pair.complete.filter(|_| pair.outcome == Ended::Ok);
         if response.is_some_and(|completed| completed < latest) {
             return Err(format!(
-                "operation {index} completed before an operation that precedes it in the witness started"
+                "operation {index} completed before another operation started, but the witness orders them the other \
+                 way around"
             ));
         }
         latest = latest.max(pair.invoke);

@@ -155,7 +155,8 @@ impl Invariant {
                  beyond the events that it has delivered"
             }
             Self::RolRestart => {
-                "nodes exit only because of an injected fault, and a killed node serves again after its restart"
+                "nodes exit only because of an injected fault, and a killed node serves requests again after its \
+                 restart"
             }
             Self::RolGate => {
                 "a node without the encryption flag, a KEK or a sidecar path rejects key changes with the expected \
@@ -169,16 +170,16 @@ impl Invariant {
                  with the same release"
             }
             Self::RolRecover => {
-                "a halted node catches up and serves after it restarts with a release and flags that support the \
-                 key change"
+                "a halted node catches up and serves requests after it restarts with a release and flags that support \
+                 the key change"
             }
             Self::RolCapable => {
                 "a request to enable encryption is rejected with the expected error, and changes nothing, if any \
                  member is unreachable or not capable of encryption"
             }
             Self::RolRefuse => {
-                "a startup guard fires exactly when its condition holds, reports the expected error, and changes \
-                 nothing that a later start reads"
+                "a startup guard fires exactly when its condition holds, reports the expected error, and changes no \
+                 data that the node reads on a later start"
             }
             Self::RolBarrier => {
                 "enabling Raft log encryption preserves accepted writes, leaves no trace of rejected writes, and \

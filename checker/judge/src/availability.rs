@@ -275,7 +275,7 @@ fn not_served_under_faults(
     let bound_ns = expectations.recovery_bound_ns;
     let findings = unserved_majority::findings(run, stops, bound_ns);
     let reason = format!(
-        "An intact majority did not serve {} for more than {} during faults",
+        "A healthy majority did not serve {} for more than {} during faults",
         counted(findings.len(), "operation type"),
         seconds(bound_ns)
     );

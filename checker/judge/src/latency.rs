@@ -283,7 +283,7 @@ impl Slowdown {
         let (when, other) = match self.when {
             Compared::Ends => (format!("from {since} on"), "at the start of the run"),
             Compared::Change => (
-                format!("from {since} on, after a fault or step,"),
+                format!("from {since} on, after a fault or operator step,"),
                 "before it",
             ),
             Compared::Leader(node) => {

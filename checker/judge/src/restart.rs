@@ -157,7 +157,7 @@ fn is_hidden_by_step(
 
 fn exited_during_step(process: &FailedProcess) -> Finding {
     let explanation = format!(
-        "{} exited with code {} at {}, while a step changed its membership",
+        "{} exited with code {} at {}, while an operator step was changing its membership",
         words::node(process.node),
         process.code,
         seconds(process.exited_ns)

@@ -230,7 +230,7 @@ impl StaleRead {
         } else if has_led && !self.faults.is_empty() {
             (
                 ReaderRole::FormerLeader,
-                format!("the leader before {name}{elected}"),
+                format!("the former leader that was replaced by {name}{elected}"),
             )
         } else {
             (

@@ -150,7 +150,7 @@ fn finding(run: &Run<'_>, stop: &ServiceStop, kind: ServiceKind, bound_ns: u64) 
     let majority = majority.collect::<Vec<_>>().join(", ");
     let explanation = format!(
         "no {kind} succeeded from {} onward{cause}. By {}, the outage had lasted for more than {} while a majority \
-         ({majority}) was intact ({})",
+         ({majority}) was healthy ({})",
         seconds(stop.since_ns),
         seconds(stop.until_ns),
         seconds(bound_ns),

@@ -124,7 +124,8 @@ impl Checks {
             }
             Some(Process::Crashed(info)) => {
                 let explanation = format!(
-                    "process {process} started operation {index} after its `info` at event {info}"
+                    "process {process} started operation {index} after its previous operation had completed as `info` \
+                     (indeterminate) at event {info}"
                 );
                 self.add(Anomaly::ProcessAfterInfo, vec![index], explanation);
             }

@@ -192,13 +192,13 @@ fn contents(found: &mut StartRefusals, setup: &Setup, sidecar: &Sidecar) {
     if sidecar.epoch == Epoch::Carried {
         found.may(
             EXHAUSTED,
-            "the local epoch was 0xFFFF under the previous key",
+            "the previous key's local epoch was 0xFFFF, and the store may carry it over to the new key",
         );
     }
     if sidecar.cutover_off {
         found.must(
             DIVERGENCE,
-            "the sidecar's cutover index differs from the snapshot's",
+            "the sidecar and the snapshot disagree on the index at which log encryption was enabled",
         );
     }
 }
@@ -213,7 +213,7 @@ fn lost(found: &mut StartRefusals, world: &World, node: u16, applied: usize) {
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
         found.may(
             DIVERGENCE,
-            "the sidecar is missing, so the cutover index is unknown",
+            "the sidecar is missing, so the index at which log encryption was enabled is unknown",
         );
     }
     if world.registered(node).possible > 0 {
@@ -232,7 +232,7 @@ fn check_sidecar_lag(found: &mut StartRefusals, world: &World, sidecar: &Sidecar
         return;
     }
     let certain = sure.iter().any(|entry| entry.certain);
-    let text = "the sidecar is missing encryption entries that are in the log";
+    let text = "the sidecar does not reflect all of the key changes in the Raft log";
     found.add(Some(BEHIND_LOG), certain, text);
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
         found.may(

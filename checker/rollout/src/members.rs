@@ -169,7 +169,7 @@ impl MemberStep {
             if gated {
                 "an encryption phase is enabled, but the learner is down or not encryption-capable"
             } else {
-                "the learner may be promoted"
+                "promoting the learner is allowed"
             },
         );
         if !gated {
@@ -188,7 +188,7 @@ impl MemberStep {
     }
 
     fn remove(&self, world: &World) -> Prediction {
-        let mut prediction = Prediction::new(Invariant::RolMember, "a member may be removed");
+        let mut prediction = Prediction::new(Invariant::RolMember, "removing a member is allowed");
         let mut next = world.clone();
         next.members.remove(&self.node);
         next.colliding.retain(|node| *node != self.node);

@@ -163,8 +163,8 @@ impl Start<'_> {
             ),
             Some(State::Refused) => (
                 Invariant::RolRestart,
-                "no startup guard applies now or applied when the previous start failed, so the node starts, catches \
-                 up and serves regardless of when the previous process exited",
+                "no startup guard applies, and none applied to the previous failed start, so the node starts, catches \
+                 up and serves requests regardless of when its previous process exited",
             ),
             _ if !self.was_serving => (
                 Invariant::RolRecover,
@@ -172,7 +172,7 @@ impl Start<'_> {
             ),
             _ => (
                 Invariant::RolRestart,
-                "no startup guard applies, so the node starts, catches up and serves",
+                "no startup guard applies, so the node starts, catches up and serves requests",
             ),
         }
     }

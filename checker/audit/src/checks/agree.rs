@@ -150,7 +150,7 @@ fn active_agree(
             let has = if sidecar.keys.contains_key(others) {
                 ""
             } else {
-                " (missing from this node's sidecar)"
+                ", which is missing from this node's sidecar"
             };
             let text = format!(
                 "{name} uses {what} key {uses}, but {} uses key {others}{has}",

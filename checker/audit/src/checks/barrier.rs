@@ -47,8 +47,8 @@ impl InvariantChecker for Barrier {
                 .or_insert(entry.index);
             if first != entry.index {
                 let text = format!(
-                    "a client write appears twice in the log after the cutover at index {cutover}: at indexes \
-                     {first} and {}",
+                    "a client write appears twice in the log, at indexes {first} and {}, after log encryption was \
+                     enabled at index {cutover}",
                     entry.index
                 );
                 findings.add_by_cause(

@@ -52,9 +52,11 @@ impl InvariantChecker for Boundary {
             match item.content {
                 Content::Opened(_) if !disk.known.is_above_raft_cutover(entry.index) => {
                     let text = match cutover {
-                        0 => "a log entry is encrypted, but no raft cutover is recorded".to_owned(),
+                        0 => "a log entry is encrypted, but no sidecar has log encryption enabled"
+                            .to_owned(),
                         _ => format!(
-                            "a log entry at or before the raft cutover (index {cutover}) is encrypted"
+                            "a log entry is encrypted, although log encryption applies only to entries after index \
+                             {cutover}"
                         ),
                     };
                     let location = disk.location(item);
@@ -88,7 +90,7 @@ impl InvariantChecker for Boundary {
             }
             if !was_lost {
                 let text = format!(
-                    "a log entry after the raft cutover (index {cutover}) is not encrypted"
+                    "a log entry is not encrypted, although log encryption applies to all entries after index {cutover}"
                 );
                 let anomaly = Anomaly::ClearAboveCutover;
                 all.findings
@@ -131,7 +133,8 @@ fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
         ] {
             if let Some(index) = reported_cutovers.filter(|index| named != 0 && *index != named) {
                 let text = format!(
-                    "the sidecar records the {what} cutover at index {named}, but the store reported index {index}"
+                    "the sidecar records that {what} encryption was enabled at index {named}, but the store reported \
+                     index {index}"
                 );
                 findings.add(
                     ID,
@@ -164,8 +167,8 @@ pub(super) fn cutovers_differ(
     };
     for (node, index) in named.filter(|(_, index)| *index != first) {
         let text = format!(
-            "the sidecar records the {what} cutover at index {index}, but another node's sidecar records it at index \
-             {first}"
+            "the sidecar records that {what} encryption was enabled at index {index}, but another node's sidecar \
+             records index {first}"
         );
         findings.add(id, Anomaly::CutoversDiffer, sidecar_location(node), text);
     }
@@ -176,13 +179,14 @@ fn compare_header(disk: &DiskSnapshot<'_>, snapshot: &Snapshot, findings: &mut F
     let (index, header, cutover) = (snapshot.index, snapshot.cutover, disk.known.raft_cutover);
     let (anomaly, text) = if header != 0 && header != cutover {
         let text = format!(
-            "the snapshot header records cutover index {header}, but the sidecars record {cutover}"
+            "the snapshot header records that log encryption was enabled at index {header}, but the sidecars record \
+             index {cutover}"
         );
         (Anomaly::CutoversDiffer, text)
     } else if cutover != 0 && index >= cutover && header == 0 {
         let text = format!(
-            "the snapshot at index {index} covers the cutover at index {cutover}, but its header (version {}) does \
-             not record the cutover",
+            "log encryption was enabled at index {cutover}, but the header (version {}) of the snapshot at index \
+             {index} does not record this",
             snapshot.version
         );
         (Anomaly::SnapshotLosesCutover, text)

@@ -92,9 +92,8 @@ impl InvariantChecker for Epochs {
                 let last = before.epochs.get(key_id).filter(|last| epoch <= *last);
                 if let Some(last) = last.filter(|_| *index > end_index && !may_be_of_it) {
                     let text = format!(
-                        "{node} encrypted the data at index {index} with epoch {epoch} of key {key_id}, but an \
-                         earlier process of the node, which had reached index {end_index} when it exited, had already \
-                         used epoch {last}"
+                        "{node} encrypted the data at index {index} with epoch {epoch} of key {key_id}, but an earlier \
+                         process of the node had already used epoch {last} before it exited at index {end_index}"
                     );
                     let (cause, location) = (format!("{key_id} {epoch}"), disk.location(item));
                     findings.add_by_cause(ID, Anomaly::EpochUsedAgain, cause, location, text);

@@ -28,7 +28,7 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
         for (what, index) in cutovers {
             if let Some(first) = first.filter(|first| index != 0 && index <= *first) {
                 let text = format!(
-                    "the {what} cutover at index {index} does not come after the key bootstrap at index {first}"
+                    "{what} encryption was enabled at index {index}, but the keys were not created until index {first}"
                 );
                 let location = state.location.clone();
                 all.findings
@@ -39,7 +39,7 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
     (states.keys_max() > 0 || all.may_have_missed_sidecars()).then(|| {
         let states = states.count();
         Ok(format!(
-            "Keys were created before any cutover and never replaced: checked {}",
+            "Keys were created before encryption was enabled and were never replaced: checked {}",
             counted(states, "sidecar state")
         ))
     })

@@ -66,8 +66,8 @@ impl InvariantChecker for Registry {
                 (*last, *by) = (row.last_seen, end);
             } else if row.last_seen < *last && rows_end >= *by {
                 let text = format!(
-                    "the last epoch of {name} decreased from {last} to {}, although the state has again reached log \
-                     index {by}, by which the higher epoch was registered",
+                    "the last epoch of {name} decreased from {last} to {}, although the higher epoch was registered at \
+                     or before log index {by} and the node has applied that index",
                     row.last_seen
                 );
                 add(Anomaly::LastSeenRegressed, text);

@@ -153,7 +153,7 @@ impl Replicas {
         }
         differences.report(furthest.stamps, clock, findings);
         if !elsewhere.is_empty() {
-            let reason = "rows with timestamps can only be compared at the same index";
+            let reason = "replicas whose rows are versioned by timestamp can only be compared at the same index";
             return Err(format!("{}: {reason}", elsewhere.join("; ")));
         }
         if equal.is_empty() {

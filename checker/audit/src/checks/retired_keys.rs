@@ -144,7 +144,7 @@ impl InvariantChecker for LiveRows {
         }
         for (key_id, item) in under_retired_keys(disk).filter(|(_, item)| disk.is_in_state(item)) {
             let text = format!(
-                "a row of the state is encrypted with the retired key {key_id}, so the node cannot read it"
+                "a row in the node's database is encrypted with the retired key {key_id}, so the node cannot read it"
             );
             findings.add_by_cause(
                 READABLE.id,

@@ -115,7 +115,7 @@ impl InvariantChecker for Rewrites {
                 && !user_keys.insert(user_key)
             {
                 let text = format!(
-                    "a deleted version of {} reappeared in the state",
+                    "a deleted version of {} reappeared in the node's database",
                     shown(&row.key)
                 );
                 findings.add_by_cause(

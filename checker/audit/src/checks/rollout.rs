@@ -98,8 +98,8 @@ fn gate(all: &mut AuditState<'_>) -> Basis {
         };
         for one in refused {
             let text = format!(
-                "the key change {:?} was committed, but the accepted and indeterminate requests explain at most {may} \
-                 of the changes of this kind",
+                "the key change {:?} was committed, but the accepted and indeterminate requests account for at most \
+                 {may} of the committed changes of this kind",
                 one.entry
             );
             let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());

@@ -85,8 +85,8 @@ impl<'a> Reader<'a> {
         let unplaced = std::mem::take(&mut self.clock(node.group).unplaced);
         if unplaced > 0 {
             let gap = format!(
-                "cannot determine for {} whether the write happened before storage encryption was enabled, because no \
-                 log still contains it or any entry from around that time",
+                "found {}, but cannot determine whether the write happened before storage encryption was enabled, \
+                 because the log entries from around that time are no longer in any log",
                 counted(unplaced, "plaintext value")
             );
             self.tally.gap(node, gap);

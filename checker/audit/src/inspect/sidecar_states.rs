@@ -276,7 +276,8 @@ fn contradictions(
         if was == 0 || was == is {
             continue;
         }
-        let text = format!("the {what} cutover index changed from {was} to {is}");
+        let text =
+            format!("the index at which {what} encryption was enabled changed from {was} to {is}");
         let anomaly = if is == 0 {
             Anomaly::CutoverOff
         } else {

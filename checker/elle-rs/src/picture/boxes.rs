@@ -240,7 +240,9 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
         "G1a" => format!("{first} was read, but the transaction that wrote it failed"),
         "G1b" => format!("{first} was read, but its writer had overwritten it with {second}"),
         "dirty-update" => {
-            format!("{second} was written after {first}, although the writer of the latter failed")
+            format!(
+                "{second} was written after {first}, although the transaction that wrote {first} failed"
+            )
         }
         "lost-update" => {
             "both read the same version and then wrote, so one missed the other's write".to_owned()

@@ -301,7 +301,7 @@ fn why(proof: &Proof) -> Vec<String> {
             &["no combination of the additions produces the observed value"]
         }
         "crowded" => &[
-            "acquires and releases must alternate, but too few operations of the other kind can separate these",
+            "acquires and releases must alternate, but too few of the opposite kind can occur between these operations",
         ],
         "search" => &["no order of these operations allows the result of the red one"],
         _ => &["no order of these operations explains their results"],

@@ -79,7 +79,8 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
         "violated" => {
             let [certified] = &certificate.parts[..] else {
                 return Err(refuted(
-                    "the certificate of a violation must have exactly one part".to_owned(),
+                    "the certificate of a violation must list exactly one key in its `parts` field"
+                        .to_owned(),
                 ));
             };
             let ops = certified.proof.as_ref().map(|proof| &proof.ops[..]);
@@ -111,7 +112,8 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
         })?;
         if one.completed.is_some_and(|completed| completed < latest) {
             return Err(format!(
-                "event {position} completed before an operation earlier in the witness started"
+                "event {position} completed before another operation started, but the witness orders them the other \
+                 way around"
             ));
         }
         latest = latest.max(one.invoked);

@@ -79,7 +79,7 @@ fn same_length(certificate: &Certificate, entries: u64) -> Result<(), VerifyErro
         return Ok(());
     }
     Err(VerifyError::Refuted(format!(
-        "the certificate is for a history with an entry count of {}, but this history has {entries}",
+        "the certificate is for a history of length {}, but this history has length {entries}",
         certificate.entries
     )))
 }
@@ -123,7 +123,7 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
         let witness = part
             .witness
             .as_ref()
-            .ok_or("a part of the certificate has no witness")?;
+            .ok_or("a key in the certificate has no witness")?;
         replay::replay(certificate, history, operations, witness)
             .map_err(|reason| format!("key {:?}: {reason}", part.key))?;
         certified += 1;
@@ -161,7 +161,10 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
 
 fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verified, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("the certificate of a violation must have exactly one part".to_owned());
+        return Err(
+            "the certificate of a violation must list exactly one key in its `parts` field"
+                .to_owned(),
+        );
     };
     let proof = part
         .proof

@@ -75,7 +75,8 @@ pub(super) fn replay(
             .is_some_and(|completed| completed < latest)
         {
             return Err(format!(
-                "event {position} completed before an operation earlier in the witness started"
+                "event {position} completed before another operation started, but the witness orders them the other \
+                 way around"
             ));
         }
         latest = latest.max(operation.invoked);

@@ -247,7 +247,7 @@ fn circle(register: &Register<'_>, updates: &[usize]) -> Result<bool, String> {
 
 /// Returns whether `then` follows `first` in their chain but completed before `first` started.
 fn backwards(register: &Register<'_>, first: Option<usize>, then: usize) -> Result<bool, String> {
-    let first = first.ok_or("no operation can complete before the initial state")?;
+    let first = first.ok_or("the proof orders an operation before the initial state")?;
     let (chain, at, is_read) = register.place(first)?;
     let (other, position, other_is_read) = register.place(then)?;
     let appears_before = (position, other_is_read) > (at, is_read);

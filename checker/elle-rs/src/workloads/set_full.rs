@@ -85,8 +85,8 @@ pub(super) fn check_object(
         Some("the set was never read".to_owned())
     } else if verdict.has("never-read") > 0 {
         Some(format!(
-            "the history has {} that no read returned, but every read started before the acknowledgement; read the set \
-             again at the end",
+            "the history has {} that no read returned, but no read started after the add was acknowledged; read the \
+             set again at the end",
             counted(verdict.has("never-read"), "acknowledged element")
         ))
     } else if verdict.has("disputed") > 0 {

@@ -169,7 +169,7 @@ fn refused(tamper: impl Fn(&mut Certificate), message: &str) {
 fn detects_tampering() {
     refused(
         |c| c.entries = 9,
-        "an entry count of 9, but this history has 8",
+        "of length 9, but this history has length 8",
     );
     refused(
         |c| c.kind = "opinion".to_owned(),
@@ -177,7 +177,7 @@ fn detects_tampering() {
     );
     refused(|c| c.model = "stack".to_owned(), "stack");
     refused(|c| c.verdict = "fine".to_owned(), "unknown verdict");
-    refused(|c| c.verdict = "violated".to_owned(), "one part");
+    refused(|c| c.verdict = "violated".to_owned(), "exactly one key");
     refused(
         |c| drop(c.parts.pop()),
         "the certificate has no witness for 1 key",

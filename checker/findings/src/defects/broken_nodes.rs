@@ -54,8 +54,8 @@ pub fn expectation(defect: &Defect<'_>) -> Option<String> {
     let node = defect.node().unwrap_or("the node");
     (defect.name == JOINED_WITHOUT_KEYS).then(|| {
         format!(
-            "{node} receives the cluster's keys when it joins. The observed failure occurred because it never wrote \
-             a sidecar"
+            "{node} receives the cluster's keys when it joins. The observed failure occurred because the node never \
+             wrote its key file (sidecar)"
         )
     })
 }

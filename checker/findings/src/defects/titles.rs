@@ -70,7 +70,10 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
             about.unwrap_or("object")
         ),
         Kind::Step if defect.invariant == Invariant::RolBarrier => {
-            format!("{} at the Raft cutover", of_clients(defect))
+            format!(
+                "{} while Raft log encryption is being enabled",
+                of_clients(defect)
+            )
         }
         Kind::Step if defect.invariant == Invariant::RolHalt => {
             format!("{} on a halted node", of_clients(defect))
@@ -275,7 +278,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::RowDiffers | A::RowMissing) => "Replicas diverge",
         Some(A::ReplicaBehind) => "A replica does not catch up",
         Some(A::MemberUnserved) => "A running node does not serve clients",
-        Some(A::MajorityUnserved) => "A healthy majority stops serving during a fault",
+        Some(A::MajorityUnserved) => "A healthy majority stops serving requests during a fault",
         Some(A::LeadersApart) => {
             "Requests are rejected while the Raft groups have different leaders"
         }
@@ -303,7 +306,7 @@ fn of_invariant(id: &str) -> &str {
         Some(I::Conv) => "A replica's state is damaged",
         Some(I::EncNonceForm) => "A nonce is malformed",
         Some(I::EncOpen) => "Stored data can't be decrypted",
-        Some(I::EncBoundary) => "The cutover in the Raft log is inconsistent",
+        Some(I::EncBoundary) => "The index at which Raft log encryption starts is inconsistent",
         Some(I::EncAgree) => "Sidecars disagree",
         Some(I::EncOrder) => "Key changes are committed in the wrong order",
         Some(I::EncSidecarMono) => "A sidecar reverts to an older state",

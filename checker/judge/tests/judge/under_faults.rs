@@ -97,7 +97,7 @@ fn an_intact_majority_must_serve() {
     assert!(
         explanation.starts_with("no write of the register workload succeeded from")
             && explanation.contains("fault 1 (kill) was active (started at")
-            && explanation.contains("while a majority (n1, n2) was intact"),
+            && explanation.contains("while a majority (n1, n2) was healthy"),
         "{explanation}"
     );
     let served = FaultScenario {

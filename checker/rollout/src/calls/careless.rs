@@ -31,7 +31,7 @@ pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
         ),
         Mistake::LaterEpoch => (
             &["writer-batch"],
-            "the request registers a later epoch, but every member is at epoch 0 before the bootstrap",
+            "the request registers an epoch above 0, but every member is at epoch 0 before the bootstrap",
         ),
         Mistake::ActiveKey => (&["key-active"], "the active key must not be retired"),
         Mistake::UnknownKey => (&["key-unknown"], "the key to retire does not exist"),
@@ -79,7 +79,7 @@ pub(super) fn epoch(
         (_, EpochChoice::Relative(RelativeEpoch::Lower)) => {
             let lower = known && of_storage && row.under_active > 0 && !is_active;
             let text =
-                "the epoch is lower than the registered epoch, unless the registered epoch is 0";
+                "the requested epoch is below the registered one (or equal to it, if that is 0)";
             add(found, Invariant::RolGate, BEHIND, lower, text);
         }
         // The store accepts a higher epoch. The node then can't restart until its local epoch exceeds the registered

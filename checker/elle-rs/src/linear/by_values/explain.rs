@@ -233,8 +233,8 @@ impl Explain<'_> {
         let value = self.value(first);
         if !self.is_read(first) {
             let explanation = format!(
-                "{what_then} completed{completed}, before {what_first} started{start_time}, but the former already \
-                 observed {value} or a later value",
+                "{what_then} completed{completed}, before {what_first} started{start_time}, but the earlier operation \
+                 had already observed {value} or a later value",
             );
             return ("future-read", explanation, ids);
         }
@@ -287,12 +287,12 @@ impl Explain<'_> {
             explanation += &match self.observed(a_last) {
                 Some(observed) if observed == old => format!("{old} had already been replaced"),
                 Some(observed) => format!(
-                    "{} must have been written between {old} and {observed}, although no value can have come between \
-                     them",
+                    "{} must have been written between {old} and {observed}, although those two values must be \
+                     consecutive",
                     self.value(b_last)
                 ),
                 None => format!(
-                    "{} must have been written between two values, although no value can have come between them",
+                    "{} must have been written between two values that must be consecutive",
                     self.value(b_last)
                 ),
             };

@@ -188,7 +188,7 @@ impl<'a> Counter<'a> {
             (_, None) => {
                 let explanation = format!(
                     "{}, but at most {} could have preceded that operation, because every other addition that had \
-                     started returned a higher value",
+                     started by then returned a higher value",
                     self.describe.operation(id),
                     counted(reached, "addition")
                 );

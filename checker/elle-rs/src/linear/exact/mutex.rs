@@ -106,8 +106,8 @@ fn shown(
         pattern: "crowded",
         anomaly: "nonlinearizable",
         explanation: format!(
-            "acquires and releases must alternate, but an interval{since} contains {} of one kind, and only {others} \
-             of the other kind can have taken effect in it: {}",
+            "acquires and releases must alternate, but an interval{since} contains {} of the same kind (all acquires \
+             or all releases), and at most {others} of the opposite kind could have taken effect in that interval: {}",
             counted(within.len(), "operation"),
             describe_all(describe, within)
         ),

@@ -68,8 +68,8 @@ impl Sizes<'_> {
             return None;
         }
         let explanation = format!(
-            "{} reported a size of {size}, but {} returned too few elements for that size, given that {later} of them \
-             were added only after the size query",
+            "{} reported a size of {size}, but {} implies a smaller size, because {later} of the elements that it \
+             returned were added after the size query completed",
             self.describe.operation(id),
             self.describe.operation(read)
         );
@@ -100,7 +100,7 @@ impl Sizes<'_> {
                 format!(" since {}", self.describe.operation(first))
             });
             let explanation = format!(
-                "{} reported a size of {size}, but before it started, the set had grown by {more}{since}",
+                "{} reported a size of {size}, but before that query started, the set had grown by {more}{since}",
                 self.describe.operation(id)
             );
             let ids = first.into_iter().chain([id]);

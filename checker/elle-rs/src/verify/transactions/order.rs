@@ -35,7 +35,8 @@ fn run(
         };
         if !explained {
             return Err(format!(
-                "at its position in the order, transaction {} would read key {} as a different {}",
+                "at its position in the order, transaction {} would read key {} and get a different {} than the \
+                 history records",
                 transaction.invoked,
                 step.key,
                 if history.lists { "list" } else { "value" }

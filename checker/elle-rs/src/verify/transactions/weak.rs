@@ -149,7 +149,10 @@ impl Check<'_> {
         let last = read.others.and_then(|read| read.last());
         let is_last = |value: &i64| self.written.get(&(key, *value)).is_some_and(|w| w.is_last);
         if self.committed && !last.is_none_or(is_last) {
-            return Err("the last value is an intermediate write".to_owned());
+            return Err(
+                "the last value that was read is not its writer's final write to the key"
+                    .to_owned(),
+            );
         }
         Ok(())
     }

@@ -126,7 +126,9 @@ fn definition<'s>(
 
 fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result<String, String> {
     if !certificate.parts.is_empty() {
-        return Err("the certificate of a valid history must not have parts".to_owned());
+        return Err(
+            "for this model, the certificate of a valid history must have no `parts`".to_owned(),
+        );
     }
     let mut is_informative = false;
     for scope in scopes(certificate, subjects)? {
@@ -157,7 +159,10 @@ fn shown(
     is_torn: bool,
 ) -> Result<String, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("the certificate of a violation must have exactly one part".to_owned());
+        return Err(
+            "the certificate of a violation must list exactly one key in its `parts` field"
+                .to_owned(),
+        );
     };
     let Proof { pattern, ops } = part
         .proof

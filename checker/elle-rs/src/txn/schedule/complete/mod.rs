@@ -193,7 +193,7 @@ impl LevelCheck<'_> {
             ""
         };
         let least = if is_least {
-            ", and removing any one transaction makes an order possible"
+            ", and a valid order exists if any one transaction is removed"
         } else {
             ""
         };
