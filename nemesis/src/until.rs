@@ -76,7 +76,7 @@ impl<'a> IsolatedNode<'a> {
         let snapshots =
             snapshots.map(|(name, progress)| format!("{name} at {}", progress.snapshot));
         self.last_responses = format!(
-            "the last log index of {} is at most {last}, and the newest snapshots are {}",
+            "the last log index of {} is at most {last}, and the other nodes' newest snapshots are: {}",
             self.name(),
             snapshots.collect::<Vec<_>>().join(", ")
         );

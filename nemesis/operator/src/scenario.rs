@@ -53,7 +53,7 @@ pub static SCENARIOS: [Scenario; 3] = [
     },
     Scenario {
         name: "rollout",
-        about: "The same, then upgrade to 6F and enable storage and Raft encryption",
+        about: "Run 6a-to-6b, then upgrade to 6F and enable storage and Raft encryption",
         time: Duration::from_secs(40),
         release: Release::R6A,
         starts_encrypted: false,

@@ -34,10 +34,10 @@ pub trait Supervisor: Send + Sync {
         let how = format!("{name} was restarted (pid {})", pid.map_err(|e| text(&e))?);
         match context.serves(node, started + HEAL_WITHIN).await {
             Ok(()) => Ok(format!(
-                "{how}, and served after {} ms",
+                "{how}, and was serving requests after {} ms",
                 started.elapsed().as_millis()
             )),
-            Err(error) => Err(format!("{how}, but does not serve: {error}")),
+            Err(error) => Err(format!("{how}, but is not serving requests: {error}")),
         }
     }
 

@@ -17,8 +17,8 @@ pub static BIT_FLIP: FaultKind = FaultKind {
         seed `draw` selects the bit; on healing, reads are correct again, and the node is restarted if it has \
         exited",
     needs: failing_disk::NEEDS,
-    proves: "the node was killed by SIGKILL and read the flipped bit; after healing, the disk works and the node \
-        serves",
+    proves: "the node was killed with SIGKILL and read the flipped bit after it restarted; after healing, the disk \
+        works and the node serves requests",
     needs_power: true,
     terminates_nodes: true,
     explains: is_disk_failure_exit,

@@ -94,7 +94,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
             }
             status => {
                 return Err(format!(
-                    "{name} should read skewed clocks, but is not running ({status})"
+                    "cannot verify the clock skew of {name}: it is not running ({status})"
                 ));
             }
         }
@@ -102,7 +102,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
             Ok(Some(readings)) => readings,
             Ok(None) => {
                 return Err(format!(
-                    "{name} should read skewed clocks, but uses the host's clocks"
+                    "the clocks of {name} should be skewed, but it uses the host's clocks"
                 ));
             }
             // The node has just exited.

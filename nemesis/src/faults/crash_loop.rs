@@ -15,7 +15,8 @@ pub static CRASH_LOOP: FaultKind = FaultKind {
     name: "crash-loop",
     does: "repeatedly kills a node with SIGKILL and restarts it, letting it run for 50 to 700 ms each time; the node \
         is left running on healing",
-    proves: "the number of SIGKILL exits kept increasing throughout the fault; after healing, the node serves again",
+    proves: "the number of SIGKILL exits kept increasing throughout the fault; after healing, the node serves requests \
+        again",
     terminates_nodes: true,
     explains: is_killed,
     ..FaultKind::HELD

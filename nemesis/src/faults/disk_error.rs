@@ -23,9 +23,9 @@ pub static DISK_ERROR: FaultKind = FaultKind {
     does: "injects the disk error `error` on a node: `sync-fails` (the default), `write-fails` or `read-fails` (EIO), \
          `no-space` (ENOSPC), `short-write` (only half of the data is written) or `sync-lies` (nothing is synced); \
          `file` limits it to paths with that suffix, and `times` limits how often it occurs; on healing, the disk \
-         works again, and the node is restarted if it has exited or no longer serves",
+         works again, and the node is restarted if it has exited or no longer serves requests",
     needs: failing_disk::NEEDS,
-    proves: "the node encountered the error at least once; after healing, the disk works and the node serves",
+    proves: "the node encountered the error at least once; after healing, the disk works and the node serves requests",
     needs_power: true,
     explains: is_disk_failure_exit,
     // `read-fails` is never generated, because the node might not read during the fault. Neither is `sync-lies`,

@@ -19,7 +19,7 @@ pub static DISK_SLOW: FaultKind = FaultKind {
     does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; if \
         `delay` is longer than the fault's duration, the disk hangs until the fault is healed",
     needs: failing_disk::NEEDS,
-    proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves",
+    proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves requests",
     needs_power: true,
     // A slow disk never terminates a process, so the only expected exit is the SIGKILL that keyquake sends to restart a
     // node that has closed its ports.

@@ -18,9 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The requirements of the disk failure faults, as shown by `keyquake faults`.
-pub(super) const NEEDS: &str = "/dev/fuse and permission to mount (root, or unprivileged user namespaces with the \
-    process runtime); with --runtime docker, root on the Docker host, and the fault must be named in a plan or in \
-    --faults";
+pub(super) const NEEDS: &str = "/dev/fuse and permission to mount file systems (root, or unprivileged user namespaces \
+    with the process runtime); with --runtime docker, root on the Docker host, and the fault must be named in a plan \
+    or in --faults";
 
 /// Returns the file pattern of a plan entry. The default matches all files.
 pub(super) fn file(details: &Table) -> String {
@@ -90,7 +90,7 @@ pub(super) async fn revive_all(context: &Context<'_>, nodes: &[u16]) -> Result<S
         let killed = kill_all(context, &[node]).await?;
         let started = ensure_serving(context, node).await?;
         Ok(format!(
-            "{} no longer served: {killed}; {started}",
+            "{} had stopped serving requests: {killed}; {started}",
             context.cluster.id(node)
         ))
     };

@@ -111,7 +111,8 @@ impl Fault for FileDamage {
             .map_err(|error| format!("failed to damage a file of {name}: {error}"))?
             .ok_or_else(|| {
                 format!(
-                    "{name} has no file with data that matches `{}`; set `file` to a file in its data directory",
+                    "{name} has no file that matches `{}` and contains data; set `file` to a file in its data \
+                     directory",
                     self.pattern
                 )
             })?;
@@ -177,13 +178,15 @@ pub(super) async fn serve_or_stop(context: &Context<'_>, node: u16) -> Result<St
     };
     let Err(reason) = context.serves(node, started + SERVES_WITHIN).await else {
         let waited_ms = started.elapsed().as_millis();
-        return Ok(format!("{how}, and served after {waited_ms} ms"));
+        return Ok(format!(
+            "{how}, and was serving requests after {waited_ms} ms"
+        ));
     };
     let stopped = cluster.stop(node, Duration::ZERO).await;
     stopped.map_err(|error| format!("failed to stop {name}: {error}"))?;
     context.supervisor.killed(context, node);
     Ok(format!(
-        "{how}, but does not serve, which is allowed after file damage: {reason}"
+        "{how}, but is not serving requests, which is allowed after file damage: {reason}"
     ))
 }
 

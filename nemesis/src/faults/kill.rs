@@ -12,7 +12,8 @@ use crate::kind::{FaultKind, Isolation};
 pub static KILL: FaultKind = FaultKind {
     name: "kill",
     does: "kills a node with SIGKILL; on healing, restarts it on the same data",
-    proves: "the node was up, its exit status shows SIGKILL, and it stayed down; after healing, it serves again",
+    proves: "the node was up, its exit status shows SIGKILL, and it stayed down; after healing, it serves requests \
+        again",
     isolates: Some(Isolation::Sudden),
     terminates_nodes: true,
     explains: is_killed,
@@ -58,10 +59,12 @@ pub(super) async fn kill_all(context: &Context<'_>, nodes: &[u16]) -> Result<Str
         match context.cluster.kill(node).await {
             Ok(Ending::Signal(9)) => {
                 context.supervisor.killed(context, node);
-                Ok(format!("{name} was {before} and was killed with SIGKILL"))
+                Ok(format!(
+                    "{name} (previously {before}) was killed with SIGKILL"
+                ))
             }
             Ok(exit_status) => Err(format!(
-                "{name} was {before} and was sent SIGKILL, but {exit_status}"
+                "{name} (previously {before}) was sent SIGKILL, but {exit_status}"
             )),
             Err(error) => Err(error.to_string()),
         }

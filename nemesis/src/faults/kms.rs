@@ -25,7 +25,7 @@ const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const KMS_FAULT: FaultKind = FaultKind {
-    needs: "a cluster with `kms`",
+    needs: "a cluster that uses a KMS (`kms`)",
     needs_kms: true,
     only_by_name: true,
     // Don't reserve the nodes, so that other schedule entries can restart them during the fault.
@@ -187,7 +187,7 @@ impl FailingKms {
             Ok(KmsProbe::Served(time)) => {
                 format!("the KMS responds to {name} after {} ms", time.as_millis())
             }
-            other => return Err(format!("the KMS still fails for {name} ({other:?})")),
+            other => return Err(format!("KMS requests from {name} still fail ({other:?})")),
         };
         if kms.counts(node).affected == affected_before {
             return Ok(restored);
@@ -222,7 +222,7 @@ impl Fault for FailingKms {
         for &node in &self.nodes {
             if kms.failure(node).is_some() {
                 return Err(format!(
-                    "the KMS already fails for {}",
+                    "another KMS fault is already active for {}",
                     context.cluster.id(node)
                 ));
             }

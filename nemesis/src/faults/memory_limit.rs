@@ -19,7 +19,7 @@ pub static MEMORY_LIMIT: FaultKind = FaultKind {
     needs: "must be named in a plan or in --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
         version 1 or 2, with the cpu and memory controllers), or --runtime docker",
     proves: "the kernel confirms the limit, and reports that the node reached it or was OOM-killed; after healing, \
-         there is no limit and the node serves",
+         there is no limit and the node serves requests",
     needs_groups: true,
     only_by_name: true,
     explains: |ending| matches!(ending, Ending::OutOfMemory | Ending::Unknown),
@@ -148,7 +148,9 @@ impl Limited {
             if times > 0 || self.limit_reached {
                 self.limit_reached = true;
                 let times = counted(times, "time");
-                return Ok(format!("{name} reached its limit {times} and survived"));
+                return Ok(format!(
+                    "{name} reached its memory limit {times} and survived"
+                ));
             }
             if started.elapsed() > REACHED_WITHIN {
                 return Err(format!(

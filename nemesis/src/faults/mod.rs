@@ -126,10 +126,10 @@ async fn ensure_serving_within(
     }
     let how = format!("{name} is {status}");
     let ready = context.serves(node, started + timeout).await;
-    ready.map_err(|error| format!("{how}, but does not serve: {error}"))?;
+    ready.map_err(|error| format!("{how}, but is not serving requests: {error}"))?;
     match context.cluster.status(node) {
         status if status.is_up() => Ok(format!(
-            "{how}, and served after {} ms",
+            "{how}, and was serving requests after {} ms",
             started.elapsed().as_millis()
         )),
         status => Err(format!("{how}, but then {status}")),

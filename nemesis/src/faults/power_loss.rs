@@ -22,7 +22,7 @@ pub static POWER_LOSS: FaultKind = FaultKind {
          healing, restarts the nodes",
     needs: failing_disk::NEEDS,
     proves: "each node was up, its exit status shows SIGKILL, its unsynced data was discarded, and it stayed down; \
-        after healing, it serves again",
+        after healing, it serves requests again",
     needs_power: true,
     isolates: Some(Isolation::Sudden),
     terminates_nodes: true,

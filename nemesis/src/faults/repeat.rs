@@ -77,7 +77,7 @@ impl Loop {
                     .unwrap_or_else(|error| Err(error.to_string()));
                 let why = why.err().unwrap_or_else(|| "it was stopped".to_owned());
                 return Err(format!(
-                    "the loop on {name} stopped after {}: {why}",
+                    "the repeating fault on {name} stopped after {}: {why}",
                     counted(count, noun)
                 ));
             }

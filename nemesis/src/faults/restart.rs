@@ -14,7 +14,7 @@ pub static RESTART: FaultKind = FaultKind {
     name: "restart",
     does: "shuts nodes down with SIGTERM (then SIGKILL after 5 s); on healing, once all of them are down, restarts \
         them on the same data",
-    proves: "each node was up, exited after the signal, and stayed down; after healing, each serves again",
+    proves: "each node was up, exited after the signal, and stayed down; after healing, each serves requests again",
     isolates: Some(Isolation::Orderly),
     terminates_nodes: true,
     // Stores differ in their exit code after SIGTERM: NATS 2.10 exits with 1, and a JVM with 143.
@@ -56,7 +56,7 @@ impl Fault for Restart {
                 Ok(NodeStatus::Exited(exit_status)) => Ok((
                     node,
                     exit_status,
-                    format!("{name} was {before}, was sent SIGTERM, and {exit_status}"),
+                    format!("{name} (previously {before}) was sent SIGTERM and {exit_status}"),
                 )),
                 Ok(status) => Err(format!("{name} was sent SIGTERM, but is {status}")),
                 Err(error) => Err(error.to_string()),

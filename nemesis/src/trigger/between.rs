@@ -200,8 +200,8 @@ impl Between<'_> {
                 after.as_secs_f64() * 1e3
             ),
             false => format!(
-                "{call}: a member applied it, but {late} sent no later response with the state from before the call, \
-                 so no lag was observed"
+                "{call}: one member applied it, but {late} did not report the old state after that, so no lag was \
+                 observed"
             ),
         }
     }

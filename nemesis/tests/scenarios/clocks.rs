@@ -155,14 +155,13 @@ pub fn restored_by_another() {
         let restore = async { fixture.cluster.restore_clocks(1).await.unwrap() };
         let planned = wrong("swing", "5s", Target::Leader, LONG);
         let reason = lost(fixture, planned.clone(), restore).await;
-        let expected =
-            "the fault lost its effect: n2 should read skewed clocks, but uses the host's clocks";
+        let expected = "the fault lost its effect: the clocks of n2 should be skewed, but it uses the host's clocks";
         assert_eq!(reason, expected);
         let end = async {
             fixture.cluster.kill(1).await.unwrap();
         };
         let reason = lost(fixture, planned.clone(), end).await;
-        let exit_text = format!("but is not running ({})", Ending::Signal(9));
+        let exit_text = format!("it is not running ({})", Ending::Signal(9));
         assert!(reason.contains(&exit_text), "{reason}");
         fixture.cluster.kill(1).await.unwrap();
         let reason = never(fixture, planned).await;

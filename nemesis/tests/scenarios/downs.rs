@@ -22,7 +22,7 @@ pub fn restart_takes_effect() {
         let records = holds(fixture, fault(&RESTART, Target::Leader, 400), async {}).await;
         assert_eq!(records.nodes(), [1]);
         let effective = format!(
-            "n2 was running (pid {before}), was sent SIGTERM, and ended by signal 15 (SIGTERM); n2 is down"
+            "n2 (previously running (pid {before})) was sent SIGTERM and ended by signal 15 (SIGTERM); n2 is down"
         );
         assert_eq!(records.evidence(FaultStep::Effective), effective);
         let healed = records.evidence(FaultStep::Healed);
@@ -109,8 +109,8 @@ pub fn crash_loop_of_the_dead() {
     play(2, async |fixture| {
         terminate(fixture, 1).await;
         let reason = never(fixture, fault(&CRASH_LOOP, Target::Leader, LONG)).await;
-        let dead = "the loop on n2 stopped after 0 kills: n2 can't be killed: it is not up (ended by signal 15 \
-            (SIGTERM))";
+        let dead = "the repeating fault on n2 stopped after 0 kills: n2 can't be killed: it is not up (ended by \
+            signal 15 (SIGTERM))";
         assert!(reason.ends_with(dead), "{reason}");
     });
 }
@@ -131,7 +131,8 @@ pub fn crash_loop_broken() {
         };
         let reason = lost(fixture, fault(&CRASH_LOOP, Target::Leader, LONG), interfere).await;
         assert!(
-            reason.starts_with("the fault lost its effect: the loop on n2 stopped after ")
+            reason
+                .starts_with("the fault lost its effect: the repeating fault on n2 stopped after ")
                 && reason.contains("signal 15"),
             "{reason}"
         );

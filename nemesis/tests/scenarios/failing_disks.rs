@@ -167,7 +167,10 @@ pub fn silence() {
         let failing = planned(&DISK_ERROR, 200, "error = \"no-space\"");
         let records = holds(fixture, failing, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
-        assert!(healed.contains("n2 no longer served"), "{healed}");
+        assert!(
+            healed.contains("n2 had stopped serving requests"),
+            "{healed}"
+        );
     });
 }
 

@@ -28,7 +28,7 @@ pub fn takes_effect() {
 pub fn no_file() {
     loopback::play(3, async |fixture| {
         let reason = never(fixture, fault(&FILE_DAMAGE, Target::Leader, LONG)).await;
-        assert!(reason.contains("n2 has no file with data"), "{reason}");
+        assert!(reason.contains("n2 has no file that matches"), "{reason}");
         assert!(fixture.cluster.status(1).is_up());
     });
 }

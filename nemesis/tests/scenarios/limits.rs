@@ -140,7 +140,7 @@ pub fn memory_limit_survived() {
         let records = holds(fixture, short, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("until healed: n2 reached its limit ")
+            healed.starts_with("until healed: n2 reached its memory limit ")
                 && healed.contains("and survived"),
             "{healed}"
         );
@@ -172,7 +172,7 @@ pub fn without_groups() {
     loopback::play(2, async |fixture| {
         for name in [&SLOW_CPU, &MEMORY_LIMIT] {
             let reason = never(fixture, fault(name, Target::Leader, LONG)).await;
-            let wanted = "n2 can't be limited: it has no control group of its own";
+            let wanted = "n2 can't be given resource limits: it has no control group of its own";
             assert_eq!(reason, wanted);
         }
     });

@@ -60,7 +60,7 @@ pub fn degraded() {
             ("loss = \"100%\"\nconnections = \"established\"", "none of "),
         ] {
             let [effective, healed] = seen(fixture, one_way(), fields).await;
-            let prefix = "a packet switch impairs n1→n2; measured: n1→n2 ";
+            let prefix = "keyquake's packet switch is impairing n1→n2; measured: n1→n2 ";
             assert!(effective.starts_with(prefix), "{fields}: {effective}");
             assert!(effective.contains(shows), "{fields}: {effective}");
             assert!(effective.contains("11 other links with "), "{effective}");
@@ -89,7 +89,7 @@ pub fn shapes() {
         ] {
             let fields = format!("loss = \"100%\"\n{fields}");
             let [effective, _] = seen(fixture, target, &fields).await;
-            let prefix = format!("a packet switch impairs {links}; measured: ");
+            let prefix = format!("keyquake's packet switch is impairing {links}; measured: ");
             assert!(effective.starts_with(&prefix), "{effective}");
         }
     });
@@ -185,7 +185,7 @@ pub fn no_switch() {
         let fixture = Fixture::new(&kind, 2, launch_shell("exec sleep 1000")).await;
         let held = planned(&NETWORK_HOLD, Target::Leader, LONG, "");
         let reason = never(&fixture, held).await;
-        let no_switch = "no packet switch carries the packets from n1 to n2";
+        let no_switch = "packets from n1 to n2 do not pass through keyquake's packet switch";
         assert!(reason.starts_with(no_switch), "{reason}");
         fixture.end().await;
     });

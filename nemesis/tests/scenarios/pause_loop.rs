@@ -33,7 +33,8 @@ pub fn node_exits() {
         let end = async { kill(Pid::from_raw(before as i32), Signal::SIGKILL).unwrap() };
         let reason = lost(fixture, fault(&PAUSE_LOOP, Target::Leader, LONG), end).await;
         assert!(
-            reason.starts_with("the fault lost its effect: the loop on n2 stopped after "),
+            reason
+                .starts_with("the fault lost its effect: the repeating fault on n2 stopped after "),
             "{reason}"
         );
         assert_ne!(pid(fixture, 1), before);

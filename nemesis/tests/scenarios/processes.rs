@@ -21,7 +21,7 @@ pub fn kill_takes_effect() {
         assert_eq!(records.nodes(), [1]);
         assert_eq!(records.evidence(FaultStep::Armed), "target: the leader, n2");
         let effective =
-            format!("n2 was running (pid {before}) and was killed with SIGKILL; n2 is down");
+            format!("n2 (previously running (pid {before})) was killed with SIGKILL; n2 is down");
         assert_eq!(records.evidence(FaultStep::Effective), effective);
         let healed = records.evidence(FaultStep::Healed);
         assert!(
@@ -75,7 +75,7 @@ pub fn kill_not_healed() {
         assert!(report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::HealFailed);
         assert!(
-            reason.ends_with("but does not serve: connection refused"),
+            reason.ends_with("but is not serving requests: connection refused"),
             "{reason}"
         );
     });

@@ -224,11 +224,14 @@ impl ChangeMembers<'_> {
         let (observed, evidence) = match context.serves(self.node, started + HEAL_WITHIN).await {
             Ok(()) => {
                 let ms = started.elapsed().as_millis();
-                (Outcome::Serves, format!("{seen}; it served after {ms} ms"))
+                (
+                    Outcome::Serves,
+                    format!("{seen}; the node was serving requests after {ms} ms"),
+                )
             }
             Err(error) => (
                 Outcome::Halts(None),
-                format!("{seen}, but it does not serve: {error}"),
+                format!("{seen}, but the node is not serving requests: {error}"),
             ),
         };
         if observed != Outcome::Serves && context.is_disturbed() {
@@ -246,10 +249,10 @@ impl ChangeMembers<'_> {
         seen: &str,
     ) {
         let (expected, because) = match change {
-            MemberChange::Remove => (Outcome::Accepted, "a member can be removed"),
+            MemberChange::Remove => (Outcome::Accepted, "removing a member must succeed"),
             _ => (
                 Outcome::Serves,
-                "a node that has joined the cluster must serve",
+                "a node that has joined the cluster must serve requests",
             ),
         };
         let subject = StepSubject::membership(change, context.cluster.id(self.node));

@@ -18,9 +18,9 @@ const RESTART: Invariant = Invariant::RolRestart;
 
 pub static ROTATE_KEY: FaultKind = FaultKind {
     name: "rotate-key",
-    does: "restarts nodes with a new encryption key, one at a time, waiting for each to serve; the nodes keep the \
-        previous key to read older data",
-    needs: "must be scheduled in a plan; a store file with an [encryption] section",
+    does: "restarts nodes with a new encryption key, one at a time, waiting until each serves requests; the nodes keep \
+        the previous key to read older data",
+    needs: "must be scheduled in a plan; the store file must have an [encryption] section",
     proves: "each node serves requests with the new key; a node that fails to do so is reported as a finding",
     // Accept every exit status here, because the step checks and reports the exits of its nodes itself.
     explains: |_| true,
@@ -83,14 +83,14 @@ impl RotateKey<'_> {
             let leader = context
                 .leader_by(start_time + HEAL_WITHIN)
                 .await
-                .map_err(|error| format!("{how} and serves, but {error}"))?;
+                .map_err(|error| format!("{how} and is serving requests, but {error}"))?;
             let ms = start_time.elapsed().as_millis();
             self.record(context, node, &Outcome::Serves, &how).await;
             return Ok(format!(
-                "{how} and served after {ms} ms; the leader is {leader}"
+                "{how} and was serving requests after {ms} ms; the leader is {leader}"
             ));
         };
-        let evidence = format!("{how}, but does not serve: {error}");
+        let evidence = format!("{how}, but is not serving requests: {error}");
         let outcome = match context.cluster.status(node).is_up() {
             // A node that another fault has isolated may be unable to serve.
             true if context.is_disturbed() => return Err(evidence),
@@ -179,7 +179,10 @@ impl Fault for RotateKey<'_> {
         let mut seen = Vec::new();
         for node in &self.nodes {
             seen.push(if self.lost.contains(node) {
-                Ok(format!("{} does not serve", context.cluster.id(*node)))
+                Ok(format!(
+                    "{} is not serving requests",
+                    context.cluster.id(*node)
+                ))
             } else {
                 ensure_serving(context, *node).await
             });

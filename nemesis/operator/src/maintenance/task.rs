@@ -10,8 +10,8 @@ use super::interruption::{self, Failure};
 pub static TASK: FaultKind = FaultKind {
     name: "task",
     does: "runs the task `name` from the store file, such as a compaction, on one node at a time",
-    needs: "must be scheduled in a plan; a store file that defines the task",
-    proves: "each node responds to the task, unless a fault affects that node, the leader or a majority",
+    needs: "must be scheduled in a plan; the store file must define the task",
+    proves: "each node responds to the task's request, unless a fault affects that node, the leader or a majority",
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],
     describe: |details| name(details).map(str::to_owned),
@@ -21,8 +21,9 @@ pub static TASK: FaultKind = FaultKind {
 
 fn name(details: &Table) -> Result<&str, String> {
     let name = details.get("name").and_then(|name| name.as_str());
-    name.filter(|name| !name.is_empty())
-        .ok_or_else(|| "missing field `name`: the task from the store file to run".to_owned())
+    name.filter(|name| !name.is_empty()).ok_or_else(|| {
+        "missing field `name`: the name of a task that the store file defines".to_owned()
+    })
 }
 
 /// Rejects a task that the store file does not define.

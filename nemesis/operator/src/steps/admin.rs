@@ -296,7 +296,7 @@ impl AdminStep<'_> {
             (None, None) => (
                 Outcome::Unchanged,
                 format!(
-                    "all nodes with keys ({}) report the same keys as before",
+                    "all nodes that have keys ({}) report the same keys as before",
                     before.len()
                 ),
             ),

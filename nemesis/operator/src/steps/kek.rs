@@ -14,7 +14,7 @@ const REWRAP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const KEK_STEP: FaultKind = FaultKind {
-    needs: "must be scheduled in a plan; a cluster with `kms`",
+    needs: "must be scheduled in a plan; the cluster must use a KMS (`kms`)",
     needs_kms: true,
     holds_nodes: false,
     targets: Targets {
@@ -105,7 +105,8 @@ impl Fault for KekStep<'_> {
         while let Some(member) = member_with_old_wrap(&self.supervision.at(context), key).await? {
             if Instant::now() > deadline {
                 return Err(format!(
-                    "nothing was destroyed, because {member} still needs an old version; run `rewrap-deks` first"
+                    "nothing was destroyed, because {member} still needs an old version of the KEK; run `rewrap-deks` \
+                     first"
                 ));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

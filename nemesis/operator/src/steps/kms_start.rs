@@ -71,7 +71,8 @@ impl<'a> KmsStart<'a> {
             rule.outcomes
                 .insert(0, Outcome::Refused(Some(UNAVAILABLE.to_owned())));
             rule.invariant = Invariant::KmsStart;
-            "a node must not serve until the KMS has unwrapped its keys, and must name the KMS if it exits"
+            "a node must not serve requests until the KMS has unwrapped its keys; if it exits instead, its error must \
+             mention the KMS"
                 .clone_into(&mut rule.because);
             if !is_usual {
                 (rule.modelled, rule.members) = (None, Members::new());
@@ -85,7 +86,7 @@ impl<'a> KmsStart<'a> {
             && self.kms.key().has_destroyed_versions().await;
         if tests_replay {
             rule.invariant = Invariant::RwrReplay;
-            "all keys were rewrapped, so the node needs no destroyed version of the KEK"
+            "all keys were rewrapped, so the node does not depend on any destroyed version of the KEK"
                 .clone_into(&mut rule.because);
         }
         tests_replay

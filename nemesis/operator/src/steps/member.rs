@@ -29,8 +29,8 @@ pub static MEMBER: FaultKind = FaultKind {
          and stops it; replace removes a member, wipes its disk, adds it as a learner and promotes it once it has \
          caught up; a joining node can have its own release and flags",
     needs: "must be scheduled in a plan; a spare node (`spares`) for each node to add",
-    proves: "the cluster's configuration shows the change and a joining node serves, or the change is rejected with a \
-         named error",
+    proves: "the cluster's configuration shows the change and a joining node serves requests, or the change is \
+         rejected with a named error",
     explains: is_shutdown_exit,
     targets: Targets {
         fits: |target| matches!(target, Target::Nodes(nodes) if nodes.len() == 1),
@@ -209,7 +209,7 @@ async fn add(
             let reason = context.exit_reason(node, None).await;
             let line = reason.map(|reason| reason.line).unwrap_or_default();
             let evidence = format!(
-                "{}, but it does not serve: {error} {line}",
+                "{}, but the node is not serving requests: {error} {line}",
                 response.evidence
             );
             Answer {

@@ -23,10 +23,11 @@ use crate::rollout::Expect;
 pub static ROLL: FaultKind = FaultKind {
     name: "roll",
     does: "restarts nodes with another release, different encryption flags or tampered files, one at a time, waiting \
-         until each serves and the cluster has a leader; the step is never undone",
+        until each serves requests and the cluster has a leader; the step is never undone",
     needs: "must be scheduled in a plan; for an external store, a binary or image of each release",
-    proves: "each restarted node serves and reports its release and flags (for an external store, its binary or \
-        image has the digest of that release), or it exits as expected with a named error and an unchanged disk",
+    proves: "each restarted node serves requests and reports its release and flags (for an external store, its binary \
+        or image has the digest of that release), or it exits as expected with a named error and leaves its disk \
+        unchanged",
     explains: is_shutdown_exit,
     fields: &[
         RELEASE,

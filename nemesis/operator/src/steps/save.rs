@@ -17,7 +17,7 @@ pub static SAVE: FaultKind = FaultKind {
         takes a point-in-time copy of the running node instead; a later `roll` step can restore the copy with its \
         `tamper` field",
     needs: "must be scheduled in a plan; disk space for the copy in the run directory",
-    proves: "the files were copied, and each node serves again",
+    proves: "the files were copied, and each node serves requests again",
     explains: is_shutdown_exit,
     fields: &[Field::of::<bool>("live"), EXPECT],
     describe: Save::describe,

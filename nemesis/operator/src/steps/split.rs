@@ -10,7 +10,7 @@ use crate::operator::RaftGroups;
 pub static SPLIT: FaultKind = FaultKind {
     name: "split",
     does: "splits the key range that contains `key`, so that a new range starts at that key",
-    proves: "the store's catalog lists the new range",
+    proves: "the store lists the new range among its key ranges",
     holds_nodes: false,
     targets: Targets {
         fits: |target| *target == Target::Leader,

@@ -87,12 +87,14 @@ impl Start<'_> {
         let mut done = Vec::new();
         if self.saves {
             let saved = context.operator.save(&spec);
-            done.push(saved.map_err(|error| format!("failed to save {name}: {error}"))?);
+            done.push(
+                saved.map_err(|error| format!("failed to save the files of {name}: {error}"))?,
+            );
             context.rollout.saved(node);
         }
         if stays {
             done.push(
-                "its original files were not restored, because the node has run since they were tampered with and \
+                "its original files were not restored, because the node has run since the tampering and restoring them \
                  would lose acknowledged writes"
                     .to_owned(),
             );
@@ -269,10 +271,13 @@ impl Start<'_> {
         if let Err(error) = ready {
             return StartResult::without_reason(
                 Outcome::Unknown,
-                format!("but does not serve: {error}"),
+                format!("but is not serving requests: {error}"),
             );
         }
-        let serves = format!("served after {} ms", started.elapsed().as_millis());
+        let serves = format!(
+            "was serving requests after {} ms",
+            started.elapsed().as_millis()
+        );
         let has_to_end =
             |rule: &Option<StepRule>| rule.as_ref().is_some_and(|rule| must_exit(&rule.outcomes));
         if has_to_end(rule)
@@ -293,7 +298,7 @@ impl Start<'_> {
         match context.ends(node, log, Instant::now() + EXIT_WITHIN).await {
             Ok(Some(stopped)) => StartResult {
                 outcome: outcome_of_exit(stopped.reason.as_ref(), true),
-                evidence: format!("served, but then {stopped}"),
+                evidence: format!("served requests, but then {stopped}"),
                 stopped: Some(stopped),
             },
             Ok(None) => StartResult::without_reason(
@@ -320,9 +325,9 @@ impl Start<'_> {
         };
         let reason = context.exit_reason(self.node, Some(log)).await;
         let when = if served {
-            "served, but then"
+            "served requests, but then"
         } else {
-            "but does not serve: it"
+            "but is not serving requests: it"
         };
         // The exit of a process that was killed externally reveals nothing about the store.
         let outcome = match exit_status {

@@ -65,7 +65,7 @@ pub fn hit() {
         .unwrap();
     let ms: f64 = ms.parse().unwrap();
     assert!((30.0..1_000.0).contains(&ms), "{kill}");
-    assert!(rest.contains("n2 was running"), "{kill}");
+    assert!(rest.contains("n2 (previously running"), "{kill}");
     assert_eq!(
         evidence(&records, 0, FaultStep::Effective),
         "rotate-storage was sent, but its response was lost: no response; the call may have been committed"

@@ -32,7 +32,7 @@ pub fn roll_takes_effect() {
         assert!(after[0] != before[0] && after[1] == before[1] && after[2] != before[2]);
         let effective = records.evidence(FaultStep::Effective);
         let first = format!(
-            "n3 (previously test, running (pid {})) was restarted as pid {}, and served after ",
+            "n3 (previously test, running (pid {})) was restarted as pid {}, and was serving requests after ",
             before[2], after[2]
         );
         assert!(effective.starts_with(&first), "{effective}");
@@ -87,7 +87,7 @@ pub fn roll_to_broken() {
         assert_eq!(records.states(), steps);
         assert!(!report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::Ineffective);
-        let end = "but does not serve: it exited with code 1: it said nothing of why";
+        let end = "but is not serving requests: it exited with code 1: it said nothing of why";
         assert!(reason.ends_with(end), "{reason}");
         let left = fixture.cluster.status(0);
         assert_eq!(left, NodeStatus::Exited(Ending::Code(1)));

@@ -54,8 +54,7 @@ pub fn steps_precede_snapshot() {
         let (records, report) = run.await;
         assert!(report.faults.iter().all(|fault| fault.effective));
         let healed = records.of(0).pop().unwrap().1;
-        let expected =
-            "the last log index of n3 is at most 140, and the newest snapshots are n1 at 290";
+        let expected = "the last log index of n3 is at most 140, and the other nodes' newest snapshots are: n1 at 290";
         assert!(healed.contains(expected), "{healed}");
         fixture.end().await;
     });
@@ -100,8 +99,8 @@ pub fn snapshot_is_taken() {
     assert!(effective);
     let healed = records.evidence(FaultStep::Healed);
     for fragment in [
-        "until healed: n3 is down; the last log index of n3 is at most 72, and the newest snapshots are n1 at 130, n2 \
-         at 73; healed: n3 was restarted",
+        "until healed: n3 is down; the last log index of n3 is at most 72, and the other nodes' newest snapshots are: \
+         n1 at 130, n2 at 73; healed: n3 was restarted",
         "; n3 caught up from a snapshot at index 130 and has applied index 141",
     ] {
         assert!(healed.contains(fragment), "{healed}");
@@ -117,7 +116,7 @@ pub fn snapshot_missed() {
     assert!(!effective);
     assert_eq!(
         records.evidence(FaultStep::Ineffective),
-        "the fault was too short to force a snapshot: the last log index of n3 is at most 72, and the newest snapshots \
-         are n1 at 130, n2 at 72"
+        "the fault was too short to force a snapshot: the last log index of n3 is at most 72, and the other nodes' \
+         newest snapshots are: n1 at 130, n2 at 72"
     );
 }

@@ -85,7 +85,7 @@ pub fn operations_trigger_fires() {
     let (ms, rest) = offset(&records, 1);
     assert!((40.0..1_000.0).contains(&ms), "{ms}");
     assert!(rest.starts_with("operation 200 completed ("), "{rest}");
-    assert!(rest.contains("in total): n3 was running"), "{rest}");
+    assert!(rest.contains("in total): n3 (previously running"), "{rest}");
 }
 
 pub fn operations_missed() {
@@ -122,7 +122,7 @@ pub fn log_trigger_fires() {
         let (records, effective) = run_schedule(IDLE, &BLIND, &schedule, || ());
         assert!(effective);
         let (_, rest) = offset(&records, 1);
-        let prefix = "n1 logged \"serving as 6b\": n3 was running";
+        let prefix = "n1 logged \"serving as 6b\": n3 (previously running";
         assert!(rest.starts_with(prefix), "{rest}");
     }
 }
@@ -156,7 +156,7 @@ pub fn response_trigger_fires() {
     let (records, effective) = run_schedule(IDLE, &watch, &schedule, turn);
     assert!(effective);
     let (_, rest) = offset(&records, 1);
-    let prefix = "active-storage-key of n2 changed from 7 to 9: n3 was running";
+    let prefix = "active-storage-key of n2 changed from 7 to 9: n3 (previously running";
     assert!(rest.starts_with(prefix), "{rest}");
 }
 
@@ -204,7 +204,8 @@ pub fn between_trigger_fires() {
     });
     assert!(effective);
     let (_, rest) = offset(&records, 1);
-    let prefix = "rotate-storage was applied by n2, but not yet by n3; no response from n1: n3 was";
+    let prefix =
+        "rotate-storage was applied by n2, but not yet by n3; no response from n1: n3 (previously";
     assert!(rest.starts_with(prefix), "{rest}");
 }
 

@@ -116,7 +116,7 @@ impl Fault for ImpairedLinks {
             self.impaired.push(link);
         }
         let names = end_names(&self.links, self.cluster_size);
-        Ok(format!("a packet switch impairs {names}"))
+        Ok(format!("keyquake's packet switch is impairing {names}"))
     }
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {

@@ -31,7 +31,7 @@ pub(super) fn links(resolved: &ResolvedTarget<'_>, settings: &Settings) -> Vec<(
 pub(super) fn check(target: &Target) -> Result<(), String> {
     match target {
         Target::Groups(groups) if between(groups).is_empty() => Err(format!(
-            "`{target}` selects no links, because all pairs of its nodes share a group"
+            "`{target}` selects no links, because any two of its nodes share a group"
         )),
         _ => Ok(()),
     }

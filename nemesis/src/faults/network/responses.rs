@@ -100,7 +100,7 @@ impl Fault for DelayedResponses {
         }
         let names = end_names(&self.links, cluster.clients());
         Ok(format!(
-            "a proxy withholds responses to {} on {names}",
+            "a proxy is withholding responses to {} on {names}",
             self.method
         ))
     }
