@@ -153,8 +153,8 @@ fn heal_run(
     };
     let Some(contents) = Contents::parse(&text) else {
         report.left_alone.push(format!(
-            "{}: the first line doesn't name an owner in format {FORMAT}, so the run may still be alive; inspect \
-             the file and remove it",
+            "{}: the first line is not a header in format {FORMAT}, so keyquake cannot tell whether the run is still \
+             active; inspect the file and remove it",
             path.display()
         ));
         return Ok(());

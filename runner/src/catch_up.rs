@@ -148,6 +148,8 @@ async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
     let setup = running.operator.as_ref()?.setup(&spec).ok();
     let can_serve = setup.is_none_or(|setup| running.rollout.would_serve(node, setup));
-    (!can_serve || running.rollout.explains(node))
-        .then(|| "the rollout rules predict that it will halt or refuse to start".to_owned())
+    (!can_serve || running.rollout.explains(node)).then(|| {
+        "it is expected to halt or refuse to start at this stage of the encryption rollout"
+            .to_owned()
+    })
 }

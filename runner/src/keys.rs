@@ -41,12 +41,13 @@ pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeySt
     }
 }
 
-/// Summarizes the initial key changes on one line, such as `keys bootstrapped at index 5, storage cutover at 6`.
+/// Summarizes the initial key changes on one line, such as
+/// `keys bootstrapped at index 5, storage encryption enabled at 6`.
 pub fn summary(steps: &[KeyStep]) -> String {
     let labels = [
         "keys bootstrapped at index",
-        "storage cutover at",
-        "raft cutover at",
+        "storage encryption enabled at",
+        "log encryption enabled at",
     ];
     let step = |(labels, step): (&str, &KeyStep)| format!("{labels} {}", step.applied_index);
     let parts: Vec<_> = labels.into_iter().zip(steps).map(step).collect();
@@ -71,7 +72,7 @@ mod tests {
         .map(step);
         assert_eq!(
             summary(&steps),
-            "keys bootstrapped at index 5, storage cutover at 6, raft cutover at 9"
+            "keys bootstrapped at index 5, storage encryption enabled at 6, log encryption enabled at 9"
         );
         assert_eq!(summary(&steps[..1]), "keys bootstrapped at index 5");
     }

@@ -28,7 +28,7 @@ impl Releases for RunningCluster {
             Ok(format!("it runs the {what} {digest}"))
         } else {
             Err(format!(
-                "it runs the {what} {digest}, but release {release} is {expected}"
+                "it runs the {what} {digest}, but the digest of release {release} is {expected}"
             ))
         }
     }

@@ -97,8 +97,8 @@ pub(crate) struct GroupLeader {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error(
-        "the heal journal {} can't be {done}: {source}; a run cannot start without this list of resources to \
-         clean up, so check its owner and mode, and the free disk space",
+        "the heal journal {} (a list of resources to clean up) can't be {done}: {source}; a run cannot start without \
+         it, so check its owner and mode, and the free disk space",
         path.display()
     )]
     Io {
@@ -113,7 +113,7 @@ pub enum JournalError {
     )]
     Exists { path: PathBuf },
     #[error(
-        "cleanup is incomplete, so {}, which lists the resources to clean up, is kept (remaining: {left}); run \
+        "cleanup is incomplete, so the list of resources in {} is kept (remaining: {left}); run \
          `keyquake heal` after keyquake has exited",
         path.display()
     )]

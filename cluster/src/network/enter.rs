@@ -218,7 +218,7 @@ fn isolate(wanted: CloneFlags) -> Result<(), String> {
         } else {
             "CLONE_NEWNS"
         };
-        format!("unshare({wanted}) failed with {plain}, and together with CLONE_NEWUSER it failed with {error}")
+        format!("unshare({wanted}) failed with {plain}, and a retry with CLONE_NEWUSER failed with {error}")
     })
 }
 

@@ -154,7 +154,7 @@ pub enum NetworkError {
     )]
     Unsupported { what: &'static str, why: String },
     #[error(
-        "no packet switch carries the packets from {from} to {to}, so they can't be delayed or dropped"
+        "packets from {from} to {to} do not pass through keyquake's packet switch, so they can't be delayed or dropped"
     )]
     NoSwitch { from: String, to: String },
     #[error("{0} has no proxy, so its responses can't be withheld")]

@@ -268,7 +268,7 @@ pub enum RuntimeError {
         what: &'static str,
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    #[error("{node} can't be limited: it has no control group of its own")]
+    #[error("{node} can't be given resource limits: it has no control group of its own")]
     NoGroup { node: String },
     #[error("failed to {what} {node}: {source}")]
     Group {

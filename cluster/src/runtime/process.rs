@@ -303,7 +303,7 @@ impl Runtime for ProcessRuntime {
         node: &str,
         order: ClockCommand,
     ) -> Result<ClockState, RuntimeError> {
-        let process = self.up(node, "given new clocks")?;
+        let process = self.up(node, "given a clock skew")?;
         let ordered = tokio::task::spawn_blocking(move || process.control_clocks(order)).await;
         let ordered = ordered.unwrap_or_else(|error| Err(io::Error::other(error)));
         ordered.map_err(|source| RuntimeError::Io {

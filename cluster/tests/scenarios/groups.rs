@@ -132,7 +132,7 @@ pub fn no_groups() {
         let error = fixture.cluster.limit_cpu(0, Some(0.1)).await.unwrap_err();
         assert_eq!(
             error.to_string(),
-            "n1 can't be limited: it has no control group of its own"
+            "n1 can't be given resource limits: it has no control group of its own"
         );
         fixture.end().await;
     });

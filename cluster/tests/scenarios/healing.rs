@@ -302,7 +302,7 @@ pub fn broken_journals() {
     fs::write(&path, "hello\n").unwrap();
     let report = heal(dir.path(), &[]).unwrap();
     assert!(
-        report.left_alone[0].contains("doesn't name an owner in format 1"),
+        report.left_alone[0].contains("is not a header in format 1"),
         "{report}"
     );
     assert!(path.exists() && !report.is_clean());

@@ -95,6 +95,9 @@ pub fn cut() {
             assert!(started.elapsed() < SOON);
         }
         let stranger = network.switched((0, 4)).err().unwrap().to_string();
-        assert!(stranger.contains("no packet switch"), "{stranger}");
+        assert!(
+            stranger.contains("do not pass through keyquake's packet switch"),
+            "{stranger}"
+        );
     });
 }

@@ -293,7 +293,7 @@ impl Runtime for ContainerRuntime {
         node: &str,
         order: ClockCommand,
     ) -> Result<ClockState, RuntimeError> {
-        let (_, sandbox) = self.up(node, "given new clocks")?;
+        let (_, sandbox) = self.up(node, "given a clock skew")?;
         let ordered = sandbox.agent.control_clocks(order).await;
         ordered.map_err(io(node, "change the clocks of"))
     }

@@ -347,7 +347,7 @@ impl Plan {
             .collect();
         ensure!(
             names.len() == self.workloads.len(),
-            "the plan has a duplicate workload; each may appear once per protocol, and once more with \
+            "the plan has a duplicate workload; a workload may appear once per protocol, and a second time only with \
              `large-values`"
         );
         for node in self.cluster.releases.keys() {
@@ -388,7 +388,7 @@ impl Plan {
             humantime::format_duration(end),
             humantime::format_duration(self.time),
             if self.faults.iter().any(|fault| fault.when.is_some()) {
-                "; a trigger may fire as late as its `within` (10s by default)"
+                "; this assumes that each trigger waits for its full `within` timeout (10s by default)"
             } else {
                 ""
             }

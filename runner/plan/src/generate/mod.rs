@@ -337,7 +337,7 @@ fn releases(args: &[String]) -> anyhow::Result<(Option<String>, BTreeMap<String,
             }
             None => ensure!(
                 all.replace(arg.clone()).is_none(),
-                "--release specifies more than one release for all nodes"
+                "--release specifies more than one default release; use NODE=RELEASE for individual nodes"
             ),
         }
     }

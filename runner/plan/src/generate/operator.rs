@@ -98,9 +98,9 @@ fn stage(name: &str) -> anyhow::Result<Release> {
     let stages = || Release::ALL.map(Release::as_str).join(", ");
     release.with_context(|| {
         format!(
-            "cannot generate operator steps for release `{name}`, because the rollout rules only cover the stages \
-             {}; name the release after its stage (such as --release {}), or remove `{OPERATOR}` from \
-             --faults",
+            "cannot generate operator steps for release `{name}`, because keyquake's model of the encryption rollout \
+             only covers the stages {}; name the release after its stage (such as --release {}), or remove \
+             `{OPERATOR}` from --faults",
             stages(),
             Release::DEFAULT
         )

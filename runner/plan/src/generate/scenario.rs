@@ -36,7 +36,7 @@ pub fn plan(
     let time = shape.time.unwrap_or(scenario.time);
     ensure!(
         time >= scenario.time,
-        "scenario {} needs at least {}; --time can only extend it",
+        "scenario {} needs a run time of at least {}; --time can only extend it",
         scenario.name,
         format_duration(scenario.time),
     );
