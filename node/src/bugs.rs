@@ -51,7 +51,7 @@ bugs! {
     LeaderHesitates "leader-hesitates" breaks "AVAIL":
         "every leader except the cluster's first blocks writes for 60 seconds after its election",
     LateLocalRead "late-local-read" breaks "LIN":
-        "a node that finds no leader for 1.5 seconds serves the read from its local state",
+        "a node that finds no leader within 1.5 seconds of receiving a read serves it from its local state",
     ForwardsNothing "forwards-nothing" breaks "AVAIL":
         "a former leader never forwards commands to the current leader",
     TypeAtLeaderOnly "type-at-leader-only" breaks "AVAIL":
@@ -77,11 +77,12 @@ bugs! {
     ReadsInSteps "reads-in-steps" breaks "OBJ":
         "a read-only EXEC runs its reads one by one instead of against a single state",
     TransferUnchecked "transfer-unchecked" breaks "OBJ":
-        "the transfer script reads both balances and then writes them without checking for concurrent updates",
+        "the script that transfers money between accounts reads both balances and then writes them without checking \
+         for concurrent updates",
     RefusedYetApplied "refused-yet-applied" breaks "ERR":
-        "one write in 100 is proposed but rejected with `invalid request`",
+        "one write in 100 is proposed, although the client is told that it failed with `invalid request`",
     CleartextValues "cleartext-values" breaks "ENC-PLAIN":
-        "after the storage cutover, one value in 20 is stored unencrypted",
+        "once storage encryption is enabled, one value in 20 is stored unencrypted",
     ValueInTemporary "value-in-temporary" breaks "ENC-PLAIN":
         "the most recently written value is kept in a temporary file next to the state database",
     ValueInLog "value-in-log" breaks "ENC-PLAIN":
@@ -89,7 +90,7 @@ bugs! {
     NonceCounterRestarts "nonce-counter-restarts" breaks "ENC-NONCE":
         "the counter in storage nonces resets to 1 after 500 values",
     EpochRestarts "epoch-restarts" breaks "ENC-NONCE":
-        "a node does not increment its epoch when it restarts, so it reuses nonces",
+        "a node does not increment the epoch in its nonces when it restarts, so it reuses nonces",
     NonceRandom "nonce-random" breaks "ENC-NONCE-FORM":
         "storage nonces are random bytes",
     NonceOfLeader "nonce-of-another" breaks "ENC-NONCE-FORM":
@@ -99,12 +100,13 @@ bugs! {
     WrongKeyId "wrong-key-id" breaks "ENC-OPEN":
         "after a rotation, values are encrypted with the old key but labeled with the new key's ID",
     CleartextAboveCutover "cleartext-above-cutover" breaks "ENC-BOUNDARY":
-        "after the Raft cutover, the leader appends one log entry in 20 unencrypted, and all replicas accept it",
+        "once log encryption is enabled, the leader appends one log entry in 20 unencrypted, and all replicas accept \
+         it",
     SnapshotLosesCutover "snapshot-loses-cutover" breaks "ENC-BOUNDARY":
-        "snapshot headers omit the cutover index",
+        "snapshot headers omit the index at which log encryption was enabled",
     CutoverEntrySealed "cutover-entry-sealed" breaks "ENC-BOUNDARY":
-        "replicas record a Raft cutover index that is too low by one, so the unencrypted cutover entry lies in the \
-         part of the log that must be encrypted",
+        "replicas record the start of log encryption one index too early, so the unencrypted entry that enables it \
+         lies in the part of the log that must be encrypted",
     BootstrapReplacesKeys "bootstrap-replaces-keys" breaks "ENC-ORDER":
         "a second bootstrap replaces the keys from the first",
     FollowerKeepsOldKey "follower-keeps-old-key" breaks "ENC-AGREE":
@@ -118,10 +120,10 @@ bugs! {
     SidecarIndexGoesBack "sidecar-index-goes-back" breaks "ENC-SIDECAR-MONO":
         "at startup, a node decrements raft_applied_index in its sidecar",
     EpochNotSynced "epoch-not-synced" breaks "ENC-EPOCH":
-        "a node uses its new epoch immediately but writes it to the sidecar ten seconds after startup, so an \
-         earlier crash reuses the epoch",
+        "a node uses its new nonce epoch immediately but writes it to the sidecar ten seconds after startup, so it \
+         reuses the epoch if it crashes before then",
     SealsUnregistered "seals-unregistered" breaks "ENC-EPOCH":
-        "a process encrypts with its new epoch without registering it",
+        "a node encrypts with its new nonce epoch without recording the epoch in the writer registry",
     LearnerWithoutRows "learner-without-rows" breaks "ENC-REGISTRY":
         "a learner is not added to the writer registry when it joins, and never registers itself",
     RegistryTakesLower "registry-takes-lower" breaks "ENC-REGISTRY":
@@ -154,11 +156,13 @@ bugs! {
         "a node refuses to restart if its log still contains the bootstrap entry, reporting that the cluster is \
          already bootstrapped",
     StateBeforeSidecar "state-before-sidecar" breaks "ROL-RESTART":
-        "a rotation is written to the state 50 ms before the sidecar, so a node killed in between refuses to start",
+        "a key rotation is written to the state database 50 ms before it is written to the sidecar, so a node killed \
+         in between refuses to start",
     HaltLeavesMark "halt-leaves-mark" breaks "ROL-RECOVER":
         "a node that halts leaves a marker file that blocks every later startup",
     CapabilityForgetsLearners "capability-forgets-learners" breaks "ROL-CAPABLE":
-        "before a cutover, the leader checks that all voters support encryption, but does not check learners",
+        "before enabling storage or log encryption, the leader checks that all voters support encryption, but does not \
+         check learners",
     CapabilityTrustsSilence "capability-trusts-silence" breaks "ROL-CAPABLE":
         "the leader assumes that an unreachable member supports encryption",
     CapableWithoutFlag "capable-without-flag" breaks "ROL-CAPABLE":
@@ -167,7 +171,7 @@ bugs! {
     GuardRepairs "guard-repairs" breaks "ROL-REFUSE":
         "a node whose sidecar is behind the log writes a new sidecar instead of refusing to start",
     GuardConsumesEpoch "guard-consumes-epoch" breaks "ROL-REFUSE":
-        "a node increments the epoch in its sidecar before it refuses to start",
+        "a node that refuses to start still increments the nonce epoch in its sidecar",
     GuardSkipsKek "guard-skips-kek" breaks "ROL-REFUSE":
         "startup does not check that the KEK can unwrap the keys in the sidecar",
     StartsWithoutKek "starts-without-kek" breaks "ROL-REFUSE":
@@ -175,49 +179,49 @@ bugs! {
     StartsWithoutSync "starts-without-sync" breaks "ROL-REFUSE":
         "a node starts although the sidecar's directory cannot be fsynced",
     StartsExhausted "starts-exhausted" breaks "ROL-REFUSE":
-        "a node starts although its key has run out of epochs, and reuses the last epoch",
+        "a node starts although its key has run out of nonce epochs, and reuses the last epoch",
     StartsWithOldEpoch "starts-with-old-epoch" breaks "ROL-REFUSE":
-        "a node starts although the epoch in its sidecar is lower than the one in the registry",
+        "a node starts although the epoch in its sidecar is lower than the one in the writer registry",
     StartsWithTwin "starts-with-twin" breaks "ROL-REFUSE":
         "a node starts although two members have the same 16-bit node ID",
     StartsOnOtherCutover "starts-on-other-cutover" breaks "ROL-REFUSE":
-        "a node starts although its sidecar and its snapshot have different cutover indexes",
+        "a node starts although its sidecar and its snapshot disagree on the index at which log encryption was enabled",
     EpochTruncated "epoch-truncated" breaks "ROL-REFUSE":
         "a local_epoch that exceeds 16 bits is truncated instead of causing the request to be rejected",
     CutsOverWithoutKeys "cuts-over-without-keys" breaks "ROL-REFUSE":
         "enable-raft-envelope succeeds before bootstrap and has no effect",
     BarrierLosesWrite "barrier-loses-write" breaks "ROL-BARRIER":
-        "a write that is blocked during the Raft cutover is acknowledged and then dropped",
+        "a write that is blocked while log encryption is being enabled is acknowledged and then dropped",
     BarrierDoublesWrite "barrier-doubles-write" breaks "ROL-BARRIER":
-        "a write that is blocked during the Raft cutover is proposed twice",
+        "a write that is blocked while log encryption is being enabled is proposed twice",
     BarrierStaysShut "barrier-stays-shut" breaks "ROL-BARRIER":
-        "the barrier that blocks writes during the Raft cutover is never lifted",
+        "the barrier that blocks writes while log encryption is being enabled is never lifted",
     CutoverMoves "cutover-moves" breaks "ROL-IDEMPOTENT":
-        "a repeated enable-raft-envelope is proposed again and moves the cutover index",
+        "a repeated enable-raft-envelope is proposed again and moves the index at which log encryption starts",
     RotatesOnFollower "rotates-on-follower" breaks "ROL-STARTUP-ROTATE":
         "with rotate-on-startup, a follower requests a rotation from the leader",
     RotatesTwice "rotates-twice" breaks "ROL-STARTUP-ROTATE":
         "with rotate-on-startup, the leader rotates twice",
     AddsIncapable "adds-incapable" breaks "ROL-MEMBER":
-        "after the storage cutover, a member is added without checking that it supports encryption",
+        "once storage encryption is enabled, a member is added without checking that it supports encryption",
     StartsWithoutFlag "starts-without-flag" breaks "ROL-DOWNGRADE":
         "a node starts without --encryption-enabled although it has a sidecar",
     ProposesUnopened "proposes-unopened-keys" breaks "ROL-GATE":
         "the leader proposes a new key without checking that the KEK can unwrap it",
     TrustsEpochs "trusts-epochs" breaks "ROL-GATE":
-        "the leader accepts any epoch in a request, as long as it is not lower than the registered one",
+        "the leader accepts any nonce epoch in an admin request, as long as it is not lower than the registered one",
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
         "a duplicate rotation request that arrives after a newer rotation makes its key active again",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
         "a node that is rolled back to an earlier release uses the outdated sidecar from when it last ran that \
          release",
     LogDirNotSynced "log-dir-not-synced" breaks "DUR":
-        "the log moves to a new directory without an fsync of the parent directory",
+        "the Raft log is moved to a new directory without an fsync of the parent directory",
     TornEntryAccepted "torn-entry-accepted" breaks "CONV":
         "a log entry is first fsynced without its data, and after a crash at that point it is recovered as an empty \
          entry",
     SnapshotNotSynced "snapshot-not-synced" breaks "ROL-RESTART":
-        "the log is truncated at a snapshot before the snapshot file or the state is fsynced",
+        "the log is truncated at a snapshot before the snapshot file or the state database is fsynced",
     FailedSyncIgnored "failed-sync-ignored" breaks "DUR":
         "a node ignores a failed fsync of its log and continues with the entries in memory",
     OldLogRemovedEarly "old-log-removed-early" breaks "ROL-RESTART":
@@ -238,11 +242,11 @@ bugs! {
     ListsKeepKey "lists-keep-key" breaks "ENC-ROTATE":
         "after a rotation, a node keeps encrypting list items with the key used for the list's first item",
     LargeValuesKeepKey "large-values-keep-key" breaks "ENC-ROTATE":
-        "after a rotation, a process keeps encrypting values of 4 KiB or more with the key used for its first such \
-         value",
+        "after a rotation, a node keeps encrypting values of 4 KiB or more with the key that it used for the \
+         first such value since it started",
     SnapshotHidesRotation "snapshot-hides-rotation" breaks "ENC-ROTATE":
-        "a node that learns of a rotation from a snapshot registers for the new key but keeps encrypting values \
-         with the previous one",
+        "a node that learns of a rotation from a snapshot registers as a writer for the new key but keeps encrypting \
+         values with the previous one",
     LeaderKeepsRaftKey "leader-keeps-raft-key" breaks "ENC-ROTATE":
         "after a rotation, the leader keeps encrypting log entries with the key used for its first command",
     RotationSlowsSealing "rotation-slows-sealing" breaks "AVAIL":
@@ -303,18 +307,18 @@ bugs! {
         "the node that splits a range routes the upper half to the next group, while all other nodes keep routing \
          it to the original group",
     GroupStaysClear "group-stays-clear" breaks "ENC-PLAIN":
-        "the storage cutover takes effect only in the first Raft group",
+        "storage encryption takes effect only in the first Raft group",
     TimestampWithoutGroup "timestamp-without-group" breaks "SSER":
         "all groups generate the same sequence of timestamps, so a transaction is mistaken for an already \
          committed one from another group",
     WaitsForOldLeader "waits-for-old-leader" breaks "AVAIL":
         "nodes vote only for the last leader that they knew, so the cluster never fails over",
     SlowFailover "slow-failover" breaks "AVAIL":
-        "nodes take part in no election for the first 6.5 seconds after they lose the leader",
+        "nodes do not take part in elections for the first 6.5 seconds after they lose the leader",
     RotationBlocksCommands "rotation-blocks-commands" breaks "AVAIL":
         "the leader rejects all commands for 7 seconds while it handles a key rotation",
     CutoverBlocksCommands "cutover-blocks-commands" breaks "AVAIL":
-        "the leader rejects all commands for 7 seconds while it handles the storage cutover",
+        "the leader rejects all commands for 7 seconds while it enables storage encryption",
     ClockJumpStopsService "clock-jump-stops-service" breaks "AVAIL":
         "the leader rejects all commands while its wall clock is wrong by more than a second",
     WrongReplyType "wrong-reply-type" breaks "ERR":
@@ -328,18 +332,18 @@ bugs! {
         "if a rewrap follows a rotation, a node skips the rotation instead of waiting for the KMS, so its sidecar \
          looks up to date but lacks the new key",
     RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
-        "a rewrap omits the inactive keys",
+        "a rewrap with a new KEK version omits the inactive keys",
     StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
         "startup verifies the KEK against a separate copy of a wrapped key, which a rewrap does not update",
     RetireCountsLiveRows "retire-counts-live-rows" breaks "RET-GONE":
-        "rewrite and retirement consider only the live rows, and ignore older versions in snapshots, journals and the \
-         log",
+        "the rewrite job and key retirement consider only the live rows, and ignore older versions in snapshots, \
+         journals and the log",
     RetireSkipsOffline "retire-skips-offline" breaks "RET-GONE":
         "a key is retired without checking unreachable members, whose data is still encrypted with it",
     RetireAcceptsActiveKey "retire-accepts-active-key" breaks "RET-REFUSE":
         "the leader accepts a request to retire the active key",
     RetiredKeyReturns "retired-key-returns" breaks "RET-ID":
-        "a late duplicate of a rotation reactivates a retired key",
+        "a delayed duplicate of a rotation request reactivates a retired key",
     CursorBeforeRows "cursor-before-rows" breaks "RET-READ":
         "the rewrite job commits its progress 100 ms before the rewritten rows, so a crash leaves rows encrypted \
          with the old key, which can then be retired anyway",
