@@ -131,7 +131,7 @@ fn unknown_names_and_unsuitable_options_are_rejected() {
             ("--faults", "kill", "cannot be used with"),
             ("--release", "6f", "cannot be used with"),
             ("--encryption", "raft", "cannot be used with"),
-            ("--time", "5s", "needs at least 40s"),
+            ("--time", "5s", "needs a run time of at least 40s"),
             ("--system", "etcd", "which etcd does not have"),
             ("--bug", "stale-red", "did you mean `stale-read`?"),
         ] {

@@ -22,7 +22,7 @@ mod slow {
             "all held datagrams (",
             ") arrived in order",
             "→clients",
-            "a proxy withholds responses to /keyquake.node.Forward/Execute",
+            "a proxy is withholding responses to /keyquake.node.Forward/Execute",
         ] {
             assert!(report.contains(evidence), "{evidence}");
         }
