@@ -1,7 +1,8 @@
 //! Parses fjall journals (`*.jnl`), following fjall's `journal/entry.rs`.
 //!
-//! A journal holds every batch that was written, including rows that were overwritten later. The engine verifies the
-//! checksums when it opens the journal.
+//! A journal holds every batch that was written, including rows that were overwritten later.
+
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::KeyValue;
 use super::bytes::{Cursor, Read};
@@ -15,32 +16,35 @@ const TRAILER: &[u8] = b"FJL\x03";
 /// The item type of a value. The next constant is the tag for uncompressed data.
 const VALUE: u8 = 0;
 const PLAIN: u8 = 0;
-const CHECKSUM_BYTES: usize = 8;
 const KEYSPACE_BYTES: usize = 8;
 
 /// Returns the rows written by complete batches, oldest first. Stops at the first truncated or unrecognized batch.
 pub(super) fn sets(journal: &[u8]) -> Vec<KeyValue> {
     let mut cursor = Cursor::new(journal);
     let mut all = Vec::new();
-    while let Ok(mut batch) = batch(&mut cursor) {
+    while let Ok(mut batch) = batch(journal, &mut cursor) {
         all.append(&mut batch);
     }
     all
 }
 
-fn batch(cursor: &mut Cursor<'_>) -> Read<Vec<KeyValue>> {
+/// Reads one batch. It yields no rows if its checksum is wrong, as it is when a power loss has zeroed a page in it.
+fn batch(journal: &[u8], cursor: &mut Cursor<'_>) -> Read<Vec<KeyValue>> {
     if cursor.byte()? != START {
         return Err("expected the start of a batch".to_owned());
     }
     cursor.u32_little()?;
     cursor.u64_little()?;
-    let mut sets = Vec::new();
+    let (start, mut sets) = (cursor.at(), Vec::new());
     loop {
+        let end = cursor.at();
         match cursor.byte()? {
             ITEM => sets.extend(item(cursor)?),
             CLEAR => _ = cursor.take(KEYSPACE_BYTES)?,
             END => {
-                cursor.take(CHECKSUM_BYTES)?;
+                if cursor.u64_little()? != xxh3_64(&journal[start..end]) {
+                    sets.clear();
+                }
                 return if cursor.take(TRAILER.len())? == TRAILER {
                     Ok(sets)
                 } else {
@@ -108,6 +112,10 @@ mod tests {
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
         assert_eq!(parse_rows(&bytes), all);
+        let mut damaged = bytes.clone();
+        let at = memchr::memmem::find(&damaged, b"second").unwrap();
+        damaged[at + 3..at + 6].fill(0);
+        assert_eq!(parse_rows(&damaged), [&all[..1], &all[2..]].concat());
         let end = bytes
             .windows(TRAILER.len())
             .rposition(|at| at == TRAILER)

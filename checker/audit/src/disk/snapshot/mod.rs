@@ -5,6 +5,7 @@
 
 mod bundle;
 
+use std::ops::Range;
 use std::path::Path;
 
 use super::bytes::{Cursor, Read};
@@ -14,6 +15,8 @@ const HEADER_1: &[u8; 8] = b"EKVTHLC1";
 const HEADER_2: &[u8; 8] = b"EKVTHLC2";
 const STREAM: &[u8; 8] = b"EKVPBBL1";
 const CRC_BYTES: usize = 4;
+/// The unit in which a file system writes cached data to disk.
+const PAGE_BYTES: usize = 4096;
 /// The valid sizes of a version 2 header, excluding its length field.
 const HEADER_2_BYTES: std::ops::RangeInclusive<usize> = 16..=1024;
 
@@ -48,7 +51,7 @@ pub(super) fn parse(file: &[u8]) -> Read<Content> {
         .ok_or("the snapshot is too short")?;
     let (body, crc) = file.split_at(body_bytes);
     let checksum_matches = crc == crc32c::crc32c(body).to_be_bytes();
-    let (mut content, cut) = stream(body)?;
+    let (mut content, cut) = stream(body, false)?;
     content.checksum_matches = checksum_matches;
     match cut {
         // If the checksum is wrong, malformed rows are expected, so keep the readable ones.
@@ -57,11 +60,12 @@ pub(super) fn parse(file: &[u8]) -> Read<Content> {
     }
 }
 
-/// Parses a snapshot stream as far as possible. Also returns the error that stopped it, if any.
+/// Parses a snapshot stream as far as possible. Also returns the error that stopped it, if any. If the file
+/// `is_unfinished`, it was never synced, so rows that a power loss may have damaged are omitted.
 ///
 /// # Errors
 /// Fails if the stream is malformed before the first row.
-pub(super) fn stream(body: &[u8]) -> Read<(Content, Option<String>)> {
+fn stream(body: &[u8], is_unfinished: bool) -> Read<(Content, Option<String>)> {
     let mut cursor = Cursor::new(body);
     let mut content = header(body, &mut cursor)?;
     let kind = cursor.take(STREAM.len())?;
@@ -74,11 +78,25 @@ pub(super) fn stream(body: &[u8]) -> Read<(Content, Option<String>)> {
     }
     cursor.take(8)?;
     while !cursor.is_done() {
+        let start = cursor.at();
         let row = item(&mut cursor).and_then(|key| Ok((key, item(&mut cursor)?)));
         let (key, value) = match row {
             Ok((key, value)) => (key.to_vec(), value.to_vec()),
             Err(what) => return Ok((content, Some(what))),
         };
+        if is_unfinished {
+            let may_be_damaged = may_have_lost_bytes(body, start..cursor.at());
+            // Once a length has been zeroed, the following rows cannot be located.
+            if key.is_empty() || (value.is_empty() && may_be_damaged) {
+                return Ok((
+                    content,
+                    Some(format!("the row at byte {start} was not written")),
+                ));
+            }
+            if may_be_damaged {
+                continue;
+            }
+        }
         let offset = Some((cursor.at() - value.len()) as u64);
         content.rows.push(Row {
             key,
@@ -88,6 +106,18 @@ pub(super) fn stream(body: &[u8]) -> Read<(Content, Option<String>)> {
         });
     }
     Ok((content, None))
+}
+
+/// Checks whether a power loss may have zeroed part of this range. If a page of an appended file was not written
+/// completely, it reads as zeros from some offset to its end, even if later pages were written.
+fn may_have_lost_bytes(file: &[u8], range: Range<usize>) -> bool {
+    let mut crossed =
+        ((range.start + 1).next_multiple_of(PAGE_BYTES)..range.end).step_by(PAGE_BYTES);
+    let last_page_end = range.end.next_multiple_of(PAGE_BYTES).min(file.len());
+    crossed.any(|page_end| file[page_end - 1] == 0)
+        || file[range.end - 1..last_page_end]
+            .iter()
+            .all(|byte| *byte == 0)
 }
 
 fn header(body: &[u8], cursor: &mut Cursor<'_>) -> Read<Content> {
@@ -148,7 +178,7 @@ impl DiskContents {
     /// Reads an unfinished snapshot. Its rows are checked, but its header is not.
     pub(super) fn partial_snapshot(&mut self, path: &Path) {
         let Some(file) = self.file(path) else { return };
-        match stream(&file) {
+        match stream(&file, true) {
             Ok((content, cut)) => {
                 let at = file.len() as u64;
                 self.cut(
@@ -242,6 +272,31 @@ mod tests {
             assert_eq!(found, rows);
             let at = new.rows[0].offset.unwrap() as usize;
             assert_eq!(file[at], b'v');
+        }
+    }
+
+    #[test]
+    fn unfinished_snapshot_yields_no_row_that_a_power_loss_damaged() {
+        let value = [0xab; 300];
+        let mut intact = complete_snapshot(&version_2(1, 0), &[(&b"key"[..], &value[..]); 40]);
+        intact.truncate(intact.len() - CRC_BYTES);
+        assert_eq!(stream(&intact, true).unwrap().0.rows.len(), 40);
+        let header_bytes = complete_snapshot(&version_2(1, 0), &[]).len() - CRC_BYTES;
+        let row_bytes = (intact.len() - header_bytes) / 40;
+        for from in PAGE_BYTES..intact.len() {
+            let mut file = intact.clone();
+            let to = (from + 1).next_multiple_of(PAGE_BYTES).min(file.len());
+            file[from..to].fill(0);
+            let rows = stream(&file, true).unwrap().0.rows;
+            assert!(
+                rows.iter()
+                    .all(|row| row.key == b"key" && row.value == value),
+                "zeros from byte {from}"
+            );
+            assert!(
+                rows.len() >= (from - header_bytes) / row_bytes,
+                "zeros from byte {from}"
+            );
         }
     }
 
