@@ -8,7 +8,7 @@ use super::shared::ResultsArgs;
 
 #[derive(Args)]
 pub struct LookArgs {
-    /// An exact run (ID, prefix, `latest` or directory), or a finding (`F-3k9q`) that an exact run reproduces
+    /// A run recorded with `--exact` (ID, prefix, `latest` or directory), or the ID of a finding in such a run
     #[arg(value_name = "RUN|FINDING")]
     pub run: String,
     /// The time to stop at, as shown in the run's report

@@ -75,7 +75,10 @@ fn detects_a_binary_that_was_replaced_during_the_run() {
     assert_eq!(output.code, 3, "{}", output.stdout);
     let report = scene.run_dir().join("report.html");
     let report = std::fs::read_to_string(report).expect("a report");
-    for expected in ["it runs the binary sha256:", "but the digest of release 6b is sha256:"] {
+    for expected in [
+        "it runs the binary sha256:",
+        "but the digest of release 6b is sha256:",
+    ] {
         assert!(report.contains(expected), "{expected}");
     }
 }

@@ -1,4 +1,4 @@
-//! The state of each node's process, which is the same in all worlds.
+//! The state of each node's process. It is observed directly, so all possible cluster states share it.
 
 use std::collections::BTreeMap;
 

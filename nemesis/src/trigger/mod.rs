@@ -134,7 +134,7 @@ impl fmt::Display for Trigger {
                 question: query,
                 node,
             } => write!(f, "{query} of {} changed", of(node)),
-            Trigger::File { step, node } => write!(f, "`{step}` on {}", node_name(*node)),
+            Trigger::File { step, node } => write!(f, "{} performed `{step}`", node_name(*node)),
         }
     }
 }

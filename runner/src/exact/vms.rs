@@ -169,7 +169,7 @@ mod tests {
         };
         let one = plan("");
         assert_eq!(releases(&one, Some("6a")), releases(&one, None));
-        // This plan has two releases, so the binary stays tied to 6a and is not used for 6b.
+        // This plan upgrades from 6a to 6b. The binary that was given for 6a must not be used for 6b.
         let two = plan("{ at = \"1s\", fault = \"roll\", target = \"n1\", release = \"6b\" }");
         assert_eq!(releases(&two, Some("6a")), [None, Some("6a".to_owned())]);
     }

@@ -171,7 +171,10 @@ impl NodeFiles {
                     ));
                 }
                 fs::copy(&older, &self.sidecar).map_err(|error| {
-                    format!("{}: {error}; save the node first", older.display())
+                    let older = older.display();
+                    format!(
+                        "cannot restore {older}: {error}; add an earlier `save` step for this node"
+                    )
                 })?;
                 format!("replaced {sidecar} with the saved copy")
             }

@@ -210,8 +210,8 @@ fn needs_beginning(part: &CertifiedPart) -> bool {
         .as_ref()
         .is_some_and(|proof| match &*proof.pattern {
             "unexpected" | "ThinAirRead" | "G1a" | "out-of-bounds" => true,
-            // A proof with only two operations has no earlier poll. It assumes that the consumer started at the first
-            // offset, which may be false in a partial history.
+            // If the proof cites no earlier poll, it has two operations and assumes that the consumer started at the
+            // first offset. In a partial history, the consumer may have read the message before the history began.
             "lost-write" => proof.ops.len() == 2,
             _ => false,
         })

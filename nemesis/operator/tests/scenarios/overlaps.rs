@@ -86,7 +86,10 @@ pub fn call_during_call() {
     let hit = "rotate-storage was sent and was still in flight: rotate-raft was accepted";
     assert!(text.contains(hit), "{text}");
     let text = evidence(&records, 2, FaultStep::Effective);
-    assert!(text.contains("rotate-raft was sent and was still in flight"), "{text}");
+    assert!(
+        text.contains("rotate-raft was sent and was still in flight"),
+        "{text}"
+    );
 }
 
 fn at(ms: u64, planned: PlannedFault) -> PlannedFault {

@@ -10,7 +10,7 @@ use crate::clock;
 use crate::fsm::{Fsm, FsmError, View, Writes, evaluate};
 use crate::wire::{Command, Reply};
 
-/// How long a new leader keeps using the state from the time of its election.
+/// With the seeded bug, a new leader evaluates conditions against an outdated snapshot for this long.
 const OLD_STATE_WINDOW: Duration = Duration::from_secs(2);
 /// The last log index at a cluster's first election.
 const FIRST_ELECTION: u64 = 2;
