@@ -12,12 +12,14 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut page = format!(
         "# Detection matrix\n\n\
-         Each [seeded bug](seeded-bugs.md) of the reference store runs under the plans that must\n\
-         detect it. A bug counts as found if its invariant is violated. Generated on {cores} cores by:\n\n\
+         keyquake enables each [seeded bug](seeded-bugs.md) in the reference store and runs the plans that are\n\
+         expected to detect it. A bug counts as found if a run violates the invariant that is listed for the bug.\n\
+         This page was generated on {cores} cores with:\n\n\
          ```sh\n{command}\n```\n\n"
     );
     let _ = writeln!(page, "{}", summary(matrix));
-    page += "For evidence found on disk, the time to evidence is measured to the end of the run.\n";
+    page += "\nThe time to evidence is measured from the start of the workloads until the history first proves the\n\
+             violation. For outages and for violations found on disk, it is the duration of the run.\n";
     let is_missed = |row: &&BugRow| row.found < row.runs;
     let missed: Vec<_> = matrix.bugs.iter().filter(is_missed).collect();
     if !missed.is_empty() {
