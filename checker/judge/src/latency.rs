@@ -27,6 +27,9 @@ const RESPONSES_MIN: u64 = 10;
 /// Limits on the number of time windows in a comparison. The first is the minimum that each compared period must have.
 /// The second is the maximum that is taken from the start or the end of the run.
 const COMPARED: (usize, usize) = (4, 10);
+/// The numbers of initial windows that the end of the run is compared with. The long baseline is robust against a slow
+/// start. The short one is needed if the slowdown begins so early that it dominates the long one.
+const BASELINES: [usize; 2] = [COMPARED.1, COMPARED.0];
 /// A slowdown is reported as a violation if the latency has grown both by a factor of `TIMES` and by at least
 /// `LONGER_NS`. A busy host can cause smaller differences.
 const TIMES: u64 = 3;
@@ -165,7 +168,10 @@ impl LatencyTracker {
     /// which faults and steps ended.
     pub fn slowdown(&self, changes: &[u64], leaders: &[Leadership]) -> Option<Slowdown> {
         let all = enough(&self.all);
-        let ends_of_all = ends(&all).map(|(first, last)| (Compared::Ends, first, last));
+        let ends_of_all = BASELINES
+            .into_iter()
+            .filter_map(|baseline| ends(&all, baseline))
+            .map(|(first, last)| (Compared::Ends, first, last));
         let changes = changes.iter().map(|change_ns| {
             let (before, later) = all.split_at(all.partition_point(|(at, _)| at < change_ns));
             let last = |windows: &[(u64, Responses)]| {
@@ -186,26 +192,34 @@ impl LatencyTracker {
             let (under_it, others) = all.iter().partition(|(at, _)| led(*at) == Some(node));
             (Compared::Leader(node), others, under_it)
         });
-        let compared = ends_of_all.into_iter().chain(changes).chain(by_leader);
+        let compared = ends_of_all.chain(changes).chain(by_leader);
         let of_cluster = compared.filter_map(|(when, before, after)| {
             let is_enough = before.len().min(after.len()) >= COMPARED.0;
             slower((None, when), median(&before), &after).filter(|_| is_enough)
         });
+        let of_nodes = BASELINES
+            .into_iter()
+            .flat_map(|baseline| self.node_slowdowns(baseline));
+        of_cluster
+            .chain(of_nodes)
+            .min_by_key(|slowdown| !slowdown.is_certain)
+    }
+
+    /// Compares each node at the end of the run with the first `baseline` windows of the run.
+    fn node_slowdowns(&self, baseline: usize) -> Vec<Slowdown> {
         let nodes: Vec<_> = self
             .nodes
             .iter()
-            .filter_map(|(node, windows)| Some((*node, ends(&enough(windows))?)))
+            .filter_map(|(node, windows)| Some((*node, ends(&enough(windows), baseline)?)))
             .collect();
         // Followers are slower than the leader, and the leader may have changed, so use the slowest node as the
         // baseline.
         let firsts = nodes.iter().map(|(_, (first, _))| median(first));
         let before = firsts.max_by_key(|speed| speed.wait_ns);
-        let of_nodes = nodes
+        nodes
             .iter()
-            .filter_map(|(node, (_, last))| slower((Some(*node), Compared::Ends), before?, last));
-        of_cluster
-            .chain(of_nodes)
-            .min_by_key(|slowdown| !slowdown.is_certain)
+            .filter_map(|(node, (_, last))| slower((Some(*node), Compared::Ends), before?, last))
+            .collect()
     }
 }
 
@@ -227,13 +241,13 @@ fn enough(windows: &Windows) -> Timed {
     enough
 }
 
-/// Returns the first and the last windows to compare, or `None` if there are too few.
-fn ends(enough: &Timed) -> Option<(Timed, Timed)> {
+/// Returns the first windows, at most `baseline` of them, and the last windows. Returns `None` if there are too few.
+fn ends(enough: &Timed, baseline: usize) -> Option<(Timed, Timed)> {
     let (min, max) = COMPARED;
     let compared = (enough.len() / 3).min(max);
     (compared >= min).then(|| {
         let last = enough[enough.len() - compared..].to_vec();
-        (enough[..compared].to_vec(), last)
+        (enough[..compared.min(baseline)].to_vec(), last)
     })
 }
 

@@ -369,6 +369,23 @@ fn detects_a_slowdown() {
 }
 
 #[test]
+fn detects_a_slowdown_that_begins_early_in_a_long_run() {
+    for (after, what) in [
+        ((&[1][..], 150), "n2 became"),
+        ((&ALL, 440), "the store became"),
+    ] {
+        let mut history = History::new();
+        history.ok(write(1, 10));
+        run_clients(&mut history, 3_000, 100, (&ALL, 0));
+        run_clients(&mut history, 20_000, 100_000, after);
+        let result = history.check();
+        assert_violated(&result, "AVAIL", &["slower"]);
+        let explanation = &on(&result, "AVAIL").findings[0].explanation;
+        assert!(explanation.starts_with(what), "{explanation}");
+    }
+}
+
+#[test]
 fn a_tenfold_slowdown_of_a_fast_store_is_inconclusive() {
     let check = |later_ms| {
         let mut history = History::new();
