@@ -80,7 +80,7 @@ bugs! {
         "the script that transfers money between accounts reads both balances and then writes them without checking \
          for concurrent updates",
     RefusedYetApplied "refused-yet-applied" breaks "ERR":
-        "one write in 100 is proposed, although the client is told that it failed with `invalid request`",
+        "for one write in 100, the leader responds with `invalid request` but proposes the write anyway",
     CleartextValues "cleartext-values" breaks "ENC-PLAIN":
         "once storage encryption is enabled, one value in 20 is stored unencrypted",
     ValueInTemporary "value-in-temporary" breaks "ENC-PLAIN":
@@ -127,7 +127,7 @@ bugs! {
     LearnerWithoutRows "learner-without-rows" breaks "ENC-REGISTRY":
         "a learner is not added to the writer registry when it joins, and never registers itself",
     RegistryTakesLower "registry-takes-lower" breaks "ENC-REGISTRY":
-        "the writer registry accepts an epoch that is lower than the registered one, and rolls back last_seen",
+        "the writer registry lets a node replace its registered epoch with a lower one",
     KekInLog "kek-in-log" breaks "ENC-KEYS-SECRET":
         "a node logs the KEK in hex at startup",
     DekInTemporary "dek-in-temporary" breaks "ENC-KEYS-SECRET":
@@ -199,7 +199,7 @@ bugs! {
     CutoverMoves "cutover-moves" breaks "ROL-IDEMPOTENT":
         "a repeated enable-raft-envelope is proposed again and moves the index at which log encryption starts",
     RotatesOnFollower "rotates-on-follower" breaks "ROL-STARTUP-ROTATE":
-        "with rotate-on-startup, a follower requests a rotation from the leader",
+        "with rotate-on-startup, a follower triggers a key rotation, although only the leader should",
     RotatesTwice "rotates-twice" breaks "ROL-STARTUP-ROTATE":
         "with rotate-on-startup, the leader rotates twice",
     AddsIncapable "adds-incapable" breaks "ROL-MEMBER":
@@ -209,7 +209,7 @@ bugs! {
     ProposesUnopened "proposes-unopened-keys" breaks "ROL-GATE":
         "the leader proposes a new key without checking that the KEK can unwrap it",
     TrustsEpochs "trusts-epochs" breaks "ROL-GATE":
-        "the leader accepts any nonce epoch in an admin request, as long as it is not lower than the registered one",
+        "the leader accepts an admin request that names a higher nonce epoch than the node has registered",
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
         "a duplicate rotation request that arrives after a newer rotation makes its key active again",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
@@ -284,7 +284,7 @@ bugs! {
     LeaseByWallClock "lease-by-wall-clock" breaks "LIN":
         "the leader serves reads under a 400 ms lease that it measures with its wall clock",
     ReadsByWallClock "reads-by-wall-clock" breaks "LIN":
-        "the leader reads strings as of its wall-clock time, ignoring writes with later timestamps",
+        "the leader serves reads of string keys at its wall-clock time, ignoring writes with later timestamps",
     LateAnswerTaken "late-answer-taken" breaks "LIN":
         "a node reuses the request numbers of forwarded commands after a leader change, so a late response from \
          the old leader is matched to a newer command",
