@@ -154,17 +154,18 @@ impl Kek {
             source,
         })?;
         let text = Zeroizing::new(text);
-        // A killed run may leave an incomplete last line. It is safe to skip, because no node has received the key on
-        // that line.
-        for (line, json) in (1..).zip(
-            text.split_inclusive('\n')
-                .filter(|json| json.ends_with('\n')),
-        ) {
-            let (wrapped, key) = parse_record(json).ok_or_else(|| KeyError::Record {
-                path: path.to_owned(),
-                line,
-            })?;
-            self.recorded.insert(wrapped, key);
+        for (line, json) in (1..).zip(text.split_inclusive('\n')) {
+            match parse_record(json) {
+                Some((wrapped, key)) => _ = self.recorded.insert(wrapped, key),
+                None if json.trim().is_empty() => {}
+                // A killed run may leave an incomplete last line. It is safe to skip, because no node has received the
+                // key on that line.
+                None if !json.contains(['\n', '}']) => {}
+                None => {
+                    let path = path.to_owned();
+                    return Err(KeyError::Record { path, line });
+                }
+            }
         }
         Ok(self)
     }
@@ -315,6 +316,13 @@ mod tests {
         assert_eq!(kek.unwrap(&wrapped).unwrap().expose(), &[7; 32]);
         assert_eq!(kek.kms_version(&wrapped), Some(2));
         assert!(kek.unwrap(&WrappedDek(vec![2; 90])).is_err());
+        for text in [format!("{line}"), format!("\n{line}\r\n \n\n")] {
+            fs::write(&path, text).unwrap();
+            let kek = Kek::generate().unwrap().with_kms_record(&path).unwrap();
+            assert_eq!(kek.kms_version(&wrapped), Some(2));
+        }
+        fs::write(&path, format!("{line}\r{line}\r")).unwrap();
+        assert!(Kek::generate().unwrap().with_kms_record(&path).is_err());
         fs::write(&path, format!("{line}\n{{}}\n")).unwrap();
         assert!(matches!(
             kek.with_kms_record(&path),
