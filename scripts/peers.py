@@ -204,11 +204,12 @@ class Section:
         ours = next(iter(runs.values()))
         times = middle(runs[tool], wall_of) / middle(ours, wall_of)
         room = middle(runs[tool], mb_of) / max(middle(ours, mb_of), MEASURER_MB)
-        self.require(f"{text}: {tool} needs {times:.1f}× the time and {room:.1f}× the memory, "
-                     f"expected {wall}× and {memory}×", times >= wall and room >= memory)
+        goal = f"{wall}× the time" + (f" and {memory}× the memory" if memory else "")
+        self.require(f"{text}: {tool} needs {times:.1f}× the time and {room:.1f}× the memory; "
+                     f"the goal is {goal}", times >= wall and room >= memory)
 
     def require(self, text: str, met: bool) -> None:
-        """Reports a goal. Only unmet goals are written^page."""
+        """Reports a goal. Only unmet goals are written to the page."""
         if met:
             print(f"met: {text}", flush=True)
         else:
