@@ -40,8 +40,8 @@ bugs! {
         "the leader acknowledges a write once it is in its own log and replicates it up to 100 ms later, so a \
          leader change loses writes",
     DoubleApply "double-apply" breaks "SSER":
-        "a node learns the commit index only from heartbeats, so as a new leader it re-proposes the RPUSH entries \
-         at the tail of its log that it did not know were committed",
+        "a new leader proposes already committed RPUSH entries again, because it treats every entry after the commit \
+         index of the last heartbeat as uncommitted",
     SnapshotDropsRows "snapshot-drops-rows" breaks "DUR":
         "snapshot files omit every 16th row, except for the rows that hold encryption state",
     FollowerDropsWrites "follower-drops-writes" breaks "CONV":
@@ -105,8 +105,8 @@ bugs! {
     SnapshotLosesCutover "snapshot-loses-cutover" breaks "ENC-BOUNDARY":
         "snapshot headers omit the index at which log encryption was enabled",
     CutoverEntrySealed "cutover-entry-sealed" breaks "ENC-BOUNDARY":
-        "replicas record the start of log encryption one index too early, so the unencrypted entry that enables it \
-         lies in the part of the log that must be encrypted",
+        "replicas record the start of log encryption one index too early, so the plaintext entry that enables \
+         encryption is in the part of the log that must be encrypted",
     BootstrapReplacesKeys "bootstrap-replaces-keys" breaks "ENC-ORDER":
         "a second bootstrap replaces the keys from the first",
     FollowerKeepsOldKey "follower-keeps-old-key" breaks "ENC-AGREE":
@@ -209,9 +209,10 @@ bugs! {
     ProposesUnopened "proposes-unopened-keys" breaks "ROL-GATE":
         "the leader proposes a new key without checking that the KEK can unwrap it",
     TrustsEpochs "trusts-epochs" breaks "ROL-GATE":
-        "the leader accepts an admin request that names a higher nonce epoch than the node has registered",
+        "the leader accepts an admin request in which the proposing node's nonce epoch is higher than that node's \
+         epoch in the writer registry",
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
-        "a duplicate rotation request that arrives after a newer rotation makes its key active again",
+        "a duplicate of an old rotation request reactivates the old key, even after a newer rotation",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
         "a node that is rolled back to an earlier release uses the outdated sidecar from when it last ran that \
          release",
@@ -223,7 +224,7 @@ bugs! {
     SnapshotNotSynced "snapshot-not-synced" breaks "ROL-RESTART":
         "the log is truncated at a snapshot before the snapshot file or the state database is fsynced",
     FailedSyncIgnored "failed-sync-ignored" breaks "DUR":
-        "a node ignores a failed fsync of its log and continues with the entries in memory",
+        "a node ignores a failed fsync of its log, and treats the unsynced entries as durable",
     OldLogRemovedEarly "old-log-removed-early" breaks "ROL-RESTART":
         "the old log directory is removed before the new one is durable",
     SnapshotRevivesStrings "snapshot-revives-strings" breaks "OBJ":
@@ -231,7 +232,7 @@ bugs! {
     LastMemberReturns "last-member-returns" breaks "OBJ":
         "the last member removed from a set reappears when another member is added",
     ListReturnsInExec "list-returns-in-exec" breaks "OBJ":
-        "an RPUSH that follows a DEL of the same list in one EXEC appends to the deleted items",
+        "if one EXEC deletes a list and then appends to it with RPUSH, the deleted items reappear",
     HashFieldReturns "hash-field-returns" breaks "OBJ":
         "a new leader still returns hash fields that were deleted in the 100 entries before its election",
     ConditionsOnOldState "conditions-on-old-state" breaks "LIN":
@@ -242,13 +243,14 @@ bugs! {
     ListsKeepKey "lists-keep-key" breaks "ENC-ROTATE":
         "after a rotation, a node keeps encrypting list items with the key used for the list's first item",
     LargeValuesKeepKey "large-values-keep-key" breaks "ENC-ROTATE":
-        "after a rotation, a node keeps encrypting values of 4 KiB or more with the key that it used for the \
-         first such value since it started",
+        "a node ignores rotations for values of 4 KiB or more, and encrypts all of them with the same key until it \
+         restarts",
     SnapshotHidesRotation "snapshot-hides-rotation" breaks "ENC-ROTATE":
         "a node that learns of a rotation from a snapshot registers as a writer for the new key but keeps encrypting \
          values with the previous one",
     LeaderKeepsRaftKey "leader-keeps-raft-key" breaks "ENC-ROTATE":
-        "after a rotation, the leader keeps encrypting log entries with the key used for its first command",
+        "the leader ignores rotations of the Raft key, and keeps encrypting log entries with the key that was active \
+         when it proposed the first command of its term",
     RotationSlowsSealing "rotation-slows-sealing" breaks "AVAIL":
         "after a rotation, encrypting a value takes 3 ms longer for each older key",
     LargeValuesMixed "large-values-mixed" breaks "LIN":
@@ -279,12 +281,12 @@ bugs! {
         "when a member needs a second snapshot, for example after a disk replacement, the leader sends the first \
          snapshot's file again",
     OldSidecarAccepted "old-sidecar-accepted" breaks "ROL-REFUSE":
-        "a node starts with an outdated sidecar as long as its log still contains the missing rotation, and never \
-         reapplies that rotation",
+        "a node whose sidecar lacks a rotation starts anyway if the rotation is still in its log, and never adds the \
+         new key to the sidecar",
     LeaseByWallClock "lease-by-wall-clock" breaks "LIN":
         "the leader serves reads under a 400 ms lease that it measures with its wall clock",
     ReadsByWallClock "reads-by-wall-clock" breaks "LIN":
-        "the leader serves reads of string keys at its wall-clock time, ignoring writes with later timestamps",
+        "when the leader reads a string key, it ignores writes whose timestamps are ahead of its wall clock",
     LateAnswerTaken "late-answer-taken" breaks "LIN":
         "a node reuses the request numbers of forwarded commands after a leader change, so a late response from \
          the old leader is matched to a newer command",
@@ -294,13 +296,13 @@ bugs! {
     SlowSnapshotForgotten "slow-snapshot-forgotten" breaks "CONV":
         "the leader abandons a snapshot transfer that takes more than 300 ms and stops replicating to that member",
     LostCommitAborted "lost-commit-aborted" breaks "GROUP-ATOMIC":
-        "a coordinator that gets no response to a commit aborts the transaction in the other groups, although the \
-         commit may have succeeded",
+        "if one Raft group does not respond to a commit, the transaction coordinator aborts the transaction in the \
+         other groups, although the commit may have succeeded",
     LockNeverCleared "lock-never-cleared" breaks "AVAIL":
         "a command waits forever for a transaction's lock, even if the coordinator is gone",
     ReadsPassLocks "reads-pass-locks" breaks "GROUP-ATOMIC":
-        "reads ignore locks, so they see a transaction's writes in the group that committed it before the other \
-         groups have applied theirs",
+        "reads ignore transaction locks, so they can see a transaction's writes in one Raft group before the other \
+         groups have applied the transaction",
     GroupsReadInTurn "groups-read-in-turn" breaks "GROUP-ORDER":
         "a read-only transaction takes no locks and reads the groups one after another",
     SplitMovesKeys "split-moves-keys" breaks "LIN":
@@ -329,15 +331,15 @@ bugs! {
         "a rewrap replaces the whole key set with the one that the leader read 500 ms earlier, so a concurrent \
          rotation is lost",
     RewrapLiftsIndex "rewrap-lifts-index" breaks "RWR-SAME":
-        "if a rewrap follows a rotation, a node skips the rotation instead of waiting for the KMS, so its sidecar \
-         looks up to date but lacks the new key",
+        "a node that cannot reach the KMS skips a rotation entry if a rewrap entry follows it in the log, so the \
+         node's sidecar later has the latest applied index but lacks the new key",
     RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
         "a rewrap with a new KEK version omits the inactive keys",
     StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
         "startup verifies the KEK against a separate copy of a wrapped key, which a rewrap does not update",
     RetireCountsLiveRows "retire-counts-live-rows" breaks "RET-GONE":
-        "the rewrite job and key retirement consider only the live rows, and ignore older versions in snapshots, \
-         journals and the log",
+        "the rewrite job re-encrypts only the current version of each row, so a key can be retired while snapshots, \
+         journals and the Raft log still hold data encrypted with it",
     RetireSkipsOffline "retire-skips-offline" breaks "RET-GONE":
         "a key is retired without checking unreachable members, whose data is still encrypted with it",
     RetireAcceptsActiveKey "retire-accepts-active-key" breaks "RET-REFUSE":
@@ -345,8 +347,8 @@ bugs! {
     RetiredKeyReturns "retired-key-returns" breaks "RET-ID":
         "a delayed duplicate of a rotation request reactivates a retired key",
     CursorBeforeRows "cursor-before-rows" breaks "RET-READ":
-        "the rewrite job commits its progress 100 ms before the rewritten rows, so a crash leaves rows encrypted \
-         with the old key, which can then be retired anyway",
+        "the rewrite job marks rows as done 100 ms before it writes them, so after a crash the old key can be retired \
+         while those rows are still encrypted with it",
     RewriteDropsExpiry "rewrite-drops-expiry" breaks "RWT-SAME":
         "the rewrite job removes the expiry of each row that it rewrites",
     RewriteRevivesRows "rewrite-revives-rows" breaks "RWT-SAME":

@@ -46,7 +46,7 @@ pub enum AdminCall {
     },
     /// Wrap every key with the current KEK (release 9)
     RewrapDeks,
-    /// Remove the data that is encrypted with inactive keys from every member's disk (release 9)
+    /// Re-encrypt the data that uses inactive keys, and remove the old copies from every member's disk (release 9)
     Rewrite,
     /// Remove an inactive key that no member needs any more (release 9)
     RetireDek {
@@ -54,7 +54,7 @@ pub enum AdminCall {
         #[arg(long, alias = "key-id", value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
         dek_id: u32,
     },
-    /// Register a node and its epoch as a writer that encrypts with a key
+    /// Add a node and its nonce epoch to the writer registry, which allows the node to encrypt with the given key
     RegisterWriter {
         /// The ID of the key
         #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
@@ -65,7 +65,7 @@ pub enum AdminCall {
         #[arg(long, value_name = "N")]
         local_epoch: u16,
     },
-    /// Fetch the leader's keys and the epochs that it has registered for a node
+    /// Show the leader's key IDs and the node's registered epoch for each key, without changing anything
     Resync(NodeArgs),
     /// Manage key-encryption key (KEK) files
     #[command(subcommand)]

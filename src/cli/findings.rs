@@ -128,8 +128,8 @@ pub struct RepeatArgs {
 pub struct ReplayArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// The total number of trials across all shards (default: 20, or a number based on the reproduction rate recorded
-    /// in a saved plan)
+    /// The number of trials, in total across all shards (default: 20; if the plan file records how often the finding
+    /// occurs, enough trials for a 95% chance of reproducing it, up to 100)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: Option<u32>,
     /// Stop at the first trial that reproduces the finding, and keep its run (default limit: 100 trials)
@@ -138,8 +138,8 @@ pub struct ReplayArgs {
     /// Run this release on all nodes (default: the releases in the plan)
     #[arg(long, value_name = "RELEASE")]
     pub release: Option<String>,
-    /// Continue an exact run from this time with many new seeds, and count how many reproduce the finding; requires
-    /// --exact
+    /// Switch each trial to a different seed at this time in the run, and count the trials that still reproduce the
+    /// finding; requires --exact
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "exact")]
     pub from: Option<std::time::Duration>,
     #[command(flatten)]
@@ -156,7 +156,8 @@ pub struct ShrinkArgs {
     /// How long to search for a smaller plan
     #[arg(long, value_name = "TIME", default_value = "20m", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
-    /// The maximum number of trials in the search; ten more are run to measure the result
+    /// The maximum number of trials in the search; ten more trials then measure how often the smallest plan reproduces
+    /// the finding
     #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..))]
     pub trials: u32,
     /// The file to write (default: named after the finding, `F-3k9q.toml`)
@@ -168,7 +169,8 @@ pub struct ShrinkArgs {
 pub struct BisectArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// Find the build that fixed the finding instead; the oldest build must reproduce it
+    /// Find the build that fixed the finding, not the one that introduced it; the oldest build must reproduce the
+    /// finding
     #[arg(long, alias = "mended")]
     pub fixed: bool,
     /// The releases of the reference store to search, oldest first

@@ -335,13 +335,13 @@ pub struct AuditArgs {
     /// A run (ID, prefix, `latest` or directory), or a directory with the data directories of a stopped cluster
     #[arg(value_name = "RUN|DIR")]
     pub subject: String,
-    /// The key-encryption key (only with data directories)
+    /// The file with the key-encryption key (only when auditing data directories)
     #[arg(long, value_name = "FILE")]
     pub kek: Option<PathBuf>,
-    /// The sidecar of a node (only with data directories; may be repeated)
+    /// The sidecar (key file) of a node (only when auditing data directories; may be repeated)
     #[arg(long = "sidecar", value_name = "NODE=FILE")]
     pub sidecars: Vec<String>,
-    /// The client history (only with data directories)
+    /// The client history (only when auditing data directories)
     #[arg(long, value_name = "HISTORY", requires = "seed")]
     pub history: Option<PathBuf>,
     /// The seed that generated the values in the --history file
@@ -350,7 +350,8 @@ pub struct AuditArgs {
     /// The encryption stage of the cluster at the start of the --history file
     #[arg(long, value_enum, default_value_t, requires = "history")]
     pub encryption: Encryption,
-    /// Add all nonces to this file, and check ENC-NONCE (nonce uniqueness) across all audits recorded in it
+    /// Add the audited nonces to this file, and check ENC-NONCE (nonce uniqueness) against the nonces of earlier audits
+    /// in the file
     #[arg(long, value_name = "FILE")]
     pub nonces: Option<PathBuf>,
     #[command(flatten)]
@@ -461,11 +462,11 @@ pub struct GateArgs {
     /// The gate file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
-    /// The binary of the previous release, for all releases or for one (`RELEASE=PATH`); if given, only regressions
-    /// fail the gate
+    /// The previous build's binary, so that only regressions fail the gate: one for all nodes (`PATH`), or one per
+    /// release that the plans use (`6a=PATH`, may be repeated)
     #[arg(long, value_name = "PATH")]
     pub previous_binary: Vec<String>,
-    /// The image of the previous release, for all releases or for one (`RELEASE=IMAGE`)
+    /// Like --previous-binary, but for a Docker image (`IMAGE` or `6a=IMAGE`)
     #[arg(long, value_name = "IMAGE")]
     pub previous_image: Vec<String>,
     /// If the build passes, save its performance as the baseline for the next build

@@ -6,7 +6,8 @@ use keyquake_operator::{SCENARIOS, Scenario};
 
 #[derive(Args)]
 pub struct ScenarioArgs {
-    /// Use a built-in scenario instead of random faults; --seed varies its targets and timing, and --time extends it
+    /// Use a built-in scenario instead of random faults; --seed varies its target nodes and timing, and --time makes it
+    /// longer
     #[arg(long, value_name = "NAME", value_parser = parser(), conflicts_with_all = [
         "nodes", "groups", "leaders_apart", "workload", "faults", "without", "rate", "clients", "protocol", "target",
         "cas", "release", "encryption", "snapshot_every",

@@ -31,9 +31,9 @@ pub struct ShapeArgs {
     /// The workloads to run concurrently (default: register, append and others chosen by the seed)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
-    /// The faults to choose from: fault names, `partition`, `network` or `kms` for all faults with that prefix, `operator`
-    /// for operator steps, or `none` (default: all faults that this host supports, except opt-in faults and operator
-    /// steps)
+    /// The faults to choose from, or `none`; `partition`, `network` and `kms` select all faults with that prefix, and
+    /// `operator` selects operator steps (default: all faults that this host supports, except opt-in faults and
+    /// operator steps)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub faults: Vec<String>,
     /// Exclude these admin calls from the random operator steps: `bootstrap`, `rotate-raft`, …

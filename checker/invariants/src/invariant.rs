@@ -178,8 +178,8 @@ impl Invariant {
                  member is unreachable or not capable of encryption"
             }
             Self::RolRefuse => {
-                "a startup guard fires exactly when its condition holds, reports the expected error, and changes no \
-                 data that the node reads on a later start"
+                "a node refuses to start if and only if a startup guard applies, reports the expected error, and \
+                 changes no data that it reads on a later start"
             }
             Self::RolBarrier => {
                 "enabling Raft log encryption preserves accepted writes, leaves no trace of rejected writes, and \
@@ -197,7 +197,8 @@ impl Invariant {
                  can join"
             }
             Self::RolDowngrade => {
-                "an unsafe downgrade is either rejected by the store or reported under this invariant"
+                "once data is encrypted, a node refuses to start without the encryption flag (other unsafe downgrades \
+                 are reported, but may have any outcome)"
             }
             Self::Conv => {
                 "at the end of the run, all replicas have the same state up to the log index that they have applied"
@@ -249,7 +250,7 @@ impl Invariant {
                 "after a key is retired, no file of any member contains data that is encrypted with it"
             }
             Self::RetRead => {
-                "every retained row can be decrypted with the keys that remain after a retirement"
+                "after a key is retired, every stored row can still be decrypted with the remaining keys"
             }
             Self::RetRefuse => {
                 "a request to retire a key is rejected if the key is active or unknown, or if a member is unreachable"
@@ -258,7 +259,7 @@ impl Invariant {
             Self::RwrNew => "a rewrap re-encrypts every key with the current version of the KEK",
             Self::RwrSame => "a rewrap loses no key and changes no key",
             Self::RwrReplay => {
-                "every node restarts after the old versions of the KEK are destroyed"
+                "every node can still restart after the old versions of the KEK are destroyed"
             }
             Self::RwtSame => "the rewrite job changes no value, version or expiry",
             Self::KmsStart => {
