@@ -98,7 +98,7 @@ impl<'a> ObservedService<'a> {
         let bound_ns = expectations.recovery_bound_ns;
         ObservedService {
             fault_free: due.fault_free,
-            service: Service::new(due, busy, bound_ns),
+            service: Service::new(due, busy, expectations),
             bound_ns,
             starts: LateStarts::new(&expectations.workload_starts),
             recoveries: Vec::new(),
@@ -210,12 +210,7 @@ impl<'a> ObservedService<'a> {
                 );
                 violated(ID, reason, findings)
             } else if let Some(slowdown) = slowdown {
-                let reason = format!(
-                    "Possible slowdown: {}. Other users of the host's disk can cause this too; repeat the run on \
-                     an idle host",
-                    slowdown.finding().explanation
-                );
-                inconclusive(ID, reason)
+                inconclusive(ID, slowdown.doubt())
             } else if checked == 0 {
                 let reason = format!(
                     "No fault-free period was long enough to check recovery (the run had {periods})"

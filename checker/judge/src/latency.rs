@@ -8,13 +8,13 @@
 //! represents a suspected slow period by its fastest time window.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use elle_rs::history::{Kind, Op, Phase, words};
 use keyquake_invariants::Anomaly;
 use keyquake_record::{Leadership, StarvedTime, grouped};
 use rustc_hash::FxHashMap;
 
-use crate::fault_free::FaultFreePeriod;
 use crate::finding::{Finding, Location};
 use crate::run::seconds;
 
@@ -87,7 +87,7 @@ pub(crate) struct Slowdown {
     when: Compared,
     before: Speed,
     after: Speed,
-    /// Whether the latency increase is too large to be explained by host load.
+    /// Whether the latency increase can be explained neither by host load nor by a running operator step.
     pub is_certain: bool,
 }
 
@@ -99,6 +99,8 @@ enum Compared {
     Change,
     /// The periods in which this node was the leader, and those in which another node was.
     Leader(u16),
+    /// The start and the end of the run, including the time during operator steps.
+    EndsWithSteps,
 }
 
 #[derive(Clone, Copy)]
@@ -121,8 +123,8 @@ impl LatencyTracker {
         self.is_over |= phase != Phase::Main;
     }
 
-    /// Processes the next operation. `period` is the most recent fault-free period.
-    pub fn operation(&mut self, op: &Op, period: Option<&FaultFreePeriod>) {
+    /// Processes the next operation. `period` is the time range of the most recent fault-free period.
+    pub fn operation(&mut self, op: &Op, period: Option<RangeInclusive<u64>>) {
         if self.is_over {
             return;
         }
@@ -133,9 +135,8 @@ impl LatencyTracker {
         let Some(invoked_ns) = self.open.remove(&op.process) else {
             return;
         };
-        let is_fault_free = |period: &FaultFreePeriod| {
-            invoked_ns >= period.since_ns + SETTLED_NS
-                && period.until_ns.is_none_or(|until| op.time_ns <= until)
+        let is_fault_free = |period: RangeInclusive<u64>| {
+            invoked_ns >= period.start() + SETTLED_NS && op.time_ns <= *period.end()
         };
         let next = self.busy.partition_point(|time| time.until_ns < invoked_ns);
         let is_busy = |time: &StarvedTime| time.from_ns <= op.time_ns;
@@ -203,6 +204,23 @@ impl LatencyTracker {
         of_cluster
             .chain(of_nodes)
             .min_by_key(|slowdown| !slowdown.is_certain)
+    }
+
+    /// Returns a tenfold slowdown between the start and the end of a run whose latencies include operator steps. It is
+    /// never certain, because a step may slow down a correct store while it runs.
+    pub fn slowdown_during_steps(&self) -> Option<Slowdown> {
+        let all = enough(&self.all);
+        BASELINES
+            .into_iter()
+            .filter_map(|baseline| ends(&all, baseline))
+            .filter_map(|(first, last)| {
+                slower((None, Compared::EndsWithSteps), median(&first), &last)
+            })
+            .find(|one| one.is_certain && one.after.wait_ns >= one.before.wait_ns * SUSPICIOUS.0)
+            .map(|one| Slowdown {
+                is_certain: false,
+                ..one
+            })
     }
 
     /// Compares each node at the end of the run with the first `baseline` windows of the run.
@@ -288,6 +306,22 @@ fn slower(
 }
 
 impl Slowdown {
+    /// Returns the reason for the inconclusive verdict that an uncertain slowdown causes.
+    pub fn doubt(&self) -> String {
+        let advice = match self.when {
+            Compared::EndsWithSteps => {
+                "The steps may explain this; increase the plan's `time` so that the workloads continue after the last step"
+            }
+            _ => {
+                "Other users of the host's disk can cause this too; repeat the run on an idle host"
+            }
+        };
+        format!(
+            "Possible slowdown: {}. {advice}",
+            self.finding().explanation
+        )
+    }
+
     pub fn finding(&self) -> Finding {
         let what = self
             .node
@@ -296,6 +330,10 @@ impl Slowdown {
         let since = seconds(self.since_ns);
         let (when, other) = match self.when {
             Compared::Ends => (format!("from {since} on"), "at the start of the run"),
+            Compared::EndsWithSteps => (
+                format!("from {since} on, during operator steps,"),
+                "at the start of the run",
+            ),
             Compared::Change => (
                 format!("from {since} on, after a fault or operator step,"),
                 "before it",

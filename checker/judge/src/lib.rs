@@ -68,6 +68,7 @@ mod service_stop;
 mod stale_read;
 mod stalls;
 mod stats;
+mod step_latency;
 mod survey;
 mod unserved;
 mod unserved_majority;

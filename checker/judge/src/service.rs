@@ -12,12 +12,14 @@ use elle_rs::history::{Event, Kind, Op};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::due::DueTimes;
+use crate::expectations::Expectations;
 use crate::fault_free::FaultFreePeriod;
 use crate::finding::Finding;
 use crate::latency::{LatencyTracker, Slowdown};
 use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceStop, TRIED_MIN, Tried};
 use crate::stalls::Stalls;
+use crate::step_latency::StepLatency;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
 
@@ -91,6 +93,7 @@ pub(crate) struct Service<'a> {
     under_faults: UnservedMajority<'a>,
     stalls: Stalls<'a>,
     latency: LatencyTracker,
+    step_latency: StepLatency,
     due: DueTimes<'a>,
     fault_free: Peekable<slice::Iter<'a, FaultFreePeriod>>,
     period: Option<&'a FaultFreePeriod>,
@@ -101,13 +104,15 @@ pub(crate) struct Service<'a> {
 
 impl<'a> Service<'a> {
     /// Creates the check. Responses during the `busy` periods are excluded from the latency comparison.
-    pub fn new(due: DueTimes<'a>, busy: &[StarvedTime], bound_ns: u64) -> Self {
+    pub fn new(due: DueTimes<'a>, busy: &[StarvedTime], expectations: &Expectations) -> Self {
+        let bound_ns = expectations.recovery_bound_ns;
         Service {
             stops: Vec::new(),
             unserved: UnservedTime::new(due, bound_ns),
             under_faults: UnservedMajority::new(due.majorities, bound_ns),
             stalls: Stalls::new(due),
             latency: LatencyTracker::without(busy),
+            step_latency: StepLatency::new(expectations, busy),
             due,
             fault_free: due.fault_free.iter().peekable(),
             period: None,
@@ -125,6 +130,7 @@ impl<'a> Service<'a> {
             self.workloads = Default::default();
             self.exited.values_mut().for_each(FailedAttempts::restart);
         }
+        self.step_latency.event(event, all_started_ns);
         match event {
             Event::Op(op) => self.operation(op, all_started_ns),
             Event::Exit(exit) => {
@@ -152,11 +158,12 @@ impl<'a> Service<'a> {
             .filter(|period| period.fault.is_some());
         let changes: Vec<u64> = changed.map(|period| period.since_ns).collect();
         self.stops.extend(self.unserved.stops);
+        let slowdown = self.latency.slowdown(&changes, leaders);
         Interruptions {
             stops: self.stops,
             under_faults: self.under_faults.stops,
             stalls: self.stalls.finding(),
-            slowdown: self.latency.slowdown(&changes, leaders),
+            slowdown: slowdown.or_else(|| self.step_latency.slowdown()),
         }
     }
 
@@ -167,7 +174,9 @@ impl<'a> Service<'a> {
         self.stalls.operation(op);
         // A workload that starts late adds load, so earlier latencies are not comparable.
         if op.time_ns >= all_started_ns {
-            self.latency.operation(op, self.period);
+            let range =
+                |period: &FaultFreePeriod| period.since_ns..=period.until_ns.unwrap_or(u64::MAX);
+            self.latency.operation(op, self.period.map(range));
         }
         let now_ns = op.time_ns;
         let is_over =

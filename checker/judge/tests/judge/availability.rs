@@ -2,7 +2,7 @@
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use elle_rs::history::{Event, Kind, Phase};
-use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
+use keyquake_judge::{Expectations, FaultEffect, InvariantVerdict, Verdict};
 use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
@@ -383,6 +383,36 @@ fn detects_a_slowdown_that_begins_early_in_a_long_run() {
         let explanation = &on(&result, "AVAIL").findings[0].explanation;
         assert!(explanation.starts_with(what), "{explanation}");
     }
+}
+
+#[test]
+fn a_slowdown_during_steps_that_fill_the_run_is_inconclusive() {
+    let check = |name: &str, slower_ms| {
+        let mut history = History::new();
+        history.ok(write(1, 10));
+        run_clients(&mut history, 5_000, 100, (&ALL, 0));
+        for step in 0..5 {
+            history
+                .fault_of(name, step, Armed)
+                .fault_of(name, step, Effective);
+            let first = 100_000 * u64::from(step + 1);
+            run_clients(&mut history, 2_000, first, (&ALL, slower_ms));
+            history.fault_of(name, step, Healed);
+        }
+        history.ok(write(1, 11));
+        history.check_with(&Expectations {
+            fault_effects: vec![
+                ("admin", FaultEffect::Step),
+                ("disk-slow", FaultEffect::DegradesNodes),
+            ],
+            recovery_bound_ns: 5_000 * MILLISECOND,
+            ..small_expectations()
+        })
+    };
+    assert_inconclusive(&check("admin", 800), "AVAIL", "during operator steps");
+    // A step may slow down the store moderately, and a fault may slow it down arbitrarily.
+    assert_valid(&check("admin", 150), "AVAIL");
+    assert_valid(&check("disk-slow", 800), "AVAIL");
 }
 
 #[test]
