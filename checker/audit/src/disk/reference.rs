@@ -39,9 +39,7 @@ pub(super) fn read(data_dir: &Path) -> DiskContents {
 
 impl DiskContents {
     fn database(&mut self, path: &Path) {
-        let rows = database::rows(path);
-        self.deleted_rows(path, false, rows.as_deref().unwrap_or_default());
-        match rows {
+        match self.rows(path, false) {
             Ok(rows) => self.tables.push(Table {
                 rows: rows
                     .into_iter()
@@ -59,9 +57,10 @@ impl DiskContents {
         }
     }
 
-    /// Reads the deleted rows from a database's journals. This works even if the engine cannot open the database.
-    fn deleted_rows(&mut self, path: &Path, of_log: bool, rows: &[KeyValue]) {
-        match database::deleted_rows(path, rows) {
+    /// Returns the live rows of a database, and adds its deleted rows to `deleted_rows`.
+    fn rows(&mut self, path: &Path, of_log: bool) -> Result<Vec<KeyValue>, DiskError> {
+        let rows = database::read(path);
+        match rows.deleted {
             Ok(rows) => self.deleted_rows.push(DeletedRows {
                 path: path.to_owned(),
                 of_log,
@@ -69,6 +68,7 @@ impl DiskContents {
             }),
             Err(error) => self.gap(path, error),
         }
+        rows.live
     }
 
     /// Adds a read error to `gaps`, unless the database is temporary (`.tmp`) or obsolete (`-aside`). A killed node may
@@ -85,9 +85,7 @@ impl DiskContents {
         let mut complete = paths.iter().filter(|path| path.extension().is_none());
         let newest = complete.next_back();
         for path in paths.iter().filter(|path| path.is_dir()) {
-            let rows = database::rows(path);
-            self.deleted_rows(path, true, rows.as_deref().unwrap_or_default());
-            match rows {
+            match self.rows(path, true) {
                 Ok(rows) => self.log(path, rows),
                 Err(error) if Some(path) == newest => self.gap(path, error),
                 // The node was removing this old generation. Its bytes are still scanned.
