@@ -13,7 +13,8 @@ fn main() {
     watch_sources(Path::new("."), 3);
 
     let release = env!("CARGO_PKG_VERSION");
-    // If the sources were copied into another repository, that repository's commit does not identify them.
+    // Use the commit only if this package is the root of the repository. If the sources were copied into another
+    // repository, its commit does not identify them.
     let commit = git(&["rev-parse", "--show-prefix"])
         .filter(String::is_empty)
         .and_then(|_| git(&["rev-parse", "--short=10", "HEAD"]));

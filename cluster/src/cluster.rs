@@ -37,7 +37,7 @@ pub enum ClusterError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(
-        "the node specs must have the positions 0, 1, 2, …, one for each node of the network: {0}"
+        "invalid node specs (expected one per node of the network, with the indexes 0, 1, 2, …): {0}"
     )]
     Specs(String),
     #[error("the operation on the cluster was aborted: {0}")]
@@ -81,7 +81,7 @@ impl Cluster {
         let positions = specs.iter().map(|spec| spec.index).collect::<Vec<_>>();
         if positions != (0..network.node_count()).collect::<Vec<_>>() {
             let text = format!(
-                "got positions {positions:?} for a network of size {}",
+                "got the indexes {positions:?} for a network of size {}",
                 network.node_count()
             );
             return Err(ClusterError::Specs(text));
@@ -108,7 +108,7 @@ impl Cluster {
         })
     }
 
-    /// Gives each node its own disk.
+    /// Attaches the nodes' dedicated disks, which disk faults require.
     pub fn with_disks(mut self, disks: Arc<Disks>) -> Self {
         self.disks = Some(disks);
         self
@@ -230,7 +230,7 @@ impl Cluster {
         let mut locked = self.node(node)?.lock().await;
         if spec.index != node || spec.id != locked.spec.id {
             let text = format!(
-                "the spec for {} at position {} was given to {} at position {node}",
+                "the spec of {} (index {}) cannot be used to restart {} (index {node})",
                 spec.id, spec.index, locked.spec.id
             );
             return Err(ClusterError::Specs(text));

@@ -197,7 +197,8 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read ({text:?}), so all resources that belong to the run are cleaned up instead"
+            "line {number} can't be read from the heal journal ({text:?}), so all of the run's processes are killed, \
+             whether or not the journal lists them"
         ));
     }
     let wanted =

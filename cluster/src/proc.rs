@@ -83,8 +83,8 @@ pub(crate) fn census(group: i32) -> io::Result<ThreadCensus> {
     census_of(|pid| is_in_group(pid, group))
 }
 
-/// Counts the threads of all visible processes except the caller. For an agent that shares a PID namespace with a
-/// node, these are the node's threads.
+/// Counts the threads of all visible processes except the caller. The Docker agent shares a PID namespace with its
+/// node, so it uses this to count the node's threads.
 pub fn census_of_others() -> io::Result<ThreadCensus> {
     census_of(|pid| pid != std::process::id())
 }

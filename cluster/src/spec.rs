@@ -32,7 +32,7 @@ pub struct NodeAddresses {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Launch {
-    /// A path, or a name to look up in `PATH`.
+    /// The node's binary, as a path or as a name to look up in `PATH`.
     pub program: PathBuf,
     pub args: Vec<String>,
     /// Variables to set in addition to keyquake's own environment.

@@ -1,4 +1,4 @@
-//! Types that describe a clock change and a process's clock reads since that change.
+//! Types that describe a clock change, and statistics on how a process has read its changed clocks.
 
 use std::fmt;
 use std::ops::RangeInclusive;

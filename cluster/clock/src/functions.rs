@@ -38,7 +38,7 @@ pub struct Difference {
     pub jump: i64,
     pub swing: i64,
     pub least: i64,
-    /// The difference that was applied to the most recent reading. The `times` field holds the number of readings.
+    /// The difference that was applied to the most recent clock reading. `times` counts the readings.
     pub last: i64,
     pub times: i64,
 }
@@ -114,8 +114,8 @@ global_asm!(
     ".balign 16",
     ".Lprocess_clock:",
     // Reads the clock whose ID is in edi into the 16 bytes at rsi, and leaves the seconds in rax and the nanoseconds in
-    // rdx. This is a macro because the code must not call functions. Without calls, an address in this page can appear
-    // on a stack only while a signal handler runs.
+    // rdx. This is a macro because a function call would push a return address. Without calls, an address in this page
+    // can appear on a stack only while a signal handler runs.
     ".macro process_clock_read",
     "mov eax, 228", // clock_gettime
     "syscall",
@@ -296,6 +296,6 @@ pub fn target_of(head: &[u8; JUMP]) -> Option<u32> {
     (*head == jump_to(address)).then_some(address)
 }
 
-/// The length of an encoded jump. The jump must end before [`GO_SYSCALL`] because the kernel may restart a system call
-/// there.
+/// The length of an encoded jump in bytes. The jump must not overwrite the `syscall` instruction at [`GO_SYSCALL`],
+/// because the kernel may restart a system call there.
 pub const JUMP: usize = 9;

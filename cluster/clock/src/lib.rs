@@ -42,7 +42,10 @@ pub enum ClockError {
     NotTraced(i32, Errno),
     #[error("{}", no_functions(.0))]
     NoFunctions(i32),
-    #[error("failed to patch process {0}: a thread was reading a clock at every attempt")]
+    #[error(
+        "failed to patch the clock functions of process {0}: a thread was executing one of them every time the \
+         process was stopped"
+    )]
     Busy(i32),
     #[error("failed to map memory for the clock patch in process {0}: {1}")]
     NoMemory(i32, Errno),

@@ -24,11 +24,12 @@ use crate::{ClockChange, ClockError, ClockReading, ClockReadings, go};
 
 /// How long to keep trying to stop a process at a point where it is not inside a clock function.
 const HELD_WITHIN: Duration = Duration::from_secs(3);
-/// How long an address must stay on a stack before it is ignored. No signal handler runs this long, so such an address
-/// is stale or unrelated data.
+/// How long to wait for a possible return address into the clock functions to disappear from a thread's stack. No
+/// signal handler runs this long, so an address that remains is stale or unrelated data, and is ignored.
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const STOP_AGAIN: Duration = Duration::from_millis(1);
-/// The number of stack bytes per thread to search for functions that a signal has interrupted.
+/// The number of bytes of each thread's stack to search for return addresses into the clock functions. A signal that
+/// interrupts such a function leaves one there.
 const STACK: usize = 64 << 10;
 const SYSCALL: [u8; 2] = [0x0F, 0x05];
 /// How much to slow down a monotonic clock that is ahead, as a fraction of elapsed time. The slowdown lasts until the
@@ -187,7 +188,7 @@ impl HeldProcess {
     fn hold(id: i32) -> Result<HeldProcess, ClockError> {
         let started = Instant::now();
         let mut go = None;
-        // The return addresses that have been on the stacks at every attempt so far.
+        // The possible return addresses that were on the stacks every time the process was stopped.
         let mut always: Option<ReturnAddresses> = None;
         loop {
             let stopped = StoppedProcess::stop(id)?;
@@ -230,8 +231,8 @@ impl HeldProcess {
         }
     }
 
-    /// Returns the stack slots that point into code that is about to be patched. A thread may return there from a
-    /// signal handler. Returns `None` if a thread is currently executing such code.
+    /// Returns the stack slots that point into code that is about to be patched. A thread may return to that code from
+    /// a signal handler. Returns `None` if a thread is currently executing that code or the vDSO.
     fn interrupted_readings(&self) -> Result<Option<ReturnAddresses>, ClockError> {
         let page = self.changed.as_ref().map_or(0, |(page, _)| *page);
         let is_torn = |address: u64| {
@@ -256,7 +257,7 @@ impl HeldProcess {
         Ok(Some(addresses))
     }
 
-    /// Installs the replacement functions in the process. They initially return the correct time.
+    /// Installs the replacement functions in the process. Until their parameters are set, they return the host's time.
     fn install(&mut self) -> Result<Values, ClockError> {
         let mut values = Values {
             mark: MARK,
@@ -337,7 +338,8 @@ impl Values {
         }
     }
 
-    /// Returns how far the monotonic clocks are ahead. The process must be stopped.
+    /// Returns how many nanoseconds the process's monotonic clocks are ahead of the host's. The process must be
+    /// stopped.
     fn monotonic_ahead(&self) -> i64 {
         let ahead = |clock: usize| self.monotonic.after(read(clock) - self.begun[clock]);
         MONOTONIC.map(ahead).into_iter().max().unwrap_or_default()

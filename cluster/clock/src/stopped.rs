@@ -115,7 +115,7 @@ impl StoppedProcess {
         let call = Registers {
             rip: instruction,
             rax: number as u64,
-            // Keeps the kernel from restarting the interrupted system call.
+            // Keep the kernel from restarting the interrupted system call.
             orig_rax: u64::MAX,
             rdi,
             rsi,

@@ -192,7 +192,7 @@ struct Entry {
 pub struct Changes {
     nodes: Arc<Nodes>,
     list: Vec<Entry>,
-    /// The journal sequence number up to which the space of removed files has been freed.
+    /// The space of removed files has been freed for all removals up to this journal sequence number.
     freed: u64,
 }
 
@@ -253,12 +253,13 @@ impl Changes {
     }
 
     /// Makes every change that matches `is_durable` durable, along with the earlier changes that it depends on. If
-    /// `with_dirs` is set, the entries of the parent directories become durable too.
+    /// `with_dirs` is set, the changes that created or renamed its parent directories become durable too.
     fn settle(&mut self, with_dirs: bool, is_durable: impl Fn(&Entry) -> bool) -> io::Result<()> {
         let (mut rest, mut result) = (Vec::new(), Ok(()));
         let (mut durable, mut removed_dirs) = (BTreeSet::new(), BTreeSet::new());
         let mut dirs = BTreeSet::new();
-        // Walk from newest to oldest, so that a durable change can pull in the earlier ones that it depends on.
+        // Walk from newest to oldest, so that the dependencies of a durable change are known by the time they are
+        // visited.
         for entry in std::mem::take(&mut self.list).into_iter().rev() {
             let slots: Vec<_> = entry.change.slots().into_iter().map(Slot::key).collect();
             let is_needed =

@@ -21,7 +21,7 @@ impl Share {
     }
 }
 
-/// Picks what survives of one file.
+/// Randomly picks the page contents and the size that one file has after a power loss.
 pub struct Chooser {
     file_system: FileSystem,
     random: ChaCha8Rng,

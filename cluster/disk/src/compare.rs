@@ -47,11 +47,11 @@ pub fn trees(
             let wrong = |what: &str| Ok(Err(format!("{} {what}", found.display())));
             let kind = own_metadata.file_type();
             if kind != found_metadata.file_type() {
-                return wrong("has a different file type");
+                return wrong("does not have the expected file type");
             } else if kind.is_dir() {
                 dirs.push((own, found));
             } else if kind.is_symlink() && fs::read_link(&own)? != fs::read_link(&found)? {
-                return wrong("has a different link target");
+                return wrong("does not have the expected link target");
             } else if kind.is_file() {
                 let node = nodes.get(own_metadata.ino()).ok();
                 let unsynced = node.as_ref().map(|node| lock(&node.unsynced));

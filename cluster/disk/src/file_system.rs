@@ -26,7 +26,8 @@ impl FileSystem {
     /// All modeled file systems. A plan selects one of them with its `like` key.
     pub const ALL: [Self; 3] = [Self::Ext4, Self::Xfs, Self::Btrfs];
 
-    /// Returns whether the blocks of a file are allocated before it is renamed over another file.
+    /// Returns whether this file system allocates blocks for a file's unsynced data when the file is renamed over
+    /// another file.
     pub(crate) fn flushes(self) -> bool {
         self == Self::Ext4
     }

@@ -48,7 +48,7 @@ impl Files {
     }
 
     /// Runs the file operation `work` and notifies the watcher before and after it. If the watcher injects an error,
-    /// `work` is skipped, except for a sync, which has to record its failure.
+    /// `work` is skipped. A sync is the exception, because its `work` has to record the failure.
     fn watched<T>(
         &self,
         action: Action,
@@ -95,13 +95,13 @@ impl Files {
         done
     }
 
-    /// Frees the space of files whose removal is old enough to have been committed.
+    /// Frees the space of files that were removed so long ago that the journal must have committed the removal.
     pub fn free_old(&self) -> io::Result<()> {
         let written = self.journal.written_by_time();
         lock(&self.changes).free_until(written)
     }
 
-    /// Allocates blocks for all data, as ext4 does when a file is renamed over another file.
+    /// Allocates blocks for all of a file's unsynced data, as ext4 does when the file is renamed over another file.
     fn flush(&self, node: &Node) {
         let mut unsynced = lock(&node.unsynced);
         if unsynced.allocates() {
@@ -494,8 +494,8 @@ impl Files {
     pub fn sync_all(&self) -> io::Result<()> {
         for node in self.nodes.all() {
             if !lock(&node.unsynced).is_empty() {
-                // Sync the node directly instead of looking it up by ID, because the kernel may have dropped a deleted
-                // file since this loop started.
+                // Sync the node directly. A lookup by ID could fail, because the kernel may have forgotten the inode of
+                // a deleted file since this loop started.
                 self.sync_node(&node, 0, false)?;
             }
         }

@@ -25,8 +25,8 @@ pub struct Journal {
 struct Written {
     by_syncs: u64,
     by_time: u64,
-    /// A time and the sequence number of the latest change at that time. Once [`WRITTEN_WITHIN`] has passed since then,
-    /// that change is known to be committed.
+    /// The sequence number of a past change, and a time by which it had been made. The change is known to be committed
+    /// once [`WRITTEN_WITHIN`] has passed since that time.
     earlier: Option<(u64, Instant)>,
     /// The time of the latest change.
     changed: Option<Instant>,
@@ -118,7 +118,7 @@ impl LatestChanges {
         self.data = self.any;
     }
 
-    /// Records a write, which updates the modification time at most once per tick.
+    /// Records a write, which updates the file's modification time at most once per [`TICK`].
     pub fn written(&mut self, journal: &Journal) {
         let now = Instant::now();
         if self.noted.is_none_or(|noted| now - noted > TICK) {
@@ -132,7 +132,8 @@ impl LatestChanges {
         if data_only { self.data } else { self.any }
     }
 
-    /// Records a sync. Returns whether any names have changed since the previous sync.
+    /// Records a sync. Returns whether [`Self::names`] has recorded a change to directory entries since the previous
+    /// sync.
     pub fn synced(&mut self) -> bool {
         std::mem::take(&mut self.has_new_names)
     }

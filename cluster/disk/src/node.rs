@@ -31,14 +31,15 @@ pub struct Node {
     handle: File,
     /// A handle for reading and writing, opened on first use.
     file: OnceLock<File>,
-    /// The known names, newest last. A file with hard links has several.
+    /// The known directory entries of this inode as (parent directory, name), newest last. A file with hard links has
+    /// several.
     names: Mutex<Vec<(Arc<Node>, OsString)>>,
     /// The changes to the file that a power loss would revert.
     pub unsynced: Mutex<Unsynced>,
     /// The file's latest changes. Syncing the file commits the journal up to them.
     pub latest: Mutex<LatestChanges>,
     pub failed_syncs: AtomicU64,
-    /// The number of hidden links that preserve the file in case of a power loss.
+    /// The number of links in the holding directory, which keep a removed file so that a power loss can restore it.
     pub holders: AtomicU32,
     /// The FUSE lookup count, which `lookup` requests increment and `forget` requests decrement.
     known: AtomicU64,
@@ -82,14 +83,14 @@ impl Node {
         name.map_or_else(PathBuf::new, |(dir, name)| dir.path().join(name))
     }
 
-    /// Records a new name.
+    /// Records that the entry `name` in `dir` now refers to this inode.
     pub fn named(&self, dir: &Arc<Node>, name: &OsStr) {
         let mut names = lock(&self.names);
         names.retain(|(other, known)| other.id != dir.id || known != name);
         names.push((dir.clone(), name.to_owned()));
     }
 
-    /// Records that a name was removed. If it was the file's only name, it is kept for use in messages.
+    /// Records that the entry `name` in `dir` was removed. The inode's last remaining name is kept for use in messages.
     pub fn lost_name(&self, dir: &Node, name: &OsStr) {
         let mut names = lock(&self.names);
         if names.len() > 1 {

@@ -16,7 +16,8 @@ pub type Listed = (u64, FileType, OsString);
 #[derive(Debug, Default)]
 pub struct Open {
     latest: AtomicU64,
-    /// The number of failed syncs that each file handle has already seen.
+    /// For each file handle, the number of its file's failed syncs when the handle was opened or last reported an
+    /// error.
     files: Mutex<HashMap<u64, u64>>,
     dirs: Mutex<HashMap<u64, Arc<Vec<Listed>>>>,
 }

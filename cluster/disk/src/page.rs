@@ -144,7 +144,8 @@ impl Page {
         if last.by != PageChange::Dropped {
             return None;
         }
-        // The block keeps its old content. A newly allocated block reads as zeros.
+        // The latest write was dropped by a failed sync, so the block keeps its old content. A newly allocated block
+        // reads as zeros.
         let mut earlier = self.versions.drain(..);
         if earlier.any(|version| version.by == PageChange::Zeroed(ALL)) {
             self.durable = None;

@@ -28,7 +28,7 @@ pub struct Unsynced {
 #[derive(Clone, Copy, Debug)]
 struct Size {
     bytes: u64,
-    /// The most recent journal change at the time when the file reached this size.
+    /// The sequence number of the latest journal change when the file reached this size.
     change: u64,
     by: SizeChange,
 }
@@ -36,7 +36,7 @@ struct Size {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SizeChange {
     Resize,
-    /// A write past the end. The new size is journaled when blocks are allocated for the data.
+    /// A write past the end of the file. The new size is journaled when blocks are allocated for the data.
     Growth,
     /// ext4 allocated blocks for all data without a sync.
     Flush,
@@ -70,7 +70,8 @@ impl Unsynced {
         !self.delayed.is_empty()
     }
 
-    /// Saves the file's durable size. Call this before a change that is recorded only after it has been made.
+    /// Saves the file's durable size. If a change is recorded only after it has been applied to the file, call this
+    /// before applying it.
     pub fn prepare_change(&mut self, file: &File) -> io::Result<()> {
         self.size(file).map(drop)
     }
@@ -142,7 +143,7 @@ impl Unsynced {
             self.cut_to = Some(self.cut_to.map_or(size, |least| least.min(size)));
         }
         if size == 0 {
-            // Truncated data needs no blocks.
+            // The file is now empty, so no page is waiting for block allocation.
             self.delayed.clear();
         }
         self.resized(change, size, SizeChange::Resize);
@@ -396,7 +397,7 @@ impl Unsynced {
             if !file_system.may_have(&contents, has_old, &found[..length]) {
                 let count = contents.len();
                 return Ok(Err(format!(
-                    "matches no possible version of page {number} ({count} checked)"
+                    "has unexpected content in page {number} (possible versions checked: {count})"
                 )));
             }
         }

@@ -9,7 +9,7 @@ use crate::node::Node;
 pub enum Action {
     /// Creates a file, directory or link.
     Make,
-    /// Renames an entry. `before` receives the old path and `after` the new one.
+    /// Renames an entry. [`Watcher::before`] receives the old path and [`Watcher::after`] the new one.
     Rename,
     /// Removes an entry.
     Remove,

@@ -163,7 +163,7 @@ fn run_dir_name(marker: &str) -> String {
     format!("{PREFIX}{marker}")
 }
 
-/// Returns whether the directory is named after the run with this marker.
+/// Returns whether the directory's name identifies it as a cgroup of the run with this marker.
 pub(crate) fn belongs_to(dir: &Path, marker: &str) -> bool {
     dir.file_name()
         .is_some_and(|name| name == run_dir_name(marker).as_str())

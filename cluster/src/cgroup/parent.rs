@@ -123,8 +123,8 @@ fn version_one(mounts: &[Mount], own: &str, controller: &str) -> Option<PathBuf>
     Some(own_cgroup_dir(mount, path))
 }
 
-/// Walks up from this process's own cgroup and returns the first cgroup that can enable both controllers for its
-/// children.
+/// Walks up from this process's own cgroup and returns the first cgroup that can enable the `cpu` and `memory`
+/// controllers for its children.
 fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
     let none = |why: &str| CgroupError::None {
         why: why.to_owned(),
@@ -135,7 +135,7 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
         .ok_or_else(|| none("neither cgroup v1 (with cpu and memory) nor cgroup v2 is mounted"))?;
     if !lists(&mount.point.join("cgroup.controllers")) {
         return Err(none(
-            "cgroup v2 is mounted without the controllers cpu and memory",
+            "cgroup v2 is mounted, but its cpu or memory controller is missing",
         ));
     }
     let own =
@@ -154,7 +154,7 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
             break;
         }
     }
-    Err(refusal.unwrap_or_else(|| none("no cgroup above this process is writable")))
+    Err(refusal.unwrap_or_else(|| none("this process has no writable parent cgroup")))
 }
 
 /// Checks whether a v2 cgroup can have children with controllers.
@@ -185,13 +185,13 @@ fn usable(dir: &Path) -> Result<(), CgroupError> {
     }
     Err(CgroupError::None {
         why: format!(
-            "{} has processes, so its child cgroups cannot have limits",
+            "cgroup {} has processes of its own, so cgroup v2 does not allow limits on its children",
             dir.display()
         ),
     })
 }
 
-/// Returns whether the file lists both controllers.
+/// Returns whether a cgroup file lists both the `cpu` and the `memory` controller.
 pub(super) fn lists(path: &Path) -> bool {
     has_both(&fs::read_to_string(path).unwrap_or_default())
 }
@@ -250,7 +250,7 @@ mod tests {
         let resolve = |own| own_cgroup_dir(&mount, own);
         assert_eq!(resolve("/docker/ab/inner"), dir.path().join("inner"));
         assert_eq!(resolve("/docker/ab"), dir.path());
-        // The path was reported from outside the container, or the cgroup no longer exists.
+        // A cgroup that is outside the mount, or that no longer exists, resolves to the mount point.
         assert_eq!(resolve("/elsewhere"), dir.path());
         let own = "4:memory:/m\n3:cpu,cpuacct:/c\n0::/u\n";
         assert_eq!(
@@ -292,7 +292,7 @@ mod tests {
         fs::write(top.join("cgroup.controllers"), "hugetlb\n").unwrap();
         let error = version_two(&mounts, "0::/slice/scope\n").unwrap_err();
         assert!(
-            error.to_string().contains("without the controllers"),
+            error.to_string().contains("controller is missing"),
             "{error}"
         );
     }
@@ -312,7 +312,7 @@ mod tests {
         let top = dir.path();
         let mounts = [mount_at(Version::Two, "/", top)];
         root_group(top, "memory pids", "1\n");
-        // This is how systemd sets up a user's cgroups by default.
+        // By default, systemd does not delegate the `cpu` controller to a user's cgroups.
         group(&top.join("user"), "", "");
         fs::write(top.join("user/cgroup.controllers"), "memory pids\n").unwrap();
         let parent = || version_two(&mounts, "0::/user\n");

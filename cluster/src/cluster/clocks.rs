@@ -38,7 +38,7 @@ impl Cluster {
     }
 
     /// Returns statistics on a node's clock reads since its clocks were changed, or `None` if its clocks are unchanged.
-    /// Also applies the change to any binaries that the node has started in the meantime.
+    /// Also applies the change to any of the node's processes that do not have it yet, such as newly started ones.
     pub async fn clock_readings(&self, node: u16) -> Result<Option<ClockReadings>, ClusterError> {
         let node = self.node(node)?.lock().await;
         let Some(active) = node.clocks else {
@@ -56,7 +56,7 @@ impl Cluster {
             locked.clocks = None;
             let id = &locked.spec.id;
             let left = match self.runtime.status(id) {
-                // A paused node must not run at all, so wait until it is resumed.
+                // Restoring the clocks could let a paused node run briefly, so wait until it is resumed.
                 NodeStatus::Paused { .. } => POLL_INTERVAL,
                 _ => match self.runtime.control_clocks(id, ClockCommand::Restore).await {
                     Err(_) if !self.runtime.status(id).is_up() => return Ok(()),
@@ -71,8 +71,8 @@ impl Cluster {
         }
     }
 
-    /// Reapplies the active clock change, if any, to a node that has just started. Binaries that the node starts
-    /// later get the change at the next call to [`Cluster::clock_readings`].
+    /// Reapplies the active clock change, if any, to a node that has just started. Processes that the node starts later
+    /// get the change at the next call to [`Cluster::clock_readings`].
     pub(super) async fn keep_clocks(&self, node: &Node) {
         if let Some(active) = &node.clocks {
             // The error can be ignored because a failure shows up in the clock readings.

@@ -32,7 +32,7 @@ impl Cluster {
         let stopped = match status {
             NodeStatus::Running { .. } => match self.runtime.pause(&id).await {
                 Ok(_) => true,
-                // The node exited in the meantime, so its files cannot change either.
+                // The node exited before it could be stopped, so its files cannot change anyway.
                 Err(_) if !self.runtime.status(&id).is_up() => false,
                 Err(error) => {
                     let _ = self.runtime.resume(&id).await;

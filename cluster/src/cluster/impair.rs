@@ -46,7 +46,7 @@ impl Cluster {
         Ok(self.network.response_counts(node).await?)
     }
 
-    /// Opens new probe sockets at all endpoints on `port`, or on any free port if it is 0.
+    /// Opens new probe sockets at all endpoints. They bind to `port`, or to any free port if it is 0.
     pub async fn link_probes(&self, port: u16) -> Result<LinkProbes, ClusterError> {
         Ok(self.network.link_probes(port).await?)
     }

@@ -73,7 +73,8 @@ pub struct DiskFailure {
     pub kind: FailureKind,
     /// A suffix pattern for the paths of the affected files. `*` matches any characters.
     pub file: String,
-    /// How many actions fail. With `None`, all of them fail until the failure is cleared.
+    /// The number of file operations to affect. With `None`, all matching operations are affected until the failure is
+    /// cleared.
     pub times: Option<u32>,
 }
 

@@ -36,9 +36,9 @@ const DISKS: &str = "disks";
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     #[error(
-        "failed to mount {} for a node: {source}; disks require root (or unprivileged user namespaces, if nodes \
-         run as processes), and power-loss and `file` triggers also require /dev/fuse; alternatively, remove \
-         power-loss, `file` triggers, `disk` and full-disk from the plan",
+        "failed to mount a node's disk at {}: {source}; mounting requires root (or unprivileged user namespaces, if \
+         nodes run as processes), and the power-loss fault and `file` triggers also require /dev/fuse; to run without \
+         mounts, remove power-loss, `file` triggers, `disk` and full-disk from the plan",
         path.display()
     )]
     Mount { path: PathBuf, source: io::Error },
@@ -52,7 +52,10 @@ pub enum DiskError {
         "the disk of {0} does not support power loss or I/O errors, because no fault in the plan requires them"
     )]
     NoPower(String),
-    #[error("the file {}, which fills the disk, has shrunk to {there} bytes from {laid}", path.display())]
+    #[error(
+        "the file {}, which keyquake wrote to fill the disk, has shrunk to {there} bytes from {laid} bytes",
+        path.display()
+    )]
     BallastGone {
         path: PathBuf,
         there: u64,
@@ -257,7 +260,7 @@ impl Disks {
             let _ = fs::remove_dir(&node.keys);
         }
         remove(&self.folder, &self.marker).map_err(refused("remove", &self.folder))?;
-        // Disks that are not in memory leave empty directories behind.
+        // Disks that are backed by the run directory rather than a tmpfs leave empty directories behind.
         let _ = fs::remove_dir_all(&self.folder);
         journal.done(id)?;
         *undo = None;

@@ -13,7 +13,7 @@ use super::steps::DiskSteps;
 const FILES: &str = "files";
 /// The subdirectory that holds removed files until their removal is durable.
 const HELD: &str = "held";
-/// The mount point.
+/// The subdirectory on which the FUSE file system is mounted.
 const SEEN: &str = "seen";
 
 pub(super) struct Power {
@@ -21,7 +21,7 @@ pub(super) struct Power {
     name: String,
     root: PathBuf,
     pub(super) steps: Arc<DiskSteps>,
-    /// `None` while the power is off.
+    /// The FUSE mount, or `None` while the power is off.
     mounted: Mutex<Option<Mounted>>,
 }
 

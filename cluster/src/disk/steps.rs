@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::failure::Failures;
 use super::pattern::ends_with;
 
-/// The maximum time that a process stays blocked.
+/// The maximum time that a process stays blocked at a file operation.
 const HELD_MAX: Duration = Duration::from_secs(10);
 /// How often to check whether a blocked process has a fatal signal pending.
 const CHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -154,9 +154,9 @@ impl DiskSteps {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Blocks the current operation while the process is held at a step, but returns early if the process is about to
-    /// be stopped or killed. Returns `true` if the process is being killed, in which case it must not change the disk
-    /// any more.
+    /// Blocks the current file operation while the process is at the breakpoint, but returns early if the process is
+    /// about to be stopped or killed. Returns `true` if the process is being killed, in which case it must not change
+    /// the disk any more.
     fn wait(&self, mut state: MutexGuard<'_, State>) -> bool {
         loop {
             let Some(wanted) = &state.wanted else {

@@ -32,7 +32,7 @@ pub(crate) const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Undo {
-    /// Kills the processes that have the run's marker and this node's name in their environment. The entry cannot
+    /// Kills the processes that have the run's marker and this node's name in their environment. The undo entry cannot
     /// contain a PID because it is written before the process exists.
     Process { node: String },
     /// Removes the containers and networks that are labeled with the run's marker, and the sockets of their agents.
@@ -113,7 +113,7 @@ pub enum JournalError {
     )]
     Exists { path: PathBuf },
     #[error(
-        "cleanup is incomplete, so the list of resources in {} is kept (remaining: {left}); run \
+        "some resources of the run were not cleaned up ({left}) and are still listed in {}; run \
          `keyquake heal` after keyquake has exited",
         path.display()
     )]

@@ -47,7 +47,7 @@ pub(super) async fn exchange(
             .into_parts();
         Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
     };
-    // A connection error also fails the response.
+    // Ignore the connection's result, because a connection error also makes `response` fail.
     tokio::join!(response, connection).0
 }
 
@@ -71,7 +71,8 @@ impl KmsClient {
         Ok(self.reject_disabled_key(response))
     }
 
-    /// Returns AWS's error if the server has used a disabled key. Older versions of moto do not enforce `DisableKey`.
+    /// Replaces the response with AWS's `DisabledException` if the server has used a disabled key. Older versions of
+    /// moto do not enforce `DisableKey`.
     fn reject_disabled_key(&self, response: Response<Bytes>) -> Response<Bytes> {
         let disabled = self.disabled.lock().unwrap_or_else(PoisonError::into_inner);
         if disabled.is_empty() {
@@ -168,7 +169,7 @@ impl KmsClient {
         Ok(format!("v{version}"))
     }
 
-    /// Makes the oldest versions unusable. `old` lists their IDs.
+    /// Makes old versions of the key-encryption key unusable. `old` lists their IDs.
     pub(super) async fn destroy_versions(&self, old: &[String]) -> Result<(), String> {
         match self.kind {
             KmsKind::Vault => {
@@ -212,14 +213,15 @@ impl KmsClient {
         }
     }
 
-    /// Encrypts with the current version, and returns the ciphertext and the ID of that version.
+    /// Encrypts with the current version of the key-encryption key, and returns the ciphertext and the ID of that
+    /// version.
     pub(super) async fn encrypt(&self, plaintext: &[u8]) -> Result<(Vec<u8>, String), String> {
         let response = self.response_to(self.encrypt_request(plaintext)).await?;
         self.ciphertext_in(&response)
             .ok_or_else(|| "the KMS returned no ciphertext".to_owned())
     }
 
-    /// Returns the ciphertext in a response, if it has one, and the ID of the version that encrypted it.
+    /// Returns the ciphertext in a response, if it has one, and the ID of the key version that encrypted it.
     pub(super) fn ciphertext_in(&self, response: &Value) -> Option<(Vec<u8>, String)> {
         match self.kind {
             KmsKind::Vault => {

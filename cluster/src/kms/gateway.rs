@@ -35,12 +35,12 @@ pub enum KmsFailure {
     Denied,
 }
 
-/// The number of requests from a node since the start of the run.
+/// Counts of the KMS requests that a node has sent since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KmsCounts {
-    /// The requests that the server responded to.
+    /// The number of requests that the server responded to.
     pub served: u64,
-    /// The requests that a failure affected.
+    /// The number of requests that an injected [`KmsFailure`] affected.
     pub affected: u64,
 }
 
@@ -68,7 +68,7 @@ impl Gateway {
         }
     }
 
-    /// Serves the connections from these addresses until the future is dropped.
+    /// Serves connections from the `allowed` addresses until the future is dropped.
     pub(super) async fn serve(self: Arc<Self>, listener: TcpListener, allowed: [IpAddr; 3]) {
         let mut connections = JoinSet::new();
         while let Ok((stream, peer)) = listener.accept().await {

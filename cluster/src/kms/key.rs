@@ -1,7 +1,8 @@
 //! The key-encryption key (KEK) of a run: its versions, and a record of everything that it has wrapped.
 //!
-//! Each new ciphertext is unwrapped through the KMS and appended to the record, before any node receives it. The audit
-//! can therefore decrypt the disks after an old version has been destroyed, and after the server has exited.
+//! Before a node receives a newly wrapped data key, keyquake unwraps it through the KMS and appends both forms to a
+//! record file. The disk audit can therefore decrypt the nodes' files even after an old KEK version has been destroyed
+//! or the KMS server has exited.
 
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -16,7 +17,7 @@ use tokio::sync::Mutex;
 
 use super::client::KmsClient;
 
-/// The KEK of a run in its KMS.
+/// The key-encryption key (KEK) that a run's KMS holds.
 pub struct KmsKey {
     pub(super) client: KmsClient,
     state: Mutex<KeyState>,
@@ -53,14 +54,15 @@ impl KmsKey {
         })
     }
 
-    /// Wraps a data key with the current version.
+    /// Wraps a data key with the current KEK version.
     pub async fn wrap(&self, key: &[u8]) -> Result<Vec<u8>, String> {
         let (ciphertext, version) = self.client.encrypt(key).await?;
         self.record(&ciphertext, &version).await?;
         Ok(ciphertext)
     }
 
-    /// Unwraps a ciphertext and appends it to the record. `id` identifies the version that encrypted it.
+    /// Unwraps a data key, and appends both its wrapped and unwrapped forms to the record file. `id` identifies the KEK
+    /// version that wrapped it.
     pub(super) async fn record(&self, ciphertext: &[u8], id: &str) -> Result<(), String> {
         let key = self.client.decrypt(ciphertext).await?;
         let mut state = self.state.lock().await;
@@ -74,7 +76,7 @@ impl KmsKey {
         Ok(())
     }
 
-    /// Creates a new version, checks that it is used from now on, and returns its number.
+    /// Creates a new KEK version, checks that the KMS now encrypts with it, and returns its number.
     pub async fn rotate(&self) -> Result<usize, String> {
         let mut state = self.state.lock().await;
         let id = self.client.create_version(state.versions.len() + 1).await?;
@@ -82,7 +84,7 @@ impl KmsKey {
         match self.client.encrypt(b"probe").await? {
             (_, used) if used == id => Ok(state.versions.len()),
             (_, used) => Err(format!(
-                "the KMS still encrypts with {used} instead of {id}"
+                "after the rotation, the KMS still encrypts with KEK version {used} instead of {id}"
             )),
         }
     }
@@ -105,7 +107,7 @@ impl KmsKey {
         let old = state.versions.len() - 1;
         if old == state.destroyed {
             return Err(
-                "the KEK has no old version; add a `rotate-kek` step before this one".to_owned(),
+                "no old KEK version to destroy; add a `rotate-kek` step before this one".to_owned(),
             );
         }
         self.client.destroy_versions(&state.versions[..old]).await?;
@@ -118,7 +120,9 @@ impl KmsKey {
             .filter(|(_, version)| versions.contains(version))
         {
             if self.client.decrypt(ciphertext).await.is_ok() {
-                return Err(format!("the KMS still decrypts with version {version}"));
+                return Err(format!(
+                    "the KMS still decrypts with KEK version {version} after it was destroyed"
+                ));
             }
             checked += 1;
         }

@@ -1,4 +1,4 @@
-//! The interface of a run's key management service (KMS) to the nodes and to faults.
+//! Gives the nodes access to a run's key management service (KMS), and lets faults disrupt that access.
 //!
 //! The server runs in a private network. Each node reaches it through its own gateway, which listens on keyquake's
 //! address in the nodes' network.
@@ -79,7 +79,7 @@ impl Kms {
         &self.key
     }
 
-    /// Returns the environment variables that direct a node to its gateway, and to nothing else.
+    /// Returns the environment variables that point a node at its gateway and keep it from reaching any other KMS.
     pub(crate) fn environment(&self, node: u16) -> Vec<(String, String)> {
         let url = format!("http://{}", self.gateways[usize::from(node)].0);
         let token = self.key.client.token.as_str();
@@ -108,7 +108,7 @@ impl Kms {
         self.gateway(node).counts()
     }
 
-    /// Sends an encryption request to the address that a node uses.
+    /// Sends an encryption request through a node's gateway, to observe how the KMS currently behaves for that node.
     pub async fn probe(&self, node: u16, timeout: Duration) -> io::Result<KmsProbe> {
         let mut request = self.key.client.encrypt_request(b"probe");
         request

@@ -1,7 +1,8 @@
 //! Moves keyquake into its own network namespace, the hub.
 //!
 //! The move is first tried in a forked child. On some hosts (Ubuntu 24.04 and later), an unprivileged process can
-//! create a user namespace but gets no capabilities in it. It would then be stuck without even a loopback interface.
+//! create a user namespace but gets no capabilities in it. Without the trial, keyquake would be stuck in a namespace in
+//! which it cannot even bring up the loopback interface.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -43,7 +44,7 @@ pub enum EnterError {
     )]
     Threads { threads: usize },
     #[error(
-        "failed to enter a network namespace, although a test in a child process succeeded: {detail}; try again, \
+        "failed to enter a network namespace, although a child process was able to: {detail}; try again, \
          or pass --network loopback"
     )]
     Unexpected { detail: String },
@@ -142,7 +143,7 @@ impl Refusal {
         }
     }
 
-    /// Describes the failure for a run that falls back to loopback.
+    /// Returns the message that explains why a run falls back to the loopback network.
     fn why(self) -> String {
         if self.permission {
             let hint = blocking_setting();
@@ -273,7 +274,8 @@ fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> 
                     detail,
                 }),
                 other => Err(Refusal::other(format!(
-                    "the test process terminated with {other:?} ({read:?})"
+                    "the child process that tests namespace support terminated with {other:?} (reading its output \
+                     returned {read:?})"
                 ))),
             }
         }

@@ -1,5 +1,5 @@
 //! The hub is keyquake's own network namespace, with one bridge that connects all nodes. A bridge on the host would be
-//! subject to the host's firewall, where Docker drops forwarded packets. The hub has no firewall.
+//! subject to the host's firewall, in which Docker's rules drop forwarded packets. The hub has no firewall.
 
 use std::net::Ipv4Addr;
 

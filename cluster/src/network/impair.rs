@@ -31,7 +31,7 @@ impl Network {
         })
     }
 
-    /// Opens new probe sockets at all endpoints of the switch on `port`, or on any free port if it is 0.
+    /// Opens new probe sockets at all endpoints of the switch. They bind to `port`, or to any free port if it is 0.
     pub async fn link_probes(&self, port: u16) -> Result<LinkProbes, NetworkError> {
         let probers = match self {
             Network::Namespaces(namespaces) => namespaces.probes(port)?,

@@ -28,7 +28,7 @@ pub struct LinkFigures {
     /// The number of datagrams that have not arrived even though later datagrams have.
     pub lost: u32,
     pub doubled: u32,
-    /// The number of datagrams that arrived after later ones.
+    /// The number of datagrams that arrived out of order, after a datagram that was sent later.
     pub overtaken: u32,
     pub fastest: Duration,
     pub median: Duration,

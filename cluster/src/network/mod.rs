@@ -60,7 +60,7 @@ pub enum NetworkKind {
     },
     /// Nodes are containers on a network that the container engine creates.
     Container {
-        /// The base address of the /24 subnet. The first node gets the next address.
+        /// The base address of the /24 subnet. The first node gets the base address plus 1.
         subnet: Ipv4Addr,
     },
 }
@@ -171,7 +171,7 @@ pub enum NetworkError {
     NoEngine,
     #[error(
         "some links still drop packets {seconds} s after the network was created: {seen} (the highest-numbered \
-         node stands for keyquake itself); check whether a firewall applies to new network namespaces"
+         node in this list is keyquake itself); check whether a firewall applies to new network namespaces"
     )]
     NotOpen {
         seconds: u64,
@@ -185,7 +185,8 @@ pub enum NetworkError {
     },
 }
 
-/// Links that another crate creates and controls. The container network implements this.
+/// The links of a network that another crate creates and controls. The Docker crate implements this trait for
+/// containers.
 #[async_trait]
 pub trait Links: Send + Sync {
     fn node_count(&self) -> u16;

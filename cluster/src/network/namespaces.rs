@@ -31,7 +31,7 @@ use crate::spec::node_name;
 const MAX_NODES: u16 = 253;
 /// The timeout for new links to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
-/// How long a measurement may take.
+/// The timeout for measuring reachability between all nodes.
 const PROBE_WITHIN: Duration = Duration::from_millis(250);
 /// The name of the interface inside a node's namespace.
 const INTERFACE: &str = "eth0";

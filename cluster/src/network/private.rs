@@ -6,7 +6,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use super::inside;
 use super::netlink::{Netlink, interface_index};
 
-/// A private network, or the caller's own network if this process may not create namespaces.
+/// A network namespace with only a loopback interface. Falls back to the caller's network if no namespace can be
+/// created.
 pub(crate) struct PrivateNetwork(Option<OwnedFd>);
 
 impl PrivateNetwork {

@@ -14,7 +14,7 @@ use crate::matrix::Matrix;
 
 /// The interval at which a probe that has not arrived is resent.
 const RESEND_AFTER: Duration = Duration::from_millis(25);
-/// How long to keep listening on links that should be cut, after the probes on all other links have arrived.
+/// How long to keep waiting for probes on links that should be cut, after the probes on all other links have arrived.
 const SETTLE: Duration = Duration::from_millis(25);
 /// The magic number that identifies probe datagrams.
 const MAGIC: &[u8; 8] = b"kqprobe2";

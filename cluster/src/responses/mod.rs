@@ -20,7 +20,7 @@ pub use proxy::ResponseProxy;
 pub struct WithheldResponses {
     /// The path of the method, in the form `/package.Service/Method`.
     pub method: String,
-    /// The client nodes whose responses are withheld.
+    /// The addresses of the calling nodes. Only responses to these nodes are withheld.
     pub from: Vec<IpAddr>,
     /// How long to delay each response. `None` holds responses until they are released.
     pub delay: Option<Duration>,

@@ -53,7 +53,7 @@ pub(super) async fn relay(
         }
     }
     if !first.starts_with(PREFACE) {
-        // The client uses another protocol on the same port, so relay raw bytes.
+        // The connection does not use HTTP/2, so relay raw bytes.
         far.write_all(&first).await?;
         copy_bidirectional(&mut near, &mut far).await?;
         return Ok(());

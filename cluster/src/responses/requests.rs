@@ -22,7 +22,7 @@ impl Requests {
     }
 
     /// Returns the stream ID and path of a request once its headers are complete. Every frame from the client must be
-    /// passed in, because later headers refer to earlier ones.
+    /// passed in, because HPACK compression lets later headers refer to earlier ones.
     pub(super) fn see(&mut self, frame: &Frame) -> Option<(u32, String)> {
         match frame.kind() {
             HEADERS => self.block = header_block(frame)?.to_vec(),

@@ -116,7 +116,8 @@ mod tests {
         assert!(!can_kill(0o104_755, 0, user));
         assert!(can_kill(0o104_755, 0, Uid::from_raw(0)));
         assert!(can_kill(0o104_755, 1000, user));
-        // The set-group-ID bit is not a problem, and neither is a different owner without the set-user-ID bit.
+        // The process can be killed if the binary is only set-group-ID, or belongs to another user but is not
+        // set-user-ID.
         assert!(can_kill(0o102_755, 0, user));
         assert!(can_kill(0o100_755, 0, user));
     }

@@ -25,12 +25,13 @@ pub enum ClockCommand {
 pub struct ClockState {
     /// Statistics on the processes' clock reads since their clocks were changed.
     pub readings: ClockReadings,
-    /// The delay before `Restore` must be sent again. A monotonic clock that was ahead is not correct until then.
+    /// How long a monotonic clock that is ahead needs until it matches the host's clock. `Restore` must be sent again
+    /// after this delay.
     pub restored_in: Duration,
 }
 
-/// Applies a clock command to all visible processes except the caller. For an agent that shares a PID namespace with
-/// a node, these are the node's processes.
+/// Applies a clock command to all visible processes except the caller. The Docker agent shares a PID namespace with its
+/// node, so it uses this to reach the node's processes.
 pub fn control_clocks_of_others(order: ClockCommand) -> io::Result<ClockState> {
     let own = std::process::id();
     apply_to_processes(order, proc::pids()?.into_iter().filter(|pid| *pid != own))
@@ -45,7 +46,7 @@ pub(super) fn apply_to_processes(
     for process in processes {
         match one(order, process) {
             Ok(one) => all.add(one),
-            // A process can exit at any time.
+            // Ignore the error if the process has exited in the meantime.
             Err(_) if proc::has_exited(process) => {}
             Err(error) => return Err(io::Error::other(error)),
         }

@@ -249,10 +249,10 @@ pub enum RuntimeError {
     )]
     Directory {
         node: String,
-        /// `data` or `log`.
+        /// The directory's purpose, either `data` or `log`.
         role: &'static str,
         path: PathBuf,
-        /// `created` or `written to`.
+        /// The attempted action as a past participle, either `created` or `written to`.
         done: &'static str,
         source: std::io::Error,
     },

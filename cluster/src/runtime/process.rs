@@ -282,7 +282,8 @@ impl Runtime for ProcessRuntime {
     async fn running(&self, node: &str) -> Result<Running, RuntimeError> {
         let process = self.up(node, "inspected")?;
         let shown = format!("/proc/{}/exe", process.group);
-        // The kernel hides the link if the binary has capabilities that this process does not have.
+        // The kernel hides `/proc/<pid>/exe` if the binary has capabilities that this process lacks. In that case, use
+        // the file that was opened when the node started.
         let opened = process
             .program
             .as_ref()

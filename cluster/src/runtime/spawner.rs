@@ -29,7 +29,7 @@ impl Spawner {
             .spawn(move || {
                 for (mut command, reply_tx) in inbox {
                     if let Err(Ok(mut orphan)) = reply_tx.send(command.spawn()) {
-                        // The caller was cancelled, so nothing else would ever stop this process.
+                        // The caller was cancelled, so kill the new child, which nothing else would ever stop.
                         let _ = orphan.kill();
                         let _ = orphan.wait();
                     }

@@ -1,6 +1,7 @@
 //! Redirects TCP connections to a proxy on another port of the receiver. Both sides still see the original port.
 
-/// The offset of the source port in a TCP header. The destination port and checksum offsets follow.
+/// The offset of the source port in a TCP header. `TO` and `CHECKSUM` are the offsets of the destination port and the
+/// checksum.
 const FROM: usize = 0;
 const TO: usize = 2;
 const CHECKSUM: usize = 16;
@@ -14,12 +15,12 @@ pub struct Diversion {
 }
 
 impl Diversion {
-    /// Rewrites an outgoing packet so that it appears to come from the original port.
+    /// Rewrites a packet from the proxy so that its source port is `asked` instead of `real`.
     pub(crate) fn sent(&self, packet: &mut [u8]) {
         change(packet, FROM, self.real, self.asked);
     }
 
-    /// Rewrites an incoming packet so that it goes to the real port.
+    /// Rewrites a packet for port `asked` so that it goes to the proxy on port `real`.
     pub(crate) fn received(&self, packet: &mut [u8]) {
         change(packet, TO, self.asked, self.real);
     }

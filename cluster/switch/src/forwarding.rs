@@ -25,12 +25,12 @@ pub(crate) struct Forwarding {
     /// The impairment of each link, indexed by sender and receiver. `None` for a healthy link.
     links: Vec<Option<ImpairedLink>>,
     connections: Connections,
-    /// For each receiver, an optional port redirection and a count `n`. Only packets from the first `n` endpoints are
-    /// redirected.
+    /// The port redirection of each receiver, if any, with a sender count `n`. Only packets from the first `n`
+    /// endpoints are redirected.
     diverted: Vec<Option<(usize, Diversion)>>,
     waiting: BinaryHeap<Reverse<WaitingPacket>>,
     waiting_bytes: usize,
-    /// The number of packets queued so far, used as a tie-breaker.
+    /// The number of packets queued so far. It keeps packets with the same delivery time in order.
     number: u64,
     rng: ChaCha8Rng,
 }

@@ -141,7 +141,7 @@ pub fn refused() {
     let result = Disks::make(&journal, dir.path(), on_disk(dir.path()), SMALL);
     let error = result.err().unwrap().to_string();
     assert!(
-        error.contains("failed to mount") && error.contains("require root"),
+        error.contains("failed to mount") && error.contains("requires root"),
         "{error}"
     );
     assert!(!dir.path().join("disks").exists());

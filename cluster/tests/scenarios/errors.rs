@@ -261,7 +261,7 @@ pub fn misuse() {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains("the spec for n1 at position 4 was given to n1 at position 0"),
+            error.contains("the spec of n1 (index 4) cannot be used to restart n1 (index 0)"),
             "{error}"
         );
         let error = fixture.cluster.start(3).await.unwrap_err().to_string();

@@ -181,7 +181,7 @@ pub fn killed_suite() {
     fs::remove_dir_all(journal.parent().unwrap()).unwrap();
 }
 
-/// Healing skips directories that are listed in a journal but are not named after the run.
+/// Healing skips a directory that is listed in a journal if its name does not contain the marker of the journal's run.
 pub fn foreign_dirs() {
     let dir = tempfile::tempdir().unwrap();
     let other = dir.path().join("keyquake-other");

@@ -256,7 +256,7 @@ pub fn broken_journals() {
     let dir = tempfile::tempdir().unwrap();
     assert!(heal(&dir.path().join("nowhere"), &[]).unwrap().is_empty());
 
-    // If the journal has a torn line, every resource with the run's marker is cleaned up.
+    // If the journal has a torn line, every process with the run's marker is killed.
     let marker = dead_run(dir.path());
     let path = dir.path().join("dead.jsonl");
     append(&path, "{\"undo\":{\"id\":7,\"wh");
@@ -298,7 +298,7 @@ pub fn broken_journals() {
     );
     fs::remove_file(&path).unwrap();
 
-    // Without an owner line, the run could still be alive.
+    // Without the first line, which identifies the owning process, `heal` cannot tell whether the run is still alive.
     fs::write(&path, "hello\n").unwrap();
     let report = heal(dir.path(), &[]).unwrap();
     assert!(

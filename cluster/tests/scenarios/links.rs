@@ -23,7 +23,7 @@ pub fn cut_is_seen_exactly() {
         network.set_link(0, 2, LinkRule::Cut).await.unwrap();
         let mut wanted = open.clone();
         wanted.set(0, 2, false);
-        // The probe must report the cut, regardless of which result it is told to expect.
+        // The probe must report the cut, whether or not the `expected` matrix contains it.
         assert_eq!(network.probe(&wanted).await.unwrap(), wanted);
         let seen = network.probe(&open).await.unwrap();
         assert_eq!(

@@ -100,7 +100,7 @@ pub fn main(groups: &[(Needs, &[Scenario])], parts: &[Scenario]) -> ExitCode {
 fn perform(name: &str, needs: Needs, uid: Option<u32>) -> Result<(), Failed> {
     let dir = open_tempdir();
     let mut binary = env::current_exe()?;
-    // Another user may have no access to the build directory.
+    // Run a copy of the executable, because the unprivileged user may have no access to the build directory.
     if uid.is_some() || needs == Needs::Capability {
         let copy = dir.path().join("scenarios");
         fs::copy(&binary, &copy)?;

@@ -111,7 +111,7 @@ fn monotonic_clock_drifts_but_never_goes_backwards() {
             now.assert_ahead(0, 0);
             last = now;
         }
-        // A clock that is ahead has to be slowed down before it is restored.
+        // A monotonic clock that is ahead cannot jump back, so it is slowed down until the host's clock catches up.
         let left = restore(process).unwrap();
         assert_eq!(left.is_zero(), drift < 0.0);
         while !restore(process).unwrap().is_zero() {

@@ -1,5 +1,5 @@
-//! Checks that databases with proven durability are also durable on this disk. A process commits transactions until it
-//! is killed, and then the power is cut. Every acknowledged commit must survive.
+//! Checks that databases that are known to be crash-safe lose no data on the simulated disk. A process commits
+//! transactions until it is killed, and then the power is cut. Every acknowledged commit must survive.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -43,7 +43,7 @@ fn losses() -> impl Iterator<Item = Loss> {
     (0..6).map(like).chain([Loss::Unsynced, Loss::Unsynced])
 }
 
-/// The writer process for the next test. It does nothing when run as a normal test.
+/// The process that writes to redb until the next test kills it. It does nothing when run as a normal test.
 #[test]
 fn redb_writer() {
     let Some(path) = std::env::var_os(WRITER) else {

@@ -179,7 +179,7 @@ fn removing_files_frees_space() {
         fs::write(bench.at.join(name), vec![1; 5 << 20]).unwrap();
         fs::remove_file(bench.at.join(name)).unwrap();
     }
-    // Unless the disk runs full, the space is freed only after ext4's commit interval.
+    // While the disk is not full, the space of removed files is freed only after ext4's commit interval.
     if std::env::var_os("KEYQUAKE_SLOW").is_some() {
         std::thread::sleep(std::time::Duration::from_secs(7));
         let space = nix::sys::statvfs::statvfs(&bench.at).unwrap();

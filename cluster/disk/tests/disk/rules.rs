@@ -10,7 +10,7 @@ use forgetful_disk::{FileSystem, Loss};
 use super::Bench;
 
 const PAGE: usize = 4096;
-/// The minimum number of power losses needed to conclude that no other state occurs.
+/// The minimum number of power losses to simulate before concluding that only the expected states occur.
 const ROUNDS: u64 = 15;
 /// The maximum number of power losses to simulate while waiting for every expected state to occur, including rare ones.
 const ROUNDS_MAX: u64 = 500;
@@ -59,7 +59,8 @@ fn losses(
     })
 }
 
-/// Asserts that each of these states occurs eventually, and that no other state does.
+/// Simulates repeated power losses after `work`. Asserts that `inspect` eventually returns each of `states`, and never
+/// anything else.
 fn leaves(
     file_system: FileSystem,
     work: impl Fn(&Path),

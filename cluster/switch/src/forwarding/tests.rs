@@ -200,7 +200,7 @@ fn bandwidth_limit_delays_and_drops() {
     }
     assert_eq!(bench.arrived(99).len(), 9 * 960);
     assert_eq!(bench.arrived(10_000).len(), 92 * 960);
-    // An idle link does not accumulate credit.
+    // An idle link does not save up bandwidth for a later burst.
     assert_eq!(bench.send(20_000, (0, 1), &[b'x'; 960]), None);
     assert_eq!(bench.arrived(20_009).len(), 0);
 }

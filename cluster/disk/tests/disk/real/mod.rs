@@ -45,7 +45,7 @@ fn seeds() -> impl Iterator<Item = u64> {
         seed.parse().expect("KEYQUAKE_SEED must be a number")
     });
     let started = Instant::now();
-    // Cap the range so that a faster host does not test different seeds.
+    // Cap the number of seeds, so that a fast host does not reach seeds that slower hosts never test.
     let last = first + if is_slow() { 3000 } else { 60 };
     let known = REGRESSIONS.into_iter();
     known
@@ -198,7 +198,8 @@ impl Pair {
         self.promised()
     }
 
-    /// Checks the files after a loss of power.
+    /// Asserts that the tree at `left`, which a power loss has left, contains the `promised` files and is a state that
+    /// the model allows.
     fn check(&self, file_system: FileSystem, left: &Path, promised: &[(PathBuf, String)]) {
         let (seen, log) = (tree(left), self.log.join("\n"));
         for (path, content) in promised {
