@@ -51,7 +51,8 @@ pub struct Containers {
     labels: RunLabels,
     sockets: PathBuf,
     journal: Arc<Journal>,
-    /// The setup task. It keeps running if its caller is cancelled, so that cleanup never races with a partial setup.
+    /// The setup task. It keeps running if its caller is cancelled, and cleanup waits for it, so that nothing is
+    /// created after the cleanup.
     making: Mutex<Option<JoinHandle<Result<ClusterParts, DockerError>>>>,
     undo: Arc<Mutex<Option<UndoId>>>,
 }

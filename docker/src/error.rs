@@ -66,7 +66,7 @@ pub enum DockerError {
     )]
     NoImage(String),
     #[error(
-        "the image {name} starts with a shell-form command ({line}), which ignores the node's arguments; use the \
+        "the image {name} has a shell-form command ({line}), which would ignore the node's arguments; use the \
          exec form in its Dockerfile: ENTRYPOINT [\"/app\"]"
     )]
     ShellLine { name: String, line: String },

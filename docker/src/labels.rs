@@ -5,13 +5,14 @@ use std::collections::HashMap;
 pub(crate) const RUN: &str = "keyquake.run";
 /// The label that holds the run's marker, the string that identifies the run on this host.
 pub(crate) const MARKER: &str = "keyquake.marker";
-/// The node that a container belongs to.
+/// The label that holds the name of the node that a container belongs to.
 pub(crate) const NODE: &str = "keyquake.node";
-/// The container's role, which is either [`PAUSE`] or `node`.
+/// The label that holds the container's role, which is either [`PAUSE`] or `node`.
 pub(crate) const ROLE: &str = "keyquake.role";
 /// The role of the container that holds a node's network and runs the agent.
 pub(crate) const PAUSE: &str = "pause";
-/// The digest of the files in an image that keyquake has built. It is set on those images and their containers.
+/// The label that holds the digest of the files in an image that keyquake has built. It is set on those images and
+/// their containers.
 pub(crate) const CONTENT: &str = "keyquake.content";
 
 /// The run's name and marker, from which labels and container names are derived.

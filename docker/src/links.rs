@@ -13,8 +13,8 @@ use tokio::sync::Mutex;
 
 use crate::agent::Agent;
 
-/// How long a measurement may take. This is longer than for namespaces because agents are separate processes that
-/// have to wait for a CPU on a busy host.
+/// The timeout for measuring reachability between all nodes. This is longer than for namespaces because agents are
+/// separate processes that have to wait for a CPU on a busy host.
 const PROBE_WITHIN: Duration = Duration::from_secs(1);
 /// The timeout for new links to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
@@ -92,7 +92,8 @@ impl ContainerLinks {
         probers.push(&own);
         let nodes = self.node_count();
         let mut needed = Matrix::all_open(nodes + 1);
-        // A firewall may block packets from the nodes to the host, and keyquake does not need that direction.
+        // Don't require that packets from the nodes reach the host. A firewall may block them, and keyquake does not
+        // need that direction.
         for node in 0..nodes {
             needed.set(node, nodes, false);
         }

@@ -95,7 +95,7 @@ struct NodeNetwork {
     end: Endpoint,
     mac: Mac,
     ip: Ipv4Addr,
-    /// A second probe socket, in addition to the permanent one in `end`.
+    /// An optional second probe socket. The permanent one belongs to the network endpoint, `end`.
     other_probe: Mutex<Option<ProbeSocket>>,
     proxy: Mutex<Option<ResponseProxy>>,
 }

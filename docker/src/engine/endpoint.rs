@@ -114,7 +114,7 @@ impl ClientEnvironment {
         let path = config.join("contexts/meta").join(dir).join("meta.json");
         let text = fs::read(&path).map_err(|error| {
             refuse(format!(
-                "it is set by {by}, but reading {} failed: {error}",
+                "it is selected by {by}, but reading its metadata file {} failed: {error}",
                 path.display()
             ))
         })?;

@@ -4,11 +4,11 @@ use bollard::models::SystemInfo;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EngineFacts {
-    /// The engine runs in a user namespace, so its networks are not in the host's network namespace.
+    /// Whether the engine runs in a user namespace, so that its networks are not in the host's network namespace.
     pub(crate) rootless: bool,
-    /// The engine remaps container UIDs to different host UIDs by default.
+    /// Whether the engine remaps container UIDs to different host UIDs by default.
     pub(crate) remaps_users: bool,
-    /// SELinux denies containers access to directories without the container label.
+    /// Whether the engine uses SELinux, which denies containers access to directories without the container label.
     pub(crate) selinux: bool,
     pub(crate) limits_memory: bool,
     pub(crate) limits_cpu: bool,

@@ -16,8 +16,8 @@ const ALL_MEMORY: i64 = 1 << 50;
 /// The number of bytes of swap that a node may use on top of its memory limit. It is tiny so that the node cannot evade
 /// the limit by swapping.
 const SWAP: i64 = 1 << 20;
-/// The counter of pages scanned for memory reclaim. With cgroup v2, the engine reports this counter but not how often
-/// the memory limit was hit.
+/// The name of the memory statistic that counts pages scanned for reclaim. With cgroup v2, the engine does not report
+/// how often the memory limit was hit, so this statistic is used instead.
 const RECLAIMED: &str = "pgscan";
 
 /// The limits of a container. `None` means unlimited.

@@ -1,4 +1,5 @@
-//! Determines the command of an image, meaning its binary and any wrappers. A node's arguments are appended to it.
+//! Determines the command that an image runs, which consists of its binary and any wrappers such as `tini`. A node's
+//! arguments are appended to this command.
 
 use std::path::Path;
 

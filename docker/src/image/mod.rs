@@ -20,9 +20,9 @@ use crate::labels::CONTENT;
 const OWN_NAME: &str = "keyquake";
 /// The repository of images that are built from a user's static binary.
 const BINARY_REPOSITORY: &str = "keyquake-program";
-/// The label that holds the release of one of keyquake's images.
+/// The image label that records which release of the reference store an image contains.
 const RELEASE: &str = "keyquake.release";
-/// How long unused images from other builds are kept after they were tagged.
+/// How long an unused image from another keyquake build is kept after it was tagged.
 const KEPT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,7 +198,8 @@ impl SuiteContent {
         }
     }
 
-    /// Loads the images that the engine does not have yet, and removes those of earlier builds.
+    /// Loads those of keyquake's own images that the engine does not have yet, and removes the images of earlier
+    /// keyquake builds.
     async fn load(&self, engine: &Engine, releases: &[String]) -> Result<(), DockerError> {
         let all = std::iter::once(None).chain(releases.iter().map(|name| Some(name.as_str())));
         let mut missing = Vec::new();

@@ -231,7 +231,7 @@ impl Runtime for ContainerRuntime {
         let done = done_by(signal);
         let (container, sandbox) = self.up(node, done)?;
         if matches!(signal, Signal::SIGSTOP | Signal::SIGCONT) {
-            // The engine would only signal the main process, so use the agent.
+            // The engine would signal only the container's main process. The agent signals all of the node's processes.
             return sandbox
                 .agent
                 .signal(signal)

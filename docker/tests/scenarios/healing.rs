@@ -71,7 +71,8 @@ pub fn killed_suite() {
 pub fn late() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open_journal(dir.path());
-    // A copy of the journal with a changed start time makes the same run look dead.
+    // Copy the journal and change its owner's start time, so that `heal` treats the run as dead while it is still
+    // starting.
     let dead = dir.path().join("dead/journal");
     fs::create_dir_all(&dead).unwrap();
     block_on(async {

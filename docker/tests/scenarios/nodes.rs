@@ -75,7 +75,7 @@ pub fn companion_processes() {
         fixture.cluster.restart(0, spec).await.unwrap();
         for starts in [2, 4] {
             until("both processes are up", || fixture.starts(0) == starts).await;
-            // The processes of the previous start have exited with the node.
+            // The processes from before the restart must have exited together with the node's main process.
             assert_eq!(fixture.cluster.census(0).unwrap().threads, 2);
             let paused = fixture.cluster.pause(0).await.unwrap();
             assert_eq!(paused.stopped, 2);
