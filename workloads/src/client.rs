@@ -82,7 +82,8 @@ pub trait Client: Send {
         Completion::Fail(ClientError::unsupported())
     }
 
-    /// Returns the name of the store command that the action uses, if several commands are equivalent.
+    /// Returns the name of the store command that this client uses for the action, if the store has several equivalent
+    /// commands.
     fn command_name(&self, _action: &ObjectAction) -> Option<String> {
         None
     }
@@ -149,7 +150,8 @@ pub trait Connect: Send + Sync {
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
 
-    /// Makes all subsequently created clients record the revisions in their responses, if the store reports revisions.
+    /// Makes all subsequently created clients log the revision numbers (as in etcd) that the store's responses contain.
+    /// Does nothing if the store has no revisions.
     fn record_revisions(&self, _log: RevisionLog) {}
 
     /// Returns a task that runs the `watch` workload's extra watchers on the first `nodes` nodes until the task is

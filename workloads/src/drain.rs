@@ -14,8 +14,8 @@ use crate::runner::RunError;
 const BATCH: u64 = 10;
 /// The delay between receives from a queue that appears empty.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long a queue must appear empty. This is long enough for every hidden message to become visible and for the queue
-/// to be polled several more times.
+/// How long a queue must appear empty before draining stops. This is long enough for every visibility timeout to expire
+/// and for the queue to be polled several more times.
 const EMPTY_FOR: Duration = Duration::from_secs(VISIBILITY_S + 1);
 
 /// Receives and acknowledges messages through each node in turn, until the queue stays empty or the deadline passes.

@@ -81,8 +81,8 @@ pub async fn final_reads(
     Ok(total)
 }
 
-/// Performs the queued reads until none are left or the deadline passes. If `leader` is given, it overrides the nodes
-/// that the queue selects.
+/// Performs the queued reads until none are left or the deadline passes. If `leader` is given, reads go to the leader
+/// instead of the node that the queue selects.
 async fn read(
     queue: Arc<ReadQueue>,
     mut client: LogicalClient,
@@ -123,8 +123,8 @@ struct ReadQueue {
 }
 
 struct State {
-    /// The progress of the first pass, which reads every key through every node. It runs in rounds, each of which reads
-    /// every key once, through the next node for that key.
+    /// The number of reads started in the first pass, which reads every key through every node. The pass has one round
+    /// per node, and each round reads every key once, through a node that has not been used for that key yet.
     walked: u64,
     again: VecDeque<(Key, u16)>,
     under_way: u64,

@@ -4,8 +4,8 @@
 //! element must have expired, a read that finds nothing is added. That read is omitted if the store lets elements
 //! outlive their TTL, because such a store only guarantees that no element expires early.
 //!
-//! Changing the TTL moves both of these times. Only the client that added an element changes its TTL, and that client
-//! stops after an error, so at most one such request per element is in flight.
+//! Changing the TTL moves both of these times. Only the client that added an element changes its TTL, and it makes no
+//! further changes after an error, so at most one TTL change per element is in flight.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -46,7 +46,7 @@ impl Lifetimes {
         })
     }
 
-    /// Registers a request. Call this before recording its invocation.
+    /// Starts tracking a request if it sets or changes an element's TTL. Call this before recording its invocation.
     pub fn sending(self: &Arc<Self>, operation: &Operation) {
         let Some((element, action)) = element_of(operation) else {
             return;
@@ -66,8 +66,9 @@ impl Lifetimes {
         self.update(element, |lifetime, now| lifetime.send(ttl, is_change, now));
     }
 
-    /// Registers the outcome of a request. Call this before recording its completion. If a synthetic removal is due, it
-    /// then precedes the response, which may already show the element as expired.
+    /// Updates an element's lifetime with the outcome of a request. Call this before recording the completion. The
+    /// response may already show the element as expired, so a synthetic removal that is due must come first in the
+    /// history.
     pub fn completed(self: &Arc<Self>, operation: &Operation, outcome: &Completion<Operation>) {
         let Some((element, action)) = element_of(operation) else {
             return;
@@ -111,7 +112,8 @@ impl Lifetimes {
         if lifetime.is_over() {
             elements.remove(&element);
         }
-        // The lock is still held, which keeps the markers in order. Recording only fails once the run is over.
+        // The lock is still held, which keeps the markers in order. Errors are ignored, because recording only fails
+        // once the run is over.
         for marker in markers {
             let _ = self.record(element, marker);
         }
@@ -230,7 +232,8 @@ struct Request {
 }
 
 impl Lifetime {
-    /// Registers a request that sets the TTL. Returns the time at which a marker may become due.
+    /// Registers a request that sets the TTL. Returns the time at which a synthetic operation ([`Marker`]) may become
+    /// due.
     fn send(&mut self, ttl: Option<Duration>, is_change: bool, now: Instant) -> Option<Instant> {
         // Once the history shows an element as expired, a TTL change does not revive it.
         if is_change && self.is_over() {
@@ -243,7 +246,7 @@ impl Lifetime {
     }
 
     /// Registers the outcome of the request in flight. If the request succeeded, the element must expire within
-    /// `longest`. Returns the time at which a marker may become due.
+    /// `longest`. Returns the time at which a synthetic operation ([`Marker`]) may become due.
     fn complete(&mut self, kind: Kind, longest: Option<Duration>, now: Instant) -> Option<Instant> {
         let earliest = self.earliest();
         let request = self.request.take()?;
@@ -269,7 +272,7 @@ impl Lifetime {
         [self.may_expire, requested].into_iter().flatten().min()
     }
 
-    /// Returns the markers that are due and have not been returned before.
+    /// Returns the synthetic operations that are due by `now` and have not been returned before.
     fn take_due(&mut self, now: Instant) -> Vec<Marker> {
         let mut markers = Vec::new();
         if !self.has_removal && self.earliest().is_some_and(|at| at <= now) {
@@ -286,7 +289,7 @@ impl Lifetime {
         markers
     }
 
-    /// Returns true if no further markers will be recorded for the element.
+    /// Returns true if no further synthetic operations will be recorded for the element.
     fn is_over(&self) -> bool {
         self.request.is_none()
             && self.must_expire.is_none()

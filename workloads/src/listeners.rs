@@ -14,8 +14,7 @@ use crate::logical_client::LogicalClient;
 use crate::recorder::RecordError;
 use crate::workload::WorkloadOptions;
 
-/// Limits how many replaced listeners may still be waiting for a response. The limit is this number times the number of
-/// clients in the workload.
+/// The maximum number of replaced listeners that may still be waiting for a response, per client in the workload.
 const WAITING_PER_CLIENT: u32 = 8;
 
 /// A client's operation in flight.
@@ -25,11 +24,11 @@ pub(crate) enum Progress {
     Done(LogicalClient, Result<bool, RecordError>),
     /// A listener's operation has completed after another client took the listener's place.
     Late(LogicalClient, Result<bool, RecordError>),
-    /// The client with this index is still waiting for its response.
+    /// The regular timeout has passed, and the listener with this client index is still waiting for its response.
     Waits(u32, PendingOperation),
 }
 
-/// The listeners of one workload. Every second client of each node is a listener.
+/// Tracks the listeners (clients with a long timeout) of one workload. Every second client of each node is a listener.
 pub(crate) struct Listeners {
     op_timeout: Duration,
     /// The timeout of a listener, or `None` if there are no listeners.

@@ -120,8 +120,9 @@ impl LogicalClient {
         Ok(ok)
     }
 
-    /// Performs an operation on `node`, and then immediately reads the written key through `next`. This exposes a
-    /// lagging node, whose lag might otherwise be masked by many concurrent clients.
+    /// Performs an operation on `node`. If it is a successful write, immediately reads the same key through node
+    /// `next`. This exposes a stale read from a lagging node, which the concurrent operations of many clients might
+    /// otherwise mask.
     pub(crate) async fn relay(
         &mut self,
         operation: Operation,

@@ -87,13 +87,14 @@ pub enum ObjectAction {
         /// Whether the element was new, if the store reports it.
         added: Option<bool>,
     },
-    /// Sets the TTL of an element if it is present. Histories record this as a `contains` with a lifetime.
+    /// Sets the TTL of an element if it is present. Histories record this as a `contains` operation with a
+    /// `lifetime-ms` field.
     Expire {
         of: Collection,
         element: Value,
         /// The new TTL in milliseconds, or `None` to keep the element indefinitely.
         lifetime_ms: Option<u64>,
-        /// Whether the TTL is the same as before, so that a store with leases can keep the lease alive.
+        /// Whether the TTL is the same as before. If so, a store with leases can renew the existing lease.
         renews: bool,
         present: Option<bool>,
     },
@@ -112,13 +113,13 @@ pub enum ObjectAction {
     Contains {
         of: Collection,
         element: Value,
-        /// Selects the command.
+        /// Selects one of the store's equivalent commands.
         way: u64,
         present: Option<bool>,
     },
     Elements {
         of: Collection,
-        /// Selects the command.
+        /// Selects one of the store's equivalent commands.
         way: u64,
         elements: Option<Vec<Value>>,
     },
@@ -129,7 +130,7 @@ pub enum ObjectAction {
     /// Deletes an entire collection.
     Delete {
         of: Collection,
-        /// Selects the command.
+        /// Selects one of the store's equivalent commands.
         way: u64,
         /// Whether the collection existed.
         existed: Option<bool>,
@@ -139,7 +140,7 @@ pub enum ObjectAction {
         of: Collection,
         element: Value,
     },
-    /// Replaces the element that a string holds.
+    /// Sets a string key to `element` if `condition` holds.
     Put {
         to: Collection,
         element: Value,

@@ -7,9 +7,9 @@ use crate::object::{ObjectAction, RegisterStep};
 /// An operation on registers or lists, or on another kind of object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Recorded in `history.kqh`.
+    /// An operation on registers or lists, which is recorded in the run's main history, `history.kqh`.
     Action(Action),
-    /// Recorded in the workload's own history.
+    /// An operation on another kind of object, which is recorded in a separate history for its workload.
     Object(ObjectAction),
 }
 

@@ -65,7 +65,7 @@ impl Readers {
         Readers { tasks, keys_end }
     }
 
-    /// Lets the readers read the keys below `keys_end`.
+    /// Extends the range of keys that the readers choose from, up to but excluding `keys_end`.
     pub(crate) fn may_read_up_to(&self, keys_end: Key) {
         self.keys_end.store(keys_end, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The handle through which a store's client records the revisions that its node reports.
+//! The handle through which a client logs the revision numbers (as in etcd) that its node reports.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -36,8 +36,8 @@ impl RevisionLog {
         RevisionLog { sink, node }
     }
 
-    /// Records the changes that a request attempts, if any, and returns the current time. Call this before sending
-    /// the request.
+    /// Records the key changes that a request attempts, if any. Returns the current time in nanoseconds since the start
+    /// of the run. Call this before sending the request.
     pub fn sending(&self, changes: &[KeyChange]) -> u64 {
         if !changes.is_empty() {
             self.record(RevisionEntry::Attempt(changes.to_vec()));
@@ -45,7 +45,7 @@ impl RevisionLog {
         self.sink.as_ref().map_or(0, |sink| sink.now_ns())
     }
 
-    /// Records a response, keeping only the newest few of the values that it returned.
+    /// Records a response. Of the values that it returned, only the few with the highest revisions are kept.
     pub fn received(&self, mut response: RevisionResponse) {
         response.read.sort_by_key(|read| Reverse(read.revision));
         response.read.truncate(READ_MAX);

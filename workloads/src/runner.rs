@@ -126,7 +126,7 @@ impl Setup {
 /// Runs each workload from its `starts_at` until the duration `until` has passed, or until `stop` becomes true.
 ///
 /// Returns once every operation that was sent has completed, which takes at most an additional `op_timeout`. Fails
-/// early if the history cannot be written. This function records only operations, so the caller must record the phases.
+/// early if the history cannot be written. The caller must record the run's phase changes in the history.
 pub async fn run(
     setup: &Setup,
     stop: watch::Receiver<bool>,
@@ -342,7 +342,8 @@ impl Driver {
     }
 
     fn summary(self, over: Instant) -> WorkloadSummary {
-        // Estimate the backlog from the rate. Generating each arrival could take longer than the run itself.
+        // Estimate the number of unsent operations from the rate. Generating each arrival time could take longer than
+        // the run itself.
         let backlog = over
             .min(self.end)
             .saturating_duration_since(self.arrivals.due);

@@ -6,15 +6,15 @@
 
 use elle_rs::history::Value;
 
-/// Value numbers are divided into ranges of this width. Values in the first range have the default size, and each later
-/// range stands for one other size.
+/// The width of each range of value numbers. A number's range (`value / RANGE`) determines the size of the value. Range
+/// 0 has the default size.
 const RANGE: Value = 1_000_000_000;
 /// The default limit on the size of a value.
 pub(crate) const LENGTH_USUAL_MAX: u64 = 12 << 20;
 /// The highest limit on the size of a value that a plan may set.
 pub const LENGTH_MAX: u64 = 20 << 20;
-/// Maps ranges of value numbers (see [`RANGE`]) to value sizes, as pairs of a range's index and a size in bytes. The
-/// first range has the default size and is not listed. The range of [`EMPTY_VALUE`] is omitted.
+/// The size in bytes of the values in each range of value numbers, as pairs of `value / RANGE` and the size. Range 0
+/// (the default size) and the range of [`EMPTY_VALUE`] are not listed.
 const LENGTHS: [(Value, u64); 5] = [
     (1, 1 << 10),
     (2, 64 << 10),
@@ -22,8 +22,9 @@ const LENGTHS: [(Value, u64); 5] = [
     (4, LENGTH_USUAL_MAX),
     (6, LENGTH_MAX),
 ];
-/// The approximate interval in seconds between values of each size, regardless of the rate. Large values must be
-/// rare, because every read of the key transfers the value until it is overwritten.
+/// For each size in [`LENGTHS`], the approximate interval in seconds between writes of that size, regardless of the
+/// operation rate. Large values must be rare, because every read of the key transfers the value until it is
+/// overwritten.
 const EVERY_S: [f64; 5] = [0.5, 2.0, 10.0, 25.0, 35.0];
 /// The approximate fraction of operations that are writes.
 const WRITES: f64 = 0.55;
@@ -61,7 +62,7 @@ pub(crate) fn with_length(number: Value, rate: f64, longest: u64) -> Value {
         let every = ((rate * WRITES * every_s) as Value).max(3);
         number % every == every / 2
     };
-    // Prefer the largest size, because it is the rarest.
+    // If several sizes are due, choose the largest, because it is the rarest.
     let allowed = LENGTHS.partition_point(|&(_, length)| length <= longest);
     let range = EVERY_S[..allowed].iter().rposition(is_turn);
     range.map_or(number, |index| LENGTHS[index].0 * RANGE + number)

@@ -38,7 +38,8 @@ pub struct Workload {
         fn(&WorkloadOptions, Capabilities) -> Option<(&'static str, &'static str)>,
     /// Creates the generator, whose keys start at the given key.
     pub generator: fn(&WorkloadOptions, Capabilities, Key, ChaCha8Rng) -> Box<dyn Generator>,
-    /// Returns an operation that reads a key. For an object that is read in parts, the last argument selects the part.
+    /// Returns an operation that reads a key. The last argument varies the read, for example by selecting which element
+    /// of a collection to test.
     pub read: fn(&WorkloadOptions, Key, u64) -> Operation,
     /// The checker model for the workload's own history. It is `None` for registers and lists, which are recorded in
     /// the run's main history.
@@ -139,7 +140,7 @@ impl KnownValues {
                 lifetime_ms: Some(lifetime_ms),
                 ..
             } => self.expiring = self.expiring.or(Some((*to, *element, *lifetime_ms))),
-            // The client keeps tracking an element only as long as it keeps renewing the element's TTL.
+            // The client stops changing an element's TTL after anything other than a successful renewal.
             ObjectAction::Expire {
                 renews, present, ..
             } => {
@@ -157,7 +158,8 @@ impl KnownValues {
         }
     }
 
-    /// Forgets the client's elements and messages after an error, as a crashed client would.
+    /// Forgets the elements that the client added and the messages that it has not acknowledged. This is called after
+    /// an error, to behave like a client that crashed.
     pub(crate) fn forget_objects(&mut self) {
         self.added.clear();
         self.expiring = None;

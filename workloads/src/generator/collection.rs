@@ -86,10 +86,12 @@ pub static LISTING: Workload = Workload {
 const ELEMENTS: u64 = 32;
 /// The range of string TTLs in milliseconds. It is short enough for a run of a few seconds to observe expiry.
 const LIFETIMES_MS: Range<u64> = 1_000..3_000;
-/// The range of TTLs that a change may set. The new TTL may be shorter or longer than the original one.
+/// The range of TTLs, in milliseconds, that replace a string's TTL. The new TTL may be shorter or longer than the
+/// original one.
 const CHANGED_LIFETIMES_MS: Range<u64> = 700..4_000;
 
-/// Returns the collection for a key. Consecutive keys cycle through the kinds, and every other cycle is grow-only.
+/// Returns the collection for a key. Consecutive keys cycle through the four collection kinds. In every other group of
+/// four keys, the collections are grow-only.
 fn collection(key: Key) -> Collection {
     let kinds = [
         CollectionKind::Set,
@@ -143,7 +145,8 @@ fn read(of: Collection, turn: u64) -> ObjectAction {
     }
 }
 
-/// Returns a change to an element's TTL. Depending on `turn`, it renews, replaces or removes the TTL.
+/// Returns an action that changes an element's TTL. Depending on `turn`, it renews the current TTL, sets a different
+/// one or removes it.
 fn change_lifetime((of, element, current_ms): (Collection, Value, u64), turn: u64) -> ObjectAction {
     let Range { start, end } = CHANGED_LIFETIMES_MS;
     let (lifetime_ms, renews) = match turn % 8 {
@@ -256,7 +259,7 @@ impl Generator for Elements {
                     added: None,
                 }
             }
-            // Most queries are for elements that may be in the collection.
+            // Most membership tests ask for an element that has already been added, and so may be present.
             50..90 if !only_grows(of) && active.elements > 0 => {
                 let way = turn / ELEMENTS * ELEMENTS;
                 read(of, way + 1 + turn % active.elements)

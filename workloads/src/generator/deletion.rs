@@ -41,7 +41,7 @@ pub static DELETION: Workload = Workload {
     model: Some("deletion"),
 };
 
-/// The number of elements after which a key is replaced by a new one.
+/// The number of elements that are written to a key before the workload moves on to a new key.
 const ELEMENTS: u64 = 64;
 
 /// Keys at or above this offset in the workload's key range may be streams. Stores without streams use only the keys

@@ -1,9 +1,9 @@
 //! The `inserts` workload: each new key is inserted once in a transaction that compares many other keys. The inserted
 //! keys are read back in groups through all nodes.
 //!
-//! If a node loses a write to a register, the next write hides the loss. If a key is written only once, the loss on
-//! that node is permanent. A store may persist its applied index and its data separately. Comparing many keys slows the
-//! transaction down, which widens the window for a crash between those two writes.
+//! The workload detects writes that a single node loses. Each key is written only once, so no later write can hide the
+//! loss. Such a loss can occur if a node crashes after persisting its applied index but before persisting the data.
+//! Comparing many keys slows the transaction down, which widens that window.
 
 use std::ops::Range;
 
@@ -38,7 +38,8 @@ pub static INSERTS: Workload = Workload {
     model: Some("set"),
 };
 
-/// The number of elements after which a group is replaced by a new one, because reads return entire groups.
+/// The number of keys that are inserted into a group before a new group is started. Groups are kept small because each
+/// read returns an entire group.
 const ELEMENTS: u64 = 100;
 
 fn group(key: Key) -> Collection {
@@ -56,7 +57,7 @@ fn read(key: Key, turn: u64) -> ObjectAction {
 
 struct Inserts {
     rng: ChaCha8Rng,
-    /// The active groups, each with its number of elements so far.
+    /// The groups that are being filled, each with the number of keys inserted so far.
     active: Vec<(Key, Value)>,
     range: Range<Key>,
     next_key: Key,

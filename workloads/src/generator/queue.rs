@@ -96,8 +96,8 @@ impl Generator for Messages {
             38..58 => return Some(ObjectAction::peek(queue).into()),
             percent => return Some(receive(queue, 1 + percent % 3, VISIBILITY_S, true)),
         };
-        // Each pair of consecutive messages shares a group, so that some messages in a group are sent within a
-        // millisecond of each other.
+        // Assign messages to groups in consecutive pairs, so that ordering is also tested for messages that are sent
+        // within a millisecond of each other.
         let group = is_fifo.then_some(message / 2 % GROUPS);
         let send = ObjectAction::Send {
             queue,

@@ -91,8 +91,8 @@ impl Register {
     /// and 25% compare-and-sets. An unsupported action becomes a write, as does a compare-and-set for which no expected
     /// value is known.
     ///
-    /// The number of random values consumed does not depend on `seen`, so the store's responses can't change the random
-    /// choices of later operations.
+    /// The number of random values consumed does not depend on the values that the client has observed (`seen`), so the
+    /// store's responses can't change the random choices of later operations.
     fn next_action(&mut self, seen: &KnownValues) -> Action {
         let key = self.first_key + below(&mut self.rng, u64::from(self.keys));
         let percent = below(&mut self.rng, 100);

@@ -97,7 +97,7 @@ impl ObjectFiles {
             Entry::Vacant(vacant) => {
                 let Some(run_dir) = &self.run_dir else {
                     return Err(io::Error::other(
-                        "cannot record an object history, because the recorder has no directory",
+                        "cannot create a workload's history file, because the recorder has no run directory",
                     ));
                 };
                 let dir = run_dir.join(HISTORIES);
