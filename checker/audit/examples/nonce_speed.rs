@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     while registry.pairs()? < pairs {
         let set = batch_of(number, batch, shape, &mut rng)?;
         let run = format!("20261130-02{number:04}-register-kill");
-        // Time only the registry update, because an audit builds the set in any case.
+        // Do not time building the nonce set, because an audit does that even without a registry.
         let (started, spent) = (Instant::now(), cpu_time_ms()?);
         let added = registry.add(&run, &set)?;
         clock_ms += started.elapsed().as_millis();
@@ -56,7 +56,7 @@ fn cpu_time_ms() -> Result<u64, Box<dyn std::error::Error>> {
     Ok(nanoseconds / 1_000_000)
 }
 
-/// Generates the pairs of one simulated audit. Every eighth batch starts a new cluster with a new key.
+/// Generates the (key, nonce) pairs of one simulated audit. Every eighth batch starts a new cluster with a new key.
 fn batch_of(
     number: u64,
     pairs: u64,
@@ -90,7 +90,8 @@ fn batch_of(
             let mut nonce = [0; 12];
             nonce[..4].copy_from_slice(&[0xd4, node as u8, 0, 3]);
             nonce[4..].copy_from_slice(&count.to_be_bytes());
-            // Derive the tag from the pair, so that a repeated pair does not count as nonce reuse.
+            // Make the GCM tag deterministic, because the same nonce with two different tags would be reported as nonce
+            // reuse.
             let mut tag = [0; 16];
             let mixed =
                 (count ^ (node << 60) ^ ((number / 8) << 50)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

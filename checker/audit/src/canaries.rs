@@ -156,7 +156,7 @@ impl Canaries {
         &self.planted
     }
 
-    /// Returns the byte strings to search for, in the order of [`Canaries::planted`].
+    /// Returns the canary of each value as a byte string to search for, in the order of [`Canaries::planted`].
     pub(crate) fn needles(&self) -> impl Iterator<Item = [u8; CANARY_BYTES]> {
         let planted = self.planted.iter();
         planted.map(|planted| self.canary.canary(planted.key, planted.value))

@@ -64,7 +64,7 @@ impl Contents {
         snapshots.retain(|snapshot| !is_temporary(&snapshot.table.path));
         let complete = logs.into_iter().filter(|log| !is_temporary(&log.path));
         let mut items = BTreeMap::new();
-        // Each generation of the log supersedes all earlier ones.
+        // The store keeps its Raft log in a series of directories (generations), of which only the newest is current.
         if let Some(log) = complete.max_by(|one, other| one.path.cmp(&other.path)) {
             let generation = name(&log.path);
             for entry in log.entries {

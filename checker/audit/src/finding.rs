@@ -57,7 +57,7 @@ impl Findings {
         self.push(invariant, anomaly, finding(anomaly, location, explanation));
     }
 
-    /// Adds a prebuilt finding.
+    /// Like [`Self::add`], but takes a [`Finding`] that the caller has built.
     pub(crate) fn push(&mut self, id: Invariant, anomaly: Anomaly, finding: Finding) {
         self.kinds.entry((id, anomaly)).or_default().add(finding);
     }

@@ -21,7 +21,8 @@ pub struct EnvelopeCounts {
     pub opened: u64,
     /// The number of envelopes that failed to decrypt, by reason.
     pub failed: BTreeMap<&'static str, u64>,
-    /// Plaintext values and proposals that are allowed, because they predate the applicable cutover.
+    /// Plaintext values that were written before storage encryption was enabled, and plaintext proposals that were
+    /// logged before Raft log encryption was enabled. Both are allowed.
     pub clear_by_right: u64,
     /// Plaintext values and proposals that should have been encrypted.
     pub clear_by_wrong: u64,

@@ -12,7 +12,7 @@ use keyquake_audit::nonces::{KeyFingerprint, NonceRegistry, NonceSet, Pair};
 use keyquake_audit::{Location, Place};
 
 const ADD: &str = "add-for-ever";
-/// The number of pairs per batch.
+/// The number of (key, nonce) pairs per batch.
 const PAIRS: u64 = 3_000;
 const KILLS: u64 = 10;
 
@@ -24,7 +24,8 @@ fn main() {
     }
 }
 
-/// Returns a batch of pairs for one key. It uses every third counter value, so that batches share rows.
+/// Returns the (key, nonce) pairs of batch `number`. The nonce counters of three consecutive batches are interleaved,
+/// so that adding a batch also updates existing rows of the registry.
 fn batch(number: u64, tag: u8) -> NonceSet {
     let key = KeyFingerprint::of(&[1; 32]);
     let mut set = NonceSet::default();
@@ -89,7 +90,7 @@ fn killed_while_adding() {
             batches == acknowledged || batches == acknowledged + 1,
             "{batches} batches after {acknowledged} were acknowledged"
         );
-        // Verify that every pair of a counted batch is present.
+        // Add the first, middle and last batch again, to verify that the registry already has all of their nonces.
         for number in [0, batches / 2, batches - 1] {
             let same = registry
                 .add("later", &batch(number, 1))

@@ -71,7 +71,8 @@ impl InvariantChecker for Agreement {
 }
 
 /// Returns the reason for the verdict. `sidecars` is the total number of sidecars, and `compared` is the number that
-/// were compared. `lagging` lists the nodes whose active keys differ, each with a description.
+/// were compared. `lagging` lists the nodes whose active keys differ from those of the most up-to-date sidecar, each
+/// with a description of the difference.
 fn summarize(
     known: &Known<'_>,
     compared: usize,
@@ -84,7 +85,7 @@ fn summarize(
     );
     if compared < sidecars {
         let others = sidecars - compared;
-        reason += &format!("; skipped {others} that the plan tampered with");
+        reason += &format!("; skipped {others} more because of tampering by the plan");
     }
     for (node, text) in lagging {
         match known
@@ -144,7 +145,7 @@ fn active_agree(
             ("raft", sidecar.active.raft, last.active.raft),
         ];
         let (name, index) = (&node.name, last.raft_applied_index);
-        // A difference at the same index has already been reported.
+        // `same_at_same_index` already reports differences between sidecars with the same applied index.
         let others = purposes.iter().filter(|(_, uses, others)| uses != others);
         for (what, uses, others) in others.filter(|_| sidecar.raft_applied_index != index) {
             let has = if sidecar.keys.contains_key(others) {
@@ -212,7 +213,8 @@ fn keys_complete(
         }
     };
     for (node, sidecar) in own {
-        // Skip sidecars at the same applied index and active keys, because other checks already compare them.
+        // Skip what other checks cover: `same_at_same_index` compares sidecars with the same applied index, and
+        // `active_agree` compares the active keys.
         let is_compared = index != 0 && sidecar.raft_applied_index == index;
         if !is_compared && is_past(&node.name, index) {
             compare(node, sidecar, &|id| index != 0 && active.contains(&id));

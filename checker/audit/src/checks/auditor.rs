@@ -125,7 +125,8 @@ impl<'a> Auditor<'a> {
             .copies()
             .map(|copy| (copy, NodePaths::of_copy(evidence, copy)));
         let copies = Vec::from_iter(copies);
-        // Read all logs first, because an entry may be missing from later logs and from the logs of other nodes.
+        // Read the logs of all copies before checking any row, because the entry that wrote a row may survive in only
+        // one copy.
         let mut partial = Vec::new();
         let mut before = BTreeMap::new();
         let mut kept_bytes = 0;
@@ -213,7 +214,8 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Reads the logs in a data directory and records their timestamps.
+    /// Reads the Raft logs in a data directory and records the timestamps of their entries, so that rows can later be
+    /// mapped to log indexes.
     fn read_times(&mut self, data_dir: &Path, ring: &Keyring) -> Groups {
         let groups = read_initial(data_dir);
         for (group, _, found) in &groups {

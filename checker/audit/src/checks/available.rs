@@ -26,8 +26,9 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
 
 /// Adds a finding for each member that is not serving requests.
 ///
-/// If the host was `starved` of CPU, a member that is still running is not a finding. The function instead returns a
-/// message for it, which makes the verdict inconclusive. A member that exited is always a finding.
+/// If the host was `starved` of CPU, a member that is running but unresponsive may just be slow. It gets no finding.
+/// Instead, the function returns a message for it, which makes the verdict inconclusive. A member that exited always
+/// gets a finding.
 fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) -> Vec<String> {
     let mut unknown = Vec::new();
     let waited_s = replicas.waited_ns / 1_000_000_000;

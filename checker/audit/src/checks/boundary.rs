@@ -29,7 +29,8 @@ struct Boundary {
     headers: u64,
     /// The term of the cutover entry, if a log contains it.
     term: Option<u64>,
-    /// The plaintext entries after the cutover, keyed by `(is_final, node, index, term)` so that copies sort first.
+    /// The plaintext entries after the cutover, keyed by `(is_final, node, index, term)`. Entries from disk copies made
+    /// during the run therefore sort before those from the final disks.
     clear: BTreeMap<(bool, String, u64, u64), ClearEntry>,
 }
 
@@ -118,8 +119,8 @@ impl InvariantChecker for Boundary {
     }
 }
 
-/// Checks that the sidecars agree on the raft cutover, and that both cutovers match the indexes in the store's
-/// responses.
+/// Checks that the sidecars agree on the index at which Raft log encryption was enabled. Also checks that their indexes
+/// for storage and Raft log encryption match those that the store returned when each was enabled.
 fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
     let reported_cutovers = known.subject.reported_cutovers;
     for (node, sidecar) in known.own_sidecars() {

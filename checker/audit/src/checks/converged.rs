@@ -84,7 +84,7 @@ impl Convergence {
             &excused,
             &mut all.findings,
         );
-        // A non-default group is legitimately empty if no workload key maps to it.
+        // A Raft group other than the default one is legitimately empty if none of the workloads' keys belongs to it.
         if group != DEFAULT_GROUP && self.replicas.are_all_empty() {
             compared = Ok("All replicas are empty".to_owned());
         }
@@ -98,7 +98,7 @@ impl Convergence {
         }
         let rows = self.rollbacks.rows;
         if let Some(reason) = compared.as_mut().ok().filter(|_| rows > 0) {
-            *reason += &format!("; {} found no rollback", counted(rows, "row check"));
+            *reason += &format!("; no rollback in {}", counted(rows, "row comparison"));
         }
         // A group with one member has no replicas to compare, even if spares or removed members have data directories.
         let members = evidence.and_then(|evidence| evidence.index.catch_up(group));

@@ -55,7 +55,7 @@ struct NodeDifferences {
 #[derive(Default)]
 pub(super) struct Differences {
     found: BTreeMap<(String, DifferenceKind), NodeDifferences>,
-    /// Maps each node to the log indexes or timestamps of its rows that are identical on another node.
+    /// For each node, the log indexes or timestamps of the rows that it has in common with another node.
     shared: BTreeMap<String, BTreeSet<u64>>,
 }
 

@@ -26,13 +26,13 @@ const REGISTERED_AFTER: u64 = 300;
 struct Epochs {
     /// The last index of the longest log seen so far.
     log_end: u64,
-    /// Maps each node to the progress that its exited processes had made.
+    /// For each node, the highest log indexes, term and epochs that its processes had reached before they exited.
     ended: BTreeMap<String, ExitedProcessState>,
     /// The processes that encrypted data, keyed by node ID, key ID and epoch.
     writers: BTreeMap<(u16, u32, u16), Writer>,
 }
 
-/// The range of log indexes that one process encrypted with one key.
+/// The range of log indexes over which one process encrypted data with one key.
 struct Writer {
     /// The highest log index seen before this process was first observed, or `None` for the node's first process.
     start_index: Option<u64>,
@@ -62,7 +62,7 @@ impl InvariantChecker for Epochs {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
                 continue;
             };
-            // The rows of a snapshot may have been encrypted by the node that sent it.
+            // The rows of a snapshot may have been encrypted by the node that sent the snapshot.
             if opened.nonce.node_id() != disk.node.id() || item.place == Place::Snapshots {
                 continue;
             }
@@ -129,7 +129,7 @@ impl InvariantChecker for Epochs {
             if writer.is_some_and(may_be_early) {
                 continue;
             }
-            // Retirement removes the registry rows of a key, possibly before a disk was copied.
+            // Retiring a key removes its rows from the writer registry, so they may not appear in any disk copy.
             if all.known.is_retired(*key_id) {
                 continue;
             }

@@ -11,7 +11,7 @@ use crate::inspect::{Content, DiskSnapshot};
 
 #[derive(Default)]
 pub(super) struct Facts {
-    /// Maps each node ID, key ID and epoch to the location of the first envelope found for it.
+    /// Maps (node ID, key ID, epoch) to the location of the first envelope that was found with these values.
     pub(super) sealed: BTreeMap<(u16, u32, u16), Location>,
     /// Maps each key ID and node ID to the lowest and highest epoch in the registry's rows.
     pub(super) registered: BTreeMap<(u32, u16), Registered>,

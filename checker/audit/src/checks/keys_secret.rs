@@ -56,8 +56,8 @@ impl InvariantChecker for KeysSecret {
 fn accessible_sidecars(states: &[SidecarCopy], findings: &mut Findings) {
     let mut last_pids = BTreeMap::new();
     for state in states {
-        // The first sidecar state after a restart may have been written by keyquake itself, which replaces and restores
-        // sidecars.
+        // Skip the first version of a sidecar after a restart. keyquake may have written it while tampering with the
+        // node's files or restoring them.
         let last_pid = last_pids.insert(&state.node, state.pid);
         let is_by_node = last_pid.is_none_or(|pid| pid.is_some() && pid == state.pid);
         if let Some(mode) = state.mode.filter(|mode| is_by_node && mode & 0o077 != 0) {

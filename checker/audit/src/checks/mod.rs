@@ -1,7 +1,7 @@
 //! Checks the invariants against the disks and produces one verdict per invariant.
 //!
-//! `auditor` passes every [`DiskSnapshot`] to the checkers in [`INVARIANTS`]. Each checker lives in its own file and
-//! finishes by reporting what it checked.
+//! `auditor` passes every [`DiskSnapshot`] to the checkers in [`INVARIANTS`]. Each checker has its own file. After the
+//! last snapshot, it returns a summary of what it checked.
 
 mod agree;
 mod auditor;
@@ -113,8 +113,8 @@ impl<F: FnMut(&mut AuditState<'_>) -> Basis> InvariantChecker for F {
     }
 }
 
-/// The reason for a valid verdict (`Ok`) or an inconclusive one (`Err`), or `None` if the invariant does not apply to
-/// these disks.
+/// The explanation that accompanies a valid verdict (`Ok`) or an inconclusive one (`Err`), or `None` if the invariant
+/// does not apply to these disks.
 type Basis = Option<Result<String, String>>;
 
 /// The data accumulated from all disk snapshots.
@@ -234,7 +234,7 @@ impl AuditState<'_> {
         (envelopes, totals.iter().map(|counts| counts.opened).sum())
     }
 
-    /// Returns whether any data is encrypted or should be.
+    /// Returns whether the cluster has encrypted any data, or is expected to have done so.
     fn is_encrypting(&self) -> bool {
         self.known.storage_cutover > 0 || self.envelopes().0 > 0
     }
@@ -245,14 +245,14 @@ impl AuditState<'_> {
         let living = self.tally.canary_counts(self.known).living;
         let (needed, bytes) = (living * CANARY_BYTES as u64, self.tally.data_bytes);
         let text = format!(
-            "the encrypted files have a total size of {} and should contain {}",
+            "the store's encrypted files total {} and must hold {}",
             counted(bytes, "byte"),
             counted(living, "expected value")
         );
         match living {
             0 => Err("No value is known to be on disk, so the scan proves nothing".to_owned()),
             _ if bytes < needed => Err(format!(
-                "The scanned files are too small, so the store keeps its values elsewhere: {text}"
+                "The scanned files are too small to hold the data, so the store keeps it elsewhere: {text}"
             )),
             _ => Ok(text),
         }

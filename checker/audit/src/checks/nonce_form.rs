@@ -53,7 +53,7 @@ impl InvariantChecker for NonceForm {
             };
             let nonce = opened.nonce;
             let mut add = |anomaly, text| {
-                // A process builds all of its nonces the same way, so merge the findings for each process.
+                // A process that builds one malformed nonce builds many, so report one finding per process.
                 let cause = format!("{key_id} {} {}", nonce.node_id(), nonce.epoch());
                 findings.add_by_cause(ID, anomaly, cause, disk.location(item), text);
             };

@@ -1,5 +1,5 @@
-//! Checks SELF-NONEMPTY: the audit finds the values that must be on disk. Otherwise the absence of findings proves
-//! nothing.
+//! Checks SELF-NONEMPTY: the audit finds the values that must be on disk. If it misses them, it could miss a plaintext
+//! leak too, so the absence of findings would prove nothing.
 
 use keyquake_invariants::Invariant;
 use keyquake_record::{counted, grouped};
@@ -11,7 +11,8 @@ const SEEN_PERCENT_MIN: u64 = 99;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: Invariant::SelfNonempty,
-    // No input is required, because this check covers only the disks that are present.
+    // A missing disk or sidecar does not make this check inconclusive, because it tests only whether the audit finds
+    // the values on the disks that are present.
     needs: &[],
     new_checker: |_, _| Box::new(verdict),
 };
@@ -19,7 +20,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 fn verdict(all: &mut AuditState<'_>) -> Basis {
     if all.known.subject.canaries.is_none() {
         return Some(Err(
-            "The written values are unknown, so the scan cannot be validated".to_owned(),
+            "The written values are unknown, so there is no way to confirm that the disk scan finds them"
+                .to_owned(),
         ));
     }
     if all.known.subject.encrypts_itself {

@@ -40,7 +40,7 @@ impl InvariantChecker for Plain {
             let (key, value) = (planted.key, planted.value);
             let (location, spelled) = (found.location.clone(), spelling.message_suffix());
             let text = format!("value {value} of key {key} appears in plaintext{spelled}");
-            // Different encodings come from different code paths, so report them separately.
+            // Leaks in different encodings come from different code paths in the store, so report them separately.
             let cause = format!("{}{spelled}", found.place);
             findings.add_by_cause(ID, Anomaly::CanaryInTheClear, cause, location, text);
         }

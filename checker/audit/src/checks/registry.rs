@@ -22,8 +22,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct Registry {
     /// Maps each key ID and 16-bit node ID to the writer's full ID.
     writers: BTreeMap<(u32, u16), u64>,
-    /// Maps (node, key ID, writer ID) to the last epoch in that node's registry, paired with an upper bound on the
-    /// node's log index at the time that epoch was first seen.
+    /// Maps (node, key ID, writer ID) to the writer's last epoch in that node's copy of the registry, and to an upper
+    /// bound on the log index at which the epoch was registered.
     last_seen: BTreeMap<(String, u32, u16), (u16, u64)>,
 }
 
@@ -79,7 +79,7 @@ impl InvariantChecker for Registry {
         all.known.evidence()?;
         let members = all.known.members();
         for ((node_id, key_id, _), location) in &all.facts.sealed {
-            // Retirement removes the registry rows of a key, possibly before a disk was copied.
+            // Retiring a key removes its rows from the writer registry, so they may not appear in any disk copy.
             let is_registered = all.facts.registered.contains_key(&(*key_id, *node_id))
                 || all.known.is_retired(*key_id);
             if let Some(name) = members.get(node_id).filter(|_| !is_registered) {

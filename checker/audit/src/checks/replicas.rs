@@ -2,9 +2,9 @@
 //!
 //! Values are decrypted before they are compared, because each replica encrypts with its own nonces.
 //!
-//! In the reference store, a row's stamp is the index of the entry that wrote it. Nodes at different indexes can
-//! therefore be compared on the rows up to the lower index. If only the lagging node has a row, a later entry may have
-//! deleted it.
+//! Each row has a stamp that identifies its version. In the reference store, the stamp is the index of the log entry
+//! that wrote the row. Nodes at different indexes can therefore be compared on the rows up to the lower index. If only
+//! the lagging node has a row, a later entry may have deleted it.
 //!
 //! In elastickv, stamps are timestamps, so only nodes at the same index are compared, ignoring versions written after
 //! that index. A node at a different index makes the verdict inconclusive, unless the node is exempt from catching up.
@@ -33,7 +33,7 @@ const LOCK_EXPIRY: Range<usize> = 9..17;
 /// The newest version of a row as of its node's applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Version {
-    /// The index of the entry that wrote the version, or its timestamp.
+    /// The index of the log entry that wrote the version, or the timestamp of the write.
     index: u64,
     /// A hash of the contents, or `None` if decryption failed. ENC-OPEN reports such failures.
     digest: Option<u64>,
@@ -58,7 +58,7 @@ pub(super) struct Replicas {
     apart: Vec<String>,
 }
 
-/// Returns why a node is exempt from catching up, if it is.
+/// A function that returns the reason why a node is not required to catch up, or `None` if it is required to.
 pub(super) type Excused<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Replicas {
@@ -92,7 +92,7 @@ impl Replicas {
         });
     }
 
-    /// Returns whether more than one node is expected to have the same state.
+    /// Returns whether there are at least two replicas, of which at least one has a state that can be compared.
     pub(super) fn several(&self) -> bool {
         !self.all.is_empty() && self.all.len() + self.apart.len() > 1
     }

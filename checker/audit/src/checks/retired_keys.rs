@@ -56,7 +56,7 @@ fn under_retired_keys<'d>(disk: &'d DiskSnapshot<'_>) -> impl Iterator<Item = (u
 /// files.
 #[derive(Default)]
 struct Leftovers {
-    /// The nodes and keys for which a parsed envelope was reported.
+    /// The (node, key ID) pairs that already have a finding from the parsed files.
     reported: BTreeSet<(String, u32)>,
 }
 
@@ -123,7 +123,7 @@ impl InvariantChecker for Leftovers {
         Some(match scanned.into_iter().sum::<Result<usize, _>>() {
             Ok(0) => Err("No member has an untampered disk to scan".to_owned()),
             Ok(files) => Ok(format!(
-                "No data is encrypted with the {keys}: scanned {}",
+                "Found no data encrypted with the {keys}: scanned {}",
                 counted(files, "file")
             )),
             Err(error) => Err(error.to_string()),

@@ -35,7 +35,7 @@ struct Rewrites {
     was_requested: bool,
     /// The first observation of each version of a row, by Raft group and row key.
     first: FxHashMap<(u64, Vec<u8>), RowContent>,
-    /// The number of rows that were observed again after being encrypted with a different key.
+    /// The number of rows that were compared before and after they were re-encrypted with a different key.
     compared: u64,
 }
 

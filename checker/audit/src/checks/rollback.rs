@@ -33,14 +33,15 @@ struct Observation {
     engine_states: Vec<EngineState>,
 }
 
-/// The earlier observations against which later ones are compared.
+/// The two earlier observations of a node that a new one is compared with: the most recent one, and the one with the
+/// highest applied index.
 #[derive(Default)]
 struct Before {
     last: Option<Rc<Observation>>,
     furthest: Option<Rc<Observation>>,
 }
 
-/// The effects of an entry on rows, or `None` if they are unknown.
+/// The rows that a log entry changes and its effect on each, or `None` if this is unknown.
 type Effects = Option<Vec<(Vec<u8>, Effect)>>;
 
 struct LoggedEntry {

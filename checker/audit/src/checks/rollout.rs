@@ -98,8 +98,8 @@ fn gate(all: &mut AuditState<'_>) -> Basis {
         };
         for one in refused {
             let text = format!(
-                "the key change {:?} was committed, but the accepted and indeterminate requests account for at most \
-                 {may} of the committed changes of this kind",
+                "the key change {:?} was committed, but the admin requests that were accepted or indeterminate can \
+                 explain at most {may} of the changes of this kind in the log",
                 one.entry
             );
             let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());
@@ -117,7 +117,7 @@ fn inert(all: &mut AuditState<'_>) -> Basis {
     None
 }
 
-/// Checks that repeating a cutover request does not move the cutover.
+/// Checks that repeating a request to enable encryption does not change the log index at which it was enabled.
 fn idempotent(all: &mut AuditState<'_>) -> Basis {
     let states = &all.known.states;
     states.report(IDEMPOTENT.id, &[Anomaly::CutoverMoved], &mut all.findings);
@@ -149,14 +149,14 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
                 Some(leader) if may_be_of_calls == 0 => (
                     Anomaly::FollowerRotated,
                     format!(
-                        "node {proposer:04x} proposed a rotation that nobody requested, but node {leader:04x} was \
-                         the leader in term {term}"
+                        "node {proposer:04x} proposed a key rotation without an admin request, although node \
+                         {leader:04x} was the leader in term {term}"
                     ),
                 ),
                 _ if *times > 1 + may_be_of_calls => (
                     Anomaly::RotatedAgain,
                     format!(
-                        "node {proposer:04x} rotated {times} times as the leader of term {term} without a \
+                        "node {proposer:04x} rotated a key {times} times as the leader of term {term} without a \
                          rotation request"
                     ),
                 ),
@@ -167,7 +167,7 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
         }
     }
     Some(Ok(format!(
-        "Only leaders rotated on startup, at most once per term: checked {}",
+        "Only leaders rotated keys on startup, at most once per term: checked {}",
         counted(rotations, "rotation")
     )))
 }
@@ -225,7 +225,7 @@ impl RunEvidence {
     /// Returns the maximum number of entries of this kind that admin requests may have created.
     fn max_requested_entries(&self, kind: CallKind) -> u32 {
         let may_create = |call: &&KeyCall| {
-            // The phase 1 cutover also bootstraps the keys if there are none.
+            // A request to enable storage encryption also commits a bootstrap entry if there are no keys yet.
             call.kind == kind
                 || (kind == CallKind::Bootstrap && call.kind == CallKind::EnableStorage)
         };

@@ -42,7 +42,7 @@ struct Rotations {
     last: BTreeMap<(Purpose, KeyWriter), LastUse>,
     /// Maps (key ID, node ID) to the lowest log index by which the node is known to have been registered for that key.
     registered_by: BTreeMap<(u32, u16), u64>,
-    /// Like `registered_by`, but for the epochs that a node registered after its first one.
+    /// Like `registered_by`, but for the later epochs that a node registered for the same key after restarting.
     reregistered_by: BTreeMap<KeyWriter, u64>,
 }
 
@@ -62,7 +62,8 @@ impl Rotations {
         if compacted == 0 && disk.entries().next().is_none() {
             return;
         }
-        // While a snapshot is being installed, its rows are ahead of the log.
+        // Include the indexes of the rows, because they can be past the end of the log while a snapshot is being
+        // installed.
         let indexes = disk.items.iter().filter_map(|item| item.index);
         let end = indexes.fold(compacted, u64::max);
         for row in &disk.found.registry {
@@ -92,7 +93,8 @@ impl Rotations {
             epoch: u16::MAX,
             ..writer
         };
-        // The node may have registered yet another epoch before its disk was copied.
+        // The registry keeps only the latest epoch, so this one may not appear in any disk copy. The bound for a later
+        // epoch holds for this one too.
         let bounds = self.reregistered_by.range(writer..=last_epoch);
         let bound = bounds.map(|(_, index)| *index).min();
         bound.filter(|_| writer.epoch > 0).unwrap_or(0)
@@ -115,7 +117,7 @@ impl InvariantChecker for Rotations {
                 continue;
             };
             let purpose = match (item.place, item.source) {
-                // A snapshot only duplicates rows that are checked in the tables.
+                // Skip snapshots, because their rows are copies of rows that are checked in the tables.
                 (Place::Snapshots, _) => continue,
                 (_, Source::Entry(entry)) if entry.overwritten => continue,
                 (_, Source::Entry(_)) => Purpose::Raft,

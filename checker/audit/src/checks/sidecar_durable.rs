@@ -33,7 +33,7 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
             losses => format!("sidecars survived {}", counted(losses, "power loss")),
         };
         Ok(format!(
-            "Key changes were written before they were acknowledged: checked {}; {lost}",
+            "Key changes reached a sidecar before they were acknowledged: checked {}; {lost}",
             counted(acknowledged, "change")
         ))
     })

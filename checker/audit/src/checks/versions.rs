@@ -16,8 +16,8 @@ use crate::inspect::{DiskSnapshot, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
 /// The versions of all client rows on all nodes.
 #[derive(Default)]
 pub(super) struct Versions {
-    /// Maps the hash of each row key to the row's versions, by timestamp. A version is the index of a value that the
-    /// run wrote, or `None` if it is a deletion or does not hold a client value.
+    /// Maps the hash of each row key to the row's versions, by timestamp. Each version is represented by the index of
+    /// its canary, or by `None` if it is a deletion or has no canary.
     rows: FxHashMap<u64, BTreeMap<u64, Option<usize>>>,
 }
 

@@ -298,7 +298,7 @@ mod tests {
         assert_eq!(effects(b"\x03\x01"), Some(Vec::new()));
         assert_eq!(effects(b""), Some(Vec::new()));
         let sent = payload(vec![set("a", ALWAYS, false)]);
-        // Field 3 is the leader's clock.
+        // Append protobuf field 3, the time at which the leader proposed the command. It must not affect the hash.
         let again = [&sent[..], &[0x18, 7]].concat();
         assert!(print(&sent).is_some() && print(&sent) == print(&again));
         assert_ne!(print(&sent), print(&payload(vec![set("b", ALWAYS, false)])));

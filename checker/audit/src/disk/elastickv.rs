@@ -79,7 +79,8 @@ impl DiskContents {
             match (name, part) {
                 ("wal", Part::Logs) if path.is_dir() => self.segments(path),
                 (_, Part::Logs) => {}
-                // This also matches checkpoints, restores and unfinished tables.
+                // Besides the live database, this prefix matches the directories of checkpoints, restores and
+                // unfinished tables.
                 _ if name.starts_with(STATE) && path.is_dir() => {
                     pebble::read(path, name == STATE, self);
                 }
@@ -135,7 +136,7 @@ impl DiskContents {
                             log.entries.push(Entry { offset, ..entry });
                         }
                         Err(what) if fits => self.form(path, format!("at byte {at}: {what}")),
-                        // The corruption has already been reported.
+                        // The record's checksum is wrong, which has already been reported as corruption.
                         Err(_) => {}
                     },
                 }
@@ -163,7 +164,8 @@ impl DiskContents {
             };
             let name = format!("{:016x}-{:016x}", pointer.term, pointer.index);
             if path.file_stem().is_some_and(|stem| stem != name.as_str()) {
-                let what = format!("the file name does not match its snapshot, {name}");
+                let what =
+                    format!("the snapshot pointer is misnamed: its term and index are {name}");
                 self.damage(Place::Snapshots, path, 0, what);
             }
             match pointer.state {

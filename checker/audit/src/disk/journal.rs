@@ -75,7 +75,8 @@ impl<'a> Journal<'a> {
                         self.writes.truncate(intact);
                         self.is_complete = false;
                     }
-                    // The count includes the operations that are not writes.
+                    // The batch's item count includes every kind of operation, so a mismatch means that some of them
+                    // are not in `writes`.
                     self.is_complete &= self.writes.len() - intact == count;
                     return if cursor.take(TRAILER.len())? == TRAILER {
                         Ok(())

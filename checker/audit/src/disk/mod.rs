@@ -111,7 +111,7 @@ pub(crate) struct Entry {
     pub(crate) overwritten: bool,
 }
 
-/// One generation or one segment of a Raft log.
+/// One part of a Raft log: a log database (generation) of the reference store, or a WAL segment of elastickv.
 pub(crate) struct Log {
     pub(crate) path: PathBuf,
     pub(crate) entries: Vec<Entry>,
@@ -151,7 +151,8 @@ pub(crate) struct Snapshot {
     /// The last log index that the snapshot covers.
     pub(crate) index: u64,
     pub(crate) version: u8,
-    /// The raft cutover index in the snapshot's header, or 0 if there is none.
+    /// The log index at which Raft log encryption was enabled according to the snapshot's header, or 0 if the header
+    /// records none.
     pub(crate) cutover: u64,
     pub(crate) checksum_matches: bool,
     pub(crate) table: Table,

@@ -88,7 +88,8 @@ impl DiskContents {
             match self.rows(path, true) {
                 Ok(rows) => self.log(path, rows),
                 Err(error) if Some(path) == newest => self.gap(path, error),
-                // The node was removing this old generation. Its bytes are still scanned.
+                // An older log database may be unreadable because the node was deleting it. Its raw bytes are still
+                // scanned.
                 Err(_) => {}
             }
         }

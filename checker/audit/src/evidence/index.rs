@@ -19,7 +19,7 @@ pub struct EvidenceIndex {
     pub format: u32,
     /// Copies of the nodes' files, oldest first.
     pub collections: Vec<Collection>,
-    /// Every observed state of every sidecar, oldest first.
+    /// Every observed version of every sidecar, oldest first.
     pub sidecars: Vec<SidecarCopy>,
     /// Every process of every node, in order of first observation.
     pub loads: Vec<ProcessLoad>,
@@ -101,7 +101,7 @@ pub struct ReplicaProgress {
     pub applied: Option<u64>,
     /// Whether the applied index advanced during the wait.
     pub moved: bool,
-    /// Why the replica is exempt from catching up, if it is.
+    /// The reason why the replica is not required to catch up, or `None` if it is required to.
     pub excused: Option<String>,
     /// Whether the member responded to reads sent directly to it, or `None` if no read was sent to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -168,17 +168,17 @@ pub struct NodeResponse {
     pub file: String,
 }
 
-/// One observed state of a node's sidecar.
+/// One version of a node's sidecar file, as observed during the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SidecarCopy {
     pub node: String,
-    /// When this state was first observed.
+    /// When this version was first observed.
     pub time_ns: u64,
-    /// When the previous state was last observed, or 0 for the first state.
+    /// When the previous version was last observed, or 0 for the first version.
     pub not_yet_ns: u64,
     /// The path of the copy, or `None` if there was no sidecar.
     pub file: Option<String>,
-    /// The PID of the node's process when this state was observed, if it was running.
+    /// The PID of the node's process when this version was observed, if it was running.
     pub pid: Option<u32>,
     /// The IDs of the active storage and raft keys, or 0 for none. Used for charts.
     pub active: (u32, u32),

@@ -37,7 +37,7 @@ pub struct RunEvidence {
     pub kek_rotations: Vec<u64>,
 }
 
-/// The kind of log entry that an admin request creates.
+/// The kind of an admin request, classified by the log entry that it creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallKind {
     Bootstrap,
@@ -110,8 +110,8 @@ impl RunEvidence {
         let starved_ns = host.starved_ns(from_ns, until_ns);
         (2 * starved_ns > settled.waited_ns).then(|| {
             format!(
-                "the host was overloaded, so the store may not be at fault (processes waited for a CPU for {} s of \
-                 {} s)",
+                "the host was overloaded, so the store may not be at fault (its processes were starved of CPU for \
+                 {} s of the {} s allowed for catching up)",
                 starved_ns / 1_000_000_000,
                 settled.waited_ns / 1_000_000_000,
             )

@@ -63,7 +63,7 @@ pub(crate) enum WrittenAt {
     Unknown,
 }
 
-/// The timestamps on either side of a cutover.
+/// The timestamps of the log entries just before and just after a cutover, which is the entry that enables encryption.
 #[derive(Clone, Copy)]
 struct CutoverTimes {
     cutover: u64,
@@ -81,7 +81,8 @@ pub(crate) struct Clock {
     /// time.
     locks: FxHashMap<u64, u64>,
     around: Option<CutoverTimes>,
-    /// The number of plaintext values whose write time was [`WrittenAt::Unknown`].
+    /// The number of plaintext values for which it is unknown whether they were written before or after storage
+    /// encryption was enabled ([`WrittenAt::Unknown`]).
     pub(crate) unplaced: u64,
 }
 
@@ -117,8 +118,8 @@ impl Clock {
 
     /// Returns when the row with this key and timestamp was written.
     ///
-    /// A transaction takes its locks at the timestamp of the newest row that it may read, so a lock timestamp
-    /// identifies only the transaction's uncommitted rows.
+    /// A transaction's locks have the same timestamp as the newest row that it may read, which another entry wrote. The
+    /// timestamps of locks are therefore used only to look up uncommitted transaction rows.
     pub(crate) fn written_at(&mut self, key: &[u8], time: u64, cutover: u64) -> WrittenAt {
         let locked = || {
             self.locks

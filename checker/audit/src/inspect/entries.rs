@@ -10,7 +10,7 @@ use crate::envelope::Envelope;
 
 /// The first two bytes of an envelope. `0x01` is also the opcode of a batch, but a batch never continues with `0x00`.
 pub(super) const FORM: [u8; 2] = [0x01, 0x00];
-/// The opcodes of plaintext proposals, which are allowed at or before the cutover.
+/// The opcodes of plaintext proposals, which are allowed only until Raft log encryption is enabled.
 const OPCODES: [u8; 6] = [0x00, 0x01, 0x02, 0x03, 0x04, 0x05];
 /// Early releases wrote proposals without an opcode. Their first byte is at least this value.
 const LEGACY_MIN: u8 = 0x08;

@@ -95,7 +95,8 @@ impl<'a> Reader<'a> {
         let mut hits = Vec::new();
         let mut secrets = 0;
         let scanned = self.needles.each_in_file(path, |hit, offset| {
-            // Limit key hits, because an all-zero key matches throughout a zero-filled file.
+            // Limit the number of matches for encryption keys, because an all-zero key matches throughout a zero-filled
+            // file.
             secrets += u32::from(matches!(hit, Hit::Secret(_)));
             if secrets <= SECRETS_MAX || matches!(hit, Hit::Canary(..)) {
                 hits.push((hit, offset));
@@ -148,7 +149,7 @@ impl<'a> Reader<'a> {
                         continue;
                     };
                     let is_allowed = match place {
-                        // Responses legitimately contain client values.
+                        // The store's responses to requests may contain client values in plaintext.
                         Place::Answer => continue,
                         Place::Log => planted.clear_allowed <= ClearAllowed::InLog,
                         _ => planted.clear_allowed == ClearAllowed::Anywhere,

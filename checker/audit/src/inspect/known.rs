@@ -29,7 +29,7 @@ pub(crate) type FinalSidecar<'a> = (&'a NodePaths, &'a Sidecar);
 pub(crate) struct Known<'a> {
     pub(crate) subject: &'a Subject,
     pub(crate) kek: Option<&'a Kek>,
-    /// The final sidecar of each node, in the order of the subject's nodes.
+    /// The final sidecar of each node, in the order of `Subject::nodes`.
     sidecars: Vec<Option<Sidecar>>,
     pub(crate) states: SidecarStates,
     /// The malformed final sidecars, each with its parse error.
@@ -91,7 +91,7 @@ impl<'a> Known<'a> {
         known.complete_rings(missing);
         let reported_cutovers = subject.reported_cutovers;
         let own = known.own_sidecars();
-        // If the plan modified every sidecar, fall back to the index in the store's response.
+        // If there is no untampered sidecar, use the index that the store returned when encryption was enabled.
         let cutover = |index: fn(&Sidecar) -> u64, reported_cutovers: Option<u64>| {
             if own.is_empty() {
                 reported_cutovers.unwrap_or_default()

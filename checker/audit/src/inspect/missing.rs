@@ -109,7 +109,7 @@ impl Missing {
         data.chain(self.sidecars.values())
     }
 
-    /// Returns a message for each of the `needs` that is not met.
+    /// Returns an error message for each missing input among `needs`.
     pub(crate) fn of(&self, needs: &[Need]) -> Vec<&String> {
         let all = needs.iter().flat_map(|need| match need {
             Need::Disks => Vec::from_iter(&self.data),

@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
         let cuts = found.cuts.iter().map(|cut| format!("{}: {cut}", node.name));
         self.tally.of(node).cuts.extend(cuts);
         let mut items = Vec::new();
-        // To diagnose an envelope that was moved from another row, the rows of all tables of the state are needed.
+        // If an envelope fails to decrypt, the diagnosis searches all of these tables for a row that it was moved from.
         let all: Vec<&Table> = found.tables.iter().chain(&found.table_logs).collect();
         for located_table in found.tables_with_places() {
             self.rows(node, located_table, &all, found.stamps, &mut items);
@@ -86,7 +86,7 @@ impl<'a> Reader<'a> {
         if unplaced > 0 {
             let gap = format!(
                 "found {}, but cannot determine whether the write happened before storage encryption was enabled, \
-                 because the log entries from around that time are no longer in any log",
+                 because no node's Raft log still has the entries from that time",
                 counted(unplaced, "plaintext value")
             );
             self.tally.gap(node, gap);

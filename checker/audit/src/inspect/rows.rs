@@ -125,9 +125,9 @@ impl Reader<'_> {
 
     /// Returns whether a row was written after storage encryption was enabled (the cutover).
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
-        // The cutover is an index in the default group's log, so it cannot be compared with rows of other groups. If it
-        // happened before the workloads started, every row was written after it. Otherwise, only the canary scan can
-        // reveal a leak.
+        // The cutover is an index in the default Raft group's log, so it cannot be compared with the indexes of other
+        // groups. If encryption was enabled before the workloads started, every row of such a group must be encrypted.
+        // Otherwise, only the canary scan can reveal a leak there.
         if !node.is_default_group() {
             return self.known.subject.reported_cutovers.storage.is_some();
         }

@@ -23,7 +23,7 @@ pub(crate) struct SidecarState {
     pub(crate) sidecar: Sidecar,
     pub(crate) path: PathBuf,
     pub(crate) location: Location,
-    /// The age of the previous state at the time of a power loss, if one occurred between the two states.
+    /// If the node lost power between the previous state and this one, how old the previous state was at that time.
     pub(crate) power_lost_after_ns: Option<u64>,
     pub(crate) contradictions: Vec<Contradiction>,
 }
@@ -120,7 +120,7 @@ impl SidecarStates {
     fn add(&mut self, node: &str, file: &Path, times: (u64, u64)) {
         match state_of(node, file, times) {
             Ok(state) => self.by_node.entry(node.to_owned()).or_default().push(state),
-            // A failed copy is not the store's fault. Compare the remaining states.
+            // An unreadable copy of the sidecar is not the store's fault, so skip it.
             Err(SidecarError::Read { .. }) => {}
             Err(error) => {
                 let location = Location::new(node, Place::Sidecar, file);

@@ -41,7 +41,7 @@ pub(crate) struct Tally {
     pub(crate) scanned: Scanned,
     /// The size of the final data directories in bytes, excluding holes.
     pub(crate) data_bytes: u64,
-    /// Where each planted value was found, in planting order.
+    /// Where each canary was found, in the order of `Canaries::planted`.
     pub(crate) canary_presence: Vec<CanaryPresence>,
     /// The time since which every node retains all versions of its rows, or `None` if some node does not.
     versions_since_ms: Option<u64>,
@@ -99,7 +99,7 @@ impl Tally {
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
             let all = counted(lost.len(), "gap");
             return Some(format!(
-                "The evidence collected during the run has {all}. First gap: {first}"
+                "The evidence collected during the run has {all}. First missing or unreadable item: {first}"
             ));
         }
         let gaps = [self.missing.of(needs), self.end.gaps.iter().collect()].concat();

@@ -12,7 +12,8 @@ const LOW_BITS: u32 = 5;
 /// The size of a row key, which holds the key number, node, epoch and high bits of the counter.
 pub(super) const ROW_BYTES: usize = 16;
 const ENTRY_BYTES: usize = 1 + TAG_BYTES + 4;
-/// The maximum number of tags that are kept per pair. Two different tags are enough to prove that a nonce was reused.
+/// The maximum number of GCM tags that are kept per (key, nonce) pair. Two different tags are enough to prove that a
+/// nonce was reused.
 pub(super) const KEPT_MAX: usize = 8;
 
 /// The GCM tag of a message that was encrypted with a (key, nonce) pair.
@@ -25,7 +26,8 @@ pub(super) struct Entry {
     pub(super) source: u32,
 }
 
-/// Returns the row key for a pair, and the pair's slot within the row.
+/// Returns the row key for a (key, nonce) pair, and the pair's slot within the row, which is the low bits of its
+/// counter.
 pub(super) fn row_of(key: u32, nonce: Nonce) -> ([u8; ROW_BYTES], u8) {
     let count = nonce.count();
     let mut row = [0; ROW_BYTES];
@@ -35,7 +37,7 @@ pub(super) fn row_of(key: u32, nonce: Nonce) -> ([u8; ROW_BYTES], u8) {
     (row, (count & ((1 << LOW_BITS) - 1)) as u8)
 }
 
-/// Returns the pair that a row key and slot identify.
+/// Returns the (key, nonce) pair that a row key and slot identify.
 pub(super) fn pair_of(row: &[u8; ROW_BYTES], low: u8) -> (u32, [u8; NONCE_BYTES]) {
     let [k0, k1, k2, k3, n0, n1, n2, n3, high @ ..] = *row;
     let count = u64::from_be_bytes(high) << LOW_BITS | u64::from(low);
@@ -74,7 +76,7 @@ pub(super) fn value(entries: &[Entry]) -> Vec<u8> {
     value
 }
 
-/// The result of adding an entry.
+/// The result of adding a (key, nonce) pair and its GCM tag to a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taken {
     /// The pair is new.

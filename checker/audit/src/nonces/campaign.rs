@@ -1,4 +1,4 @@
-//! Extends an audit's verdict by checking its nonces against a registry.
+//! Checks an audit's nonces against those of earlier runs in a nonce registry, and updates the ENC-NONCE verdict.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::{Location, Place, Verdict};
@@ -67,8 +67,8 @@ fn add(reuse: &Reuse, findings: &mut Findings) {
     let others: Vec<String> = others.iter().map(NonceOccurrence::to_string).collect();
     let pair = &reuse.pair;
     let explanation = format!(
-        "key {} encrypted {} different messages with the same nonce ({}); this one is in run {}, and the nonce \
-         also occurs in {}",
+        "key {} encrypted {} different messages with the same nonce ({}); the last one was found in run {}, \
+         and the nonce also occurs in {}",
         pair.key_id,
         reuse.seen.len(),
         pair.nonce(),

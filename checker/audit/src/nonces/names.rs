@@ -1,4 +1,4 @@
-//! Resolves the numbers in a registry's rows to keys, runs, nodes and paths.
+//! Resolves the numeric IDs in a nonce registry's rows to the keys, runs, nodes and paths that they stand for.
 
 use std::collections::BTreeMap;
 

@@ -37,10 +37,10 @@ pub struct Reuse {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Added {
-    /// The number of new pairs.
+    /// The number of (key, nonce) pairs that were not yet in the registry.
     pub new: u64,
     /// The number of pairs that were already known with the same tag.
     pub known: u64,
-    /// The audit's pairs that were reused, either within this audit or between it and an earlier one.
+    /// The nonce reuses that were found, either within this audit or between it and an earlier one.
     pub reuses: Vec<Reuse>,
 }

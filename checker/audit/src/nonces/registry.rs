@@ -62,7 +62,7 @@ pub struct NonceRegistry {
     database: Database,
 }
 
-/// A tag that is about to be added to a row.
+/// A GCM tag from an audit that is about to be added to a row of the registry.
 struct IncomingTag {
     row: [u8; ROW_BYTES],
     entry: Entry,
@@ -120,7 +120,7 @@ impl NonceRegistry {
             return Ok(match format {
                 Some(FORMAT_NOW) => Ok(()),
                 format => Err(format!(
-                    "its format is {format:?}, but this version of keyquake uses {FORMAT_NOW}"
+                    "its format version is {format:?}, but this version of keyquake requires {FORMAT_NOW}"
                 )),
             });
         }
@@ -137,7 +137,7 @@ impl NonceRegistry {
         Ok(Ok(()))
     }
 
-    /// Returns the number of distinct pairs.
+    /// Returns the number of distinct (key, nonce) pairs in the registry.
     pub fn pairs(&self) -> Result<u64, RegistryError> {
         let read = || -> Result<u64, RegistryFailure> {
             let reading = self.database.begin_read()?;
@@ -228,7 +228,8 @@ impl NonceRegistry {
     }
 }
 
-/// Converts a set's key and location numbers to those of the registry, and returns its tags in row order.
+/// Returns the GCM tags in a nonce set, sorted by registry row. The set's numeric IDs for keys and locations are
+/// translated to the registry's IDs.
 fn incoming(
     writing: &WriteTransaction,
     run: &str,
@@ -274,7 +275,7 @@ fn incoming(
         IncomingTag { row, entry }
     };
     let mut incoming: Vec<IncomingTag> = set.seen().map(one).collect();
-    // The sort must be stable, so that a pair's first tag stays first.
+    // The sort must be stable, so that the tags of each (key, nonce) pair stay in the order of their discovery.
     incoming.sort_by_key(|one| (one.row, one.entry.low));
     Ok(incoming)
 }
@@ -284,7 +285,7 @@ fn next(len: u64) -> Result<u32, RegistryFailure> {
         .map_err(|_| RegistryFailure::Damaged(format!("a table has too many entries ({len})")))
 }
 
-/// Merges the incoming tags that belong to one row.
+/// Adds GCM tags from an audit to the registry row that they all belong to.
 fn take_row(
     rows: &mut Table<'_, &'static [u8], &'static [u8]>,
     marks: &mut Table<'_, &'static [u8], ()>,

@@ -44,12 +44,12 @@ pub struct NonceSet {
     sources: Vec<Source>,
     source_numbers: FxHashMap<Source, u32>,
     first: FxHashMap<(u32, Nonce), SeenTag>,
-    /// The additional tags of each reused pair. Empty if the store is correct.
+    /// The second and later GCM tags of each reused (key, nonce) pair. Empty if the store is correct.
     more: BTreeMap<(u32, Nonce), Vec<SeenTag>>,
 }
 
 impl NonceSet {
-    /// Returns the number of distinct pairs.
+    /// Returns the number of distinct (key, nonce) pairs.
     pub fn len(&self) -> u64 {
         self.first.len() as u64
     }
@@ -115,12 +115,12 @@ impl NonceSet {
         &self.keys
     }
 
-    /// Returns the sources, indexed by the source numbers in [`SeenTag`].
+    /// Returns the locations in which envelopes were found, indexed by the `source` field of [`SeenTag`].
     pub(super) fn sources(&self) -> &[Source] {
         &self.sources
     }
 
-    /// Returns every tag, grouped by pair. The tags of a pair are in order of discovery.
+    /// Returns every GCM tag, grouped by (key, nonce) pair. The tags of a pair are in order of discovery.
     pub(super) fn seen(&self) -> impl Iterator<Item = (u32, Nonce, SeenTag)> {
         self.first.iter().flat_map(|(id, first)| {
             let more = self.more.get(id).into_iter().flatten();

@@ -11,9 +11,9 @@ pub(super) const SOURCES: TableDefinition<u32, SourceFields> = TableDefinition::
 /// The inverse of [`SOURCES`].
 pub(super) const SOURCE_NUMBERS: TableDefinition<SourceFields, u32> =
     TableDefinition::new("source-numbers");
-/// Rows of adjacent pairs, in the format described in `block`.
+/// The (key, nonce) pairs, grouped into rows of adjacent counter values as described in the `block` module.
 pub(super) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
-/// The reused pairs, each identified by its row key and slot.
+/// The reused (key, nonce) pairs, each identified by its row key and slot.
 pub(super) const REUSED: TableDefinition<&[u8], ()> = TableDefinition::new("reused");
 
 /// Where an envelope was found: the run, the node, the kind of location and the file's path.

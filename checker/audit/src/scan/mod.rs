@@ -1,8 +1,8 @@
 //! Searches a file for all canaries and unwrapped keys, in every encoding, in a single pass.
 //!
-//! Every needle is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes: wherever a needle
-//! starts, it fully contains a sampled window. `shape` and `planted` find canaries, `patterns` finds keys, and `file`
-//! reads the files.
+//! Every search pattern (needle) is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes:
+//! wherever a needle starts, it fully contains a sampled window. `shape` and `planted` find canaries, `patterns` finds
+//! keys, and `file` reads the files.
 
 mod bloom_filter;
 mod file;
@@ -26,7 +26,7 @@ use shape::WINDOW_BYTES;
 
 /// The distance between sampled windows.
 const STRIDE_BYTES: usize = 24;
-/// The number of candidates that are verified in one batch.
+/// The number of candidate matches that are verified in one batch.
 const NOTED_MAX: usize = 256;
 /// The minimum length of a needle.
 const SHORTEST_BYTES: usize = STRIDE_BYTES + WINDOW_BYTES;

@@ -120,7 +120,8 @@ impl PlantedCanaries {
         }
     }
 
-    /// Tries each offset at which a canary could start so that it contains the decoded window at the start of `frame`.
+    /// Searches for a canary that contains the sampled window, by trying each offset at which such a canary could
+    /// start. `frame` starts at the window.
     fn around(
         &self,
         frame: &Frame<'_>,

@@ -58,7 +58,8 @@ pub(super) struct Guess {
     pub(super) phase: usize,
 }
 
-/// All possible guesses. The guess at index `i` corresponds to bit `i` of a guess set.
+/// Every combination of an encoding and an alignment (a guess). The guess at index `i` corresponds to bit `i` of a
+/// guess set.
 const GUESSES: [Guess; 13] = {
     let spellings = [
         Spelling::Raw,

@@ -38,7 +38,7 @@ fn intact_disks_are_valid_and_unmodified() {
     assert_eq!(log.opened, 3 * (VALUES - RAFT_CUTOVER));
     assert_eq!(log.clear_by_right, 3 * (RAFT_CUTOVER - 39));
     assert_eq!(log.bare, 3);
-    // Snapshots repeat the nonces of the tables, and all nodes share the nonces of the log.
+    // Count each nonce once: snapshots hold the same envelopes as the tables, and all logs hold the same entries.
     assert_eq!(audit.nonces, 3 * sealed + (VALUES - RAFT_CUTOVER));
 
     let canaries = audit.canaries.as_ref().unwrap();

@@ -239,7 +239,7 @@ fn correct_run_is_valid_unless_evidence_is_lost() {
 
 #[test]
 fn acknowledged_change_must_be_in_a_sidecar() {
-    // The state with index 71 was absent at 1.99 s and present at 2 s.
+    // The key change at log index 71 reached the sidecar between 1.99 s and 2 s.
     let disks = registered();
     for (acknowledged_ms, verdict) in [
         (1_000, Verdict::Violated),
@@ -403,7 +403,7 @@ fn detects_missing_and_regressed_registry_rows() {
                     Some(_) => rows.insert(slot, value).unwrap(),
                     None => rows.remove(slot).unwrap(),
                 }
-                // Advance the state.
+                // Add a later write to n1, so that its applied index is past that of the earlier disk copy.
                 let index = VALUES + 5;
                 let row = row_key(index);
                 let sealed = disks.sealed_row(index, &row, nonce(NODE_IDS[0], EPOCH, 500));

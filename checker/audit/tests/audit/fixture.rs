@@ -218,7 +218,8 @@ impl Disks {
             rows.insert(deleted, [1, 0, 0, 0, 0, 0, 0, 0, 0]).unwrap();
             rows.insert("_meta_applied_index", 91_u64.to_le_bytes())
                 .unwrap();
-            // The two dots are the writer's 16-bit node ID. The full ID in the value must end in the same two bytes.
+            // The last two dots in the row key are the writer's 16-bit node ID. The full ID in the value must end in
+            // the same two bytes.
             rows.insert("!encryption|writers|....|..", b"\0\0\0\0\0\0..\0\0\0\0")
                 .unwrap();
         });

@@ -21,7 +21,7 @@ fn pair(key: &KeyFingerprint, count: u64) -> Pair {
     }
 }
 
-/// Returns a set with one tag for each of the `counts`.
+/// Returns a nonce set with one nonce for each counter value in `counts`. All have the same key and GCM tag.
 fn set(key: &KeyFingerprint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceSet {
     let mut set = NonceSet::default();
     for count in counts {
@@ -54,7 +54,8 @@ fn detects_reuse_across_runs() {
         .add("tuesday", &set(&other, 1..=100, 2))
         .unwrap();
     assert_eq!((second.new, second.reuses.len()), (100, 0));
-    // The first cluster is restored. Its known nonces have the same tags, except for one.
+    // Simulate the first cluster after a restore from backup. It has the same envelopes as before and some new ones,
+    // and it reuses one nonce.
     let mut restored = set(&ours, 51..=140, 1);
     restored.see(pair(&ours, 33), [9; 16], &location("n3"));
     let mut registry = reopened(&path);
@@ -204,9 +205,9 @@ fn checks_nonces_across_audits_of_one_cluster() {
         "a single audit cannot see the reuse: {alone}"
     );
 
-    // A set that is shared with the earlier audit detects the reuse, and keeps reporting it.
+    // Audits that share a nonce set with the earlier audit detect the reuse, and every later audit reports it again.
     let remembered = [run_audit(&mut early), run_audit(&mut early)];
-    // The registry also detects it when given two separate sets.
+    // The registry detects the reuse even if the two audits have separate nonce sets.
     let mut late = NonceSet::default();
     let audit = run_audit(&mut late);
     let late_audit = check_with_registry(audit, &path, "late", &late);

@@ -309,7 +309,8 @@ fn recovered_node_must_have_every_key() {
             )
         };
     let verdict = |applied, release, ended_ns| verdict_among(Some(100), applied, release, ended_ns);
-    // The only responding node may be far behind the nodes that halted.
+    // If only n3 reports its applied index, it is not known to have caught up, because the other nodes may have halted
+    // far ahead of it.
     assert_eq!(verdict_among(None, 100, "head", None).0, Verdict::Valid);
     let (found, message, _) = verdict(100, "head", None);
     assert_eq!(found, Verdict::Violated);

@@ -11,7 +11,7 @@ fn power_loss_may_revert_only_recent_changes() {
     let before = sidecar(&disks);
     let mut after = before.clone();
     after["keys"][OLD_KEY.to_string()]["local_epoch"] = json!(EPOCH - 1);
-    // The first state was written at 1 s.
+    // The sidecar was written at 1 s, so a power loss may revert it at 1.5 s, but not at 5 s.
     for (lost_ms, expected) in [(1_500, &[][..]), (5_000, &["lost-with-the-power"][..])] {
         let mut evidence = evidence();
         evidence.index.sidecars = states(&disks, &[before.clone(), after.clone()]);

@@ -193,9 +193,9 @@ fn detects_rollback_on_all_nodes_from_log() {
         (SET, None, None, &["row-not-as-logged"]),
         (DEL, None, None, &[]),
         (DEL, Some(0), None, &["row-not-as-logged"]),
-        // The row comes from the first attempt of the same command.
+        // The command was retried and deduplicated, so the row from its first attempt is correct.
         (SET, Some(0), Some(45), &[]),
-        // The row comes from a write between the two attempts.
+        // A row written between the first attempt and the deduplicated retry is correct too.
         (SET, Some(0), Some(40), &[]),
         (SET, None, Some(45), &["row-not-as-logged"]),
     ] {
@@ -285,7 +285,7 @@ const MARKER: &str = "fsm.db/marker.manifest.000006.MANIFEST-000025";
 fn detects_swapped_table_from_manifest() {
     let intact = of_real(&Real::intact(), |_| {}, 0);
     assert!(anomalies(&intact, "CONV").is_empty(), "{intact}");
-    // Both tables are intact and belong to this node.
+    // Overwrite each table with the other. The resulting file is intact, but does not match the manifest.
     for (from, to) in [(OTHER_TABLE, TABLE), (TABLE, OTHER_TABLE)] {
         let real = Real::intact();
         fs::copy(real.path(from), real.path(to)).unwrap();

@@ -387,7 +387,7 @@ fn detects_differing_and_malformed_sidecars() {
         assert_eq!(audited.findings[0].anomaly, anomaly);
         assert_eq!(audited.findings[0].location.node.as_deref(), Some("n3"));
     }
-    // A lagging node records no cutover, which is not a difference.
+    // The sidecar of a lagging node does not record the cutover yet, which must not be reported as a disagreement.
     let disks = Disks::intact();
     let mut lagging = disks.sidecar();
     let text = fs::read_to_string(disks.sidecar_path("n1")).unwrap();

@@ -87,7 +87,7 @@ proptest! {
         let stop = stop.clamp(skips, log.len());
         let last = log.iter().rposition(|write| write.key == log[skips].key);
         let lagging = replica("n2", &log, stop, Some(skips));
-        // An unrelated entry ensures that this replica is always ahead.
+        // Give n1 one more entry, for an unrelated key, so that it is always ahead of n2.
         let more = [&log[..], &[Write { key: 200, deletes: false }]].concat();
         let ahead = replica("n1", &more, more.len(), None);
         let is_seen = last == Some(skips) && !log[skips].deletes && stop > skips;
@@ -115,7 +115,7 @@ fn no_comparable_rows_is_inconclusive() {
     assert!(compare(&Replicas::default(), &mut findings).is_err());
 }
 
-/// Timestamps do not show which entries a node has applied.
+/// Row timestamps do not show which entries a node has applied, so replicas at different indexes are not compared.
 #[test]
 fn compares_timestamped_rows_only_at_same_index() {
     let log = [0, 1, 0, 1].map(|key| Write {
@@ -196,7 +196,7 @@ fn ignores_unlogged_rows() {
     }
 }
 
-/// Each replica may advance independently past the index at which it is compared.
+/// Replicas are compared as of a common log index, even if some of them have applied later writes.
 #[test]
 fn later_writes_do_not_hide_earlier_differences() {
     const RETAINED: &str = "_meta_min_retained_ts";

@@ -56,8 +56,8 @@ pub(crate) struct Segment {
 /// Parses segments in order, because the checksum chain spans all of them.
 #[derive(Default)]
 pub(crate) struct Segments {
-    /// The running checksum after the last record, both as computed and as stored. It is `None` if the preceding
-    /// records are unknown.
+    /// The running checksum after the last record: the value that this reader computed, and the one stored in the file.
+    /// It is `None` if the preceding records are unknown.
     crc: Option<[u32; 2]>,
 }
 

@@ -21,8 +21,8 @@ const NEW_BACKING: u64 = 105;
 const REMOVED_BACKING: u64 = 106;
 const NEW_BLOB_FILE: u64 = 107;
 const DELETED_BLOB_FILE: u64 = 108;
-/// The four record types with which a version edit adds a table. In order, they are: without sequence numbers, with an
-/// unused field, with tags, and with tags and range keys.
+/// The four record types with which a version edit adds a table. `PLAIN` has no sequence numbers, `WITH_PATH` has an
+/// unused path field, `TAGGED` has optional tagged fields, and `RANGED` also supports range keys.
 const PLAIN: u64 = 7;
 const WITH_PATH: u64 = 102;
 const TAGGED: u64 = 103;

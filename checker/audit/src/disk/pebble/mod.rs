@@ -40,7 +40,8 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
     };
     let is_live = |number: Option<u64>, of: fn(&Live, u64) -> bool| match (&live, number) {
         (Some(live), Some(number)) => of(live, number),
-        // Without a manifest, treat every file as live, so that it must be intact.
+        // Without a manifest, no file is known to be obsolete, so treat every file as live and report any corruption in
+        // it.
         _ => true,
     };
     for path in &paths {
@@ -162,7 +163,7 @@ fn read_log(path: &Path, live: bool, found: &mut DiskContents) {
         let table = if record.is_old { &mut old } else { &mut new };
         let batch = match batch::parse(&record.bytes) {
             Ok(batch) => batch,
-            // The corruption has already been reported.
+            // The record's checksum is wrong, which has already been reported as corruption.
             Err(_) if !record.fits => continue,
             Err(what) => {
                 let what = format!("the record at byte {}: {what}", record.offset(0));

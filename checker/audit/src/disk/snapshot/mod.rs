@@ -25,7 +25,7 @@ const HEADER_2_BYTES: std::ops::RangeInclusive<usize> = 16..=1024;
 pub(super) struct Content {
     /// The header version, or 0 if there is no header.
     pub(super) version: u8,
-    /// The raft cutover index in the header, or 0 before version 2.
+    /// The log index at which Raft log encryption was enabled, or 0 if the header is older than version 2.
     pub(super) cutover: u64,
     /// The rows, each with the file offset of its value.
     pub(super) rows: Vec<Row>,
@@ -86,11 +86,11 @@ fn stream(body: &[u8], is_unfinished: bool) -> Read<(Content, Option<String>)> {
         };
         if is_unfinished {
             let may_be_damaged = may_have_lost_bytes(body, start..cursor.at());
-            // Once a length has been zeroed, the following rows cannot be located.
+            // If a power loss zeroed the length of a key or value, the following rows cannot be located.
             if key.is_empty() || (value.is_empty() && may_be_damaged) {
                 return Ok((
                     content,
-                    Some(format!("the row at byte {start} was not written")),
+                    Some(format!("the row at byte {start} never reached the disk")),
                 ));
             }
             if may_be_damaged {
