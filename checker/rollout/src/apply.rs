@@ -78,8 +78,8 @@ fn first_release(change: Change) -> Release {
 fn take(files: &mut Files, entry: Entry, registered: Registered) {
     files.applied += 1;
     if entry.change == Change::Bootstrap && files.sidecar.is_none() {
-        // If a node with an empty disk has an ID that is already registered, its first epoch is above the registered
-        // one.
+        // A node with an empty disk may reuse a node ID that is already in the writer registry. It then starts above
+        // the registered epoch instead of at 0.
         let used = registered.possible;
         files.sidecar = Some(Sidecar {
             covers: 0,
@@ -147,7 +147,8 @@ pub(crate) fn applies_everything(world: &World, setup: &Setup) -> bool {
     world.log.iter().all(|entry| at(*entry, setup).is_none())
 }
 
-/// Returns how a process may halt if its on-disk state already includes an entry that the process can't apply.
+/// Returns the halt that is allowed, but not required, when an earlier process of the node has already applied an entry
+/// that this process can't apply.
 pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     let kekless = setup.release == Release::R6A
         || (setup.release > Release::R6A && setup.kek == KekFile::Absent);

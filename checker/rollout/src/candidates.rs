@@ -9,7 +9,7 @@ use crate::release::Release;
 use crate::setup::{KekFile, Setup, SidecarPath};
 use crate::step::{MemberChange, Send, Step, Tamper};
 
-/// The ways to send a request.
+/// The ways to send a request: once, twice, concurrently, or as a replay of an earlier request.
 const SENDS: [Send; 5] = [
     Send::Once,
     Send::Twice,
@@ -93,8 +93,8 @@ impl Model {
         others && outcomes.all(|outcome| self.majority_remains(step, &expected, outcome))
     }
 
-    /// Returns whether a working majority remains after this outcome in the worst case, in which all members that may
-    /// exit do so.
+    /// Returns whether a working majority remains after this outcome, even if every member that is allowed to exit
+    /// does.
     fn majority_remains(&self, step: &Step, expected: &Expectation, outcome: &Outcome) -> bool {
         let ends = |(node, outcomes): (u16, Vec<Outcome>)| {
             let end = outcomes.into_iter().find(|o| *o != Outcome::Serves)?;

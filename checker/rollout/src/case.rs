@@ -67,7 +67,8 @@ impl Prediction {
                     .members
                     .entry(*node)
                     .or_insert_with(|| outcomes.clone());
-                // If a member is required to exit, leave its outcomes unchanged.
+                // Add outcomes only for a member that may keep running. One that is required to exit must do so as
+                // predicted.
                 if named.contains(&Outcome::Serves) {
                     let more: Vec<_> = outcomes
                         .iter()

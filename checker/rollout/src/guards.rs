@@ -147,8 +147,9 @@ fn flags(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
 
 /// Adds the refusals for a sidecar that contradicts the disk, the registry or the flags.
 ///
-/// A process with a different sidecar path finds no sidecar. If the encryption flag is missing or the path is
-/// different, the node refuses to start anyway, and may report either that reason or one of these.
+/// A process that is started with a different sidecar path is treated as having no sidecar. Such a process, or one
+/// without the encryption flag, must already refuse to start because of its flags. It may report either that error or
+/// one of those added here.
 fn files(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     let files = world.files(node);
     let shown = files.sidecar.as_ref();
@@ -208,7 +209,7 @@ fn lost(found: &mut StartRefusals, world: &World, node: u16, applied: usize) {
     let gap = world.log.get(..applied).unwrap_or(&world.log);
     found.must(
         BEHIND_LOG,
-        "the log contains keys, but the sidecar is missing",
+        "the node has applied key changes, but its sidecar is missing",
     );
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
         found.may(

@@ -67,7 +67,8 @@ impl MemberStep {
         let mut members = Members::new();
         if let Some(halt) = apply::advance(&mut next, self.node, &self.setup) {
             let mut outcomes = vec![halt.outcome()];
-            // A joining node receives a snapshot, and release 5D ignores the keys in it.
+            // A node on release 5D may serve instead of halting, because it catches up from a snapshot and ignores the
+            // keys in it.
             if self.setup.release == Release::R5D || !halt.certain {
                 outcomes.push(Outcome::Serves);
             }
@@ -180,7 +181,7 @@ impl MemberStep {
                 prediction.may(Outcome::Indeterminate, next);
             }
         }
-        // The learner may not have caught up.
+        // The store may also reject the promotion of a learner that has not caught up.
         if gated || !up || self.disturbed || nodes.is_tainted(self.node) {
             prediction.nothing(Outcome::Refused(None), world);
         }

@@ -34,7 +34,7 @@ pub(crate) struct Node {
     pub resumed_at: Option<u64>,
 }
 
-/// The nodes, and the outcomes of earlier requests.
+/// The process state of every node, and the outcomes of earlier admin requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Nodes {
     pub nodes: Vec<Node>,

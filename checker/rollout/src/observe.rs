@@ -97,7 +97,8 @@ impl Model {
         }
     }
 
-    /// Records the log indexes of the first encryption entries, in log order.
+    /// Records the log indexes of the encryption entries that were committed while the cluster was set up, in log
+    /// order.
     pub fn started_at(&mut self, indexes: &[u64]) {
         for world in &mut self.worlds {
             for (entry, index) in world.log.iter_mut().zip(indexes) {

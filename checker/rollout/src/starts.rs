@@ -116,7 +116,8 @@ impl Start<'_> {
                         .get(self.node)
                         .is_some_and(|node| node.state != State::Halted)
                 {
-                    // Every node that knows about the commit has halted, so this node may never learn of it.
+                    // Every node that knows that the entry is committed has halted, so this node may never try to apply
+                    // it.
                     prediction.may(Outcome::Serves, world.clone());
                 }
                 prediction
@@ -163,8 +164,8 @@ impl Start<'_> {
             ),
             Some(State::Refused) => (
                 Invariant::RolRestart,
-                "no startup guard applies, and none applied to the previous failed start, so the node starts, catches \
-                 up and serves requests regardless of when its previous process exited",
+                "no startup guard applies now, nor did one apply when the last start failed, so the node starts, \
+                 catches up and serves requests, no matter at what point it was stopped",
             ),
             _ if !self.was_serving => (
                 Invariant::RolRecover,
@@ -181,7 +182,7 @@ impl Start<'_> {
     /// the startup guards or support for the enabled encryption phase.
     fn downgraded(&self, world: &World) -> Prediction {
         let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or \
-                       entries, so any outcome is allowed but must be reported";
+                       entries, so any outcome is allowed and is only reported";
         let mut prediction = self.unconstrained(world.clone(), because);
         prediction.invariant = Invariant::RolDowngrade;
         prediction
@@ -226,7 +227,7 @@ fn add_refusals(prediction: &mut Prediction, refusals: &StartRefusals, world: &W
             });
         }
     }
-    // The required refusal comes first, because the first outcome is the primary expectation.
+    // The required refusal comes first, because findings report the first outcome as the expected one.
     let first = refusals
         .certain()
         .map(|refusal| refusal.name.map(str::to_owned));

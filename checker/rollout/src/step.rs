@@ -218,7 +218,8 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns a valid call to the leader while no fault is active.
+    /// Returns a step that sends one valid request to node `at`, assuming that `at` is the leader and no fault is
+    /// active.
     pub const fn call(call: Call, at: u16) -> Self {
         Step::Call {
             call,

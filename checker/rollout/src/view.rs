@@ -21,7 +21,8 @@ impl Model {
         })
     }
 
-    /// Returns whether a majority of the voters is down because the rollout rules require it.
+    /// Returns whether the cluster has lost its majority because the rollout rules require nodes to halt or to refuse
+    /// to start.
     ///
     /// Nodes that a fault killed or that violated the rules are treated as running. An entry that halts every
     /// replica is not an expected outage.
@@ -117,7 +118,7 @@ impl Model {
                 epoch: Some(epoch),
                 ..
             } if *epoch != EpochChoice::LOWER && !epoch.is_too_wide() && self.is_bootstrapped() => {
-                "a node whose registered epoch is too high can't start until its local epoch exceeds the registered one"
+                "after this epoch is registered, the node can't restart until its local epoch exceeds it"
             }
             Step::Member {
                 change: MemberChange::Remove | MemberChange::Replace,

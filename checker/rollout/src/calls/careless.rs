@@ -53,7 +53,7 @@ pub(super) fn epoch(
     epoch: EpochChoice,
 ) {
     if epoch.is_too_wide() {
-        let text = "the epoch does not fit in 16 bits";
+        let text = "the requested epoch does not fit in 16 bits";
         return add(found, Invariant::RolRefuse, TOO_WIDE, true, text);
     }
     if !world.bootstrapped() {
@@ -73,13 +73,12 @@ pub(super) fn epoch(
             // A rotation may reset the epochs, so the registered epoch is only known until the first rotation.
             let rotated = world.has(Change::RotateStorage);
             let lower = epoch < row.certain && !nodes.is_tainted(step.at) && !rotated;
-            let text = "the epoch may be lower than the registered epoch";
+            let text = "the requested epoch may be lower than the registered epoch";
             add(found, Invariant::RolIdempotent, BEHIND, lower, text);
         }
         (_, EpochChoice::Relative(RelativeEpoch::Lower)) => {
             let lower = known && of_storage && row.under_active > 0 && !is_active;
-            let text =
-                "the requested epoch is below the registered one (or equal to it, if that is 0)";
+            let text = "the requested epoch is lower than the registered epoch, unless both are 0";
             add(found, Invariant::RolGate, BEHIND, lower, text);
         }
         // The store accepts a higher epoch. The node then can't restart until its local epoch exceeds the registered
@@ -89,7 +88,7 @@ pub(super) fn epoch(
             let higher = matches!(epoch, EpochChoice::Relative(_));
             let registers = nodes.setup(step.at).release >= Release::R6D;
             let certain = higher && registers && known && !is_active;
-            let text = "the epoch differs from the proposer's registered epoch";
+            let text = "the requested epoch differs from the proposer's registered epoch";
             add(found, Invariant::RolGate, WRONG_EPOCH, certain, text);
         }
     }

@@ -65,7 +65,7 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
         (
             nodes.started,
             REGISTERING,
-            "a process has just started and may not be registered yet",
+            "a node has just started and may not be in the writer registry yet",
         ),
         (
             nodes.rotator_up(),
@@ -75,8 +75,8 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
         (
             nodes.has_indeterminate(Call::EnableRaftEnvelope),
             UNSURE,
-            "a process may reject further proposals while it doesn't know whether a request to enable encryption was \
-             committed",
+            "an earlier request to enable Raft log encryption was indeterminate, and a node may reject proposals \
+             until it knows whether that request was committed",
         ),
     ] {
         if holds {
@@ -209,13 +209,13 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
             );
         }
         // A rejection is always allowed, because the model does not know whether any data still needs the key. If the
-        // store retires the key, the disk audit checks that none does.
+        // store does retire the key, the disk audit checks that no data is still encrypted with it.
         Call::RetireDek | Call::RetireRaftDek => add(
             found,
             Invariant::RetRefuse,
             NOT_RETIRABLE,
             false,
-            "the key may still be needed",
+            "some data may still be encrypted with the key to retire",
         ),
         Call::Rewrite => add(
             found,
@@ -245,7 +245,7 @@ fn members(
     step: &CallStep,
     stage: Release,
 ) {
-    // If the cutover is already active, the store doesn't have to query the members.
+    // If the requested encryption phase is already enabled, the store may accept the call without querying the members.
     let active = match stage {
         Release::R9 => false,
         Release::R6E => world.raft_phase(),
@@ -258,7 +258,7 @@ fn members(
     };
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
-            let text = format!("the member at index {node} is unreachable");
+            let text = format!("member {node} (counting from 0) is unreachable");
             add(found, invariant, UNREACHABLE, !active, text);
         } else if nodes.is_tainted(node) {
             add(
@@ -269,7 +269,7 @@ fn members(
                 "a member's state is unknown",
             );
         } else if !capable(&nodes.setup(node), stage) {
-            let text = format!("the member at index {node} is not encryption-capable");
+            let text = format!("member {node} (counting from 0) is not encryption-capable");
             add(found, invariant, NOT_CAPABLE, !active, text);
         }
     }

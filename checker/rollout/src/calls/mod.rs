@@ -108,9 +108,10 @@ impl CallStep {
         prediction
     }
 
-    /// Returns the alternative lists of entries that an accepted call may have committed.
+    /// Returns each possible effect of an accepted call, as the list of log entries that it commits.
     fn effects(&self, nodes: &Nodes, world: &World) -> Vec<Vec<Entry>> {
-        // If there are no keys, a call that needs them can only be accepted by a node in an unknown state.
+        // A call that needs keys commits nothing before the bootstrap. Only a node whose state is unknown to the model
+        // could accept it.
         let needs_keys = !matches!(self.call, Call::Bootstrap | Call::EnableStorageEnvelope);
         if needs_keys && !world.bootstrapped() {
             return vec![Vec::new()];
@@ -122,8 +123,8 @@ impl CallStep {
             Call::RotateStorage => return self.rotations(nodes, Change::RotateStorage),
             Call::RotateRaft => return self.rotations(nodes, Change::RotateRaft),
             Call::RewrapDeks | Call::RetireDek | Call::RetireRaftDek => {
-                // A replayed request may or may not commit another entry. A replayed rewrap does, but a replayed
-                // retirement need not.
+                // The entry of a replayed request is uncertain. A replayed rewrap commits a second entry, but a
+                // replayed retirement may be a no-op.
                 let entry = if self.send.is_earlier() {
                     Entry::possible
                 } else {
@@ -164,7 +165,8 @@ impl CallStep {
         }
     }
 
-    /// Records a manually registered epoch. The node's next start is checked against it.
+    /// Records an epoch that the operator registered with `register-writer`. On the node's next start, a startup guard
+    /// compares the local epoch with it.
     fn register(&self, world: &mut World) {
         let (Call::RegisterWriter, Some(epoch)) = (self.call, self.epoch) else {
             return;
@@ -194,8 +196,8 @@ impl CallStep {
     fn why(&self, nodes: &Nodes, world: &World, quorum: bool) -> (Invariant, String) {
         if !quorum {
             let because = if self.is_done(world) {
-                "no majority is reachable, so the call is rejected, is indeterminate, or is reported as \
-                     already done"
+                "no majority is reachable, so the call is rejected or indeterminate, unless the node replies that \
+                     the change has already been made"
             } else {
                 "no majority is reachable, so the call is rejected or indeterminate"
             };
@@ -214,7 +216,7 @@ impl CallStep {
         }
         let effects = self.effects(nodes, world);
         if effects.iter().all(Vec::is_empty) || self.send != Send::Once {
-            let because = format!("repeating {} changes no key or flag", self.call);
+            let because = format!("repeating {} has no further effect", self.call);
             return (Invariant::RolIdempotent, because);
         }
         let all = "the encryption flag, the KEK and the sidecar path are all set";
@@ -239,7 +241,7 @@ impl CallStep {
         quorum: bool,
     ) {
         let mut names: Vec<&str> = Vec::new();
-        // Required rejections come first, because the first outcome is the primary expectation.
+        // Required rejections come first, because findings report the first outcome as the expected one.
         for certain in [true, false] {
             let refusals = refusals.iter().filter(|refusal| refusal.certain == certain);
             names.extend(refusals.flat_map(|refusal| refusal.names));

@@ -226,8 +226,8 @@ proptest! {
             observe_expected(&mut model, step, 0);
         }
         let call = |call| Step::call(call, 0);
-        // Make two read-only calls first, so that the model no longer allows for pending registrations of recently
-        // started nodes.
+        // Right after a node starts, the model allows rejections caused by its pending registration. Make two read-only
+        // calls first, so that this allowance has expired in both of the models that are compared.
         for _ in 0..2 {
             observe_expected(&mut model, &call(Call::Resync), 0);
         }
@@ -238,7 +238,7 @@ proptest! {
         for probe in Call::ALL {
             prop_assert_eq!(model.expect(&call(probe)), after.expect(&call(probe)), "{}", probe);
         }
-        // The only difference is that the request can now be replayed.
+        // The rejected call does not change which steps are legal, except that its request can now be replayed.
         let fresh = |model: &Model| {
             let late = |step: &Step| matches!(step, Step::Call { send: Send::Late | Send::Older, .. });
             model.legal().into_iter().filter(|step| !late(step)).collect::<Vec<_>>()

@@ -49,7 +49,7 @@ fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
         let expected = model.expect(step);
         let mut kinds = Vec::new();
         for (number, outcome) in expected.outcomes.iter().enumerate() {
-            // One rejection is enough, because the others differ only in name.
+            // Explore one outcome of each kind, because rejections differ only in their error name.
             let kind = std::mem::discriminant(outcome);
             if kinds.contains(&kind) {
                 continue;

@@ -179,7 +179,7 @@ fn reported_keys_resolve_an_indeterminate_call() {
     let step = disturbed(call(Call::EnableStorageEnvelope));
     let mut run = Run::with_keys(ALL);
     run.assert_outcome(&step, Outcome::Indeterminate);
-    // The cutover may not have reached this node yet.
+    // A node that reports no storage encryption proves nothing, because it may be lagging.
     run.0.observe_keys(true, false, false);
     assert!(!run.0.storage_cutover());
     run.0.observe_keys(true, true, false);
@@ -232,7 +232,7 @@ fn unappliable_entry_halts_every_restart() {
         assert_eq!(expected.invariant.as_str(), "ROL-HALT", "{expected:#?}");
         assert!(expected.allows(&halts("ErrEncryptionApply")));
     }
-    // Without such an entry, a start that halts is still a finding.
+    // If the log has no unappliable entry, a node that halts on startup violates ROL-RESTART.
     let run = Run::with_keys(ALL);
     run.assert_forbids(&start(1, ALL), "ROL-RESTART", &[Outcome::Halts(None)]);
 }

@@ -45,7 +45,7 @@ fn rejects_epoch_that_the_proposer_does_not_have() {
             &[Outcome::Accepted, refused("epoch-behind-registry")],
         );
     }
-    // A call for a phase that is already enabled needs no epoch.
+    // If the encryption phase is already enabled, the store may accept the call without checking its epoch.
     let step = with_epoch(Call::EnableStorageEnvelope, EpochChoice::HIGHER);
     Run::in_phase(1).assert_allows(&step, &[Outcome::Accepted]);
 }

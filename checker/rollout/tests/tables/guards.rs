@@ -38,7 +38,7 @@ fn a_sidecar_without_the_flag() {
             let step = start(1, with_kek(unflagged(Setup::full(release)), kek));
             trips(&mut run, &step, "ErrSidecarPresentWithoutFlag");
         }
-        // Without a sidecar, the flag may be off.
+        // A node that has no sidecar may start without `--encryption-enabled`.
         let run = Run::new(&[Setup::full(release); 3]);
         let step = start(1, unflagged(Setup::full(release)));
         assert_eq!(run.expect(&step).outcomes, [Outcome::Serves]);
@@ -276,7 +276,8 @@ fn either_of_two_triggered_guards_may_be_reported() {
         ..ALL
     };
     let mut run = Run::in_phase(2);
-    // The unsyncable directory has no sidecar either, so the cutover index differs from the snapshot's.
+    // The sidecar path is in a directory that can't be synced. There is no sidecar at that path, so the guards for a
+    // missing sidecar trigger too.
     let step = start(1, undurable);
     let names = [
         "ErrUnsupportedFilesystem",
