@@ -108,8 +108,8 @@ impl FindingContext {
         outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())
     }
 
-    /// Returns the time of the first membership change that targets a node. For a node that has later findings, this is
-    /// the time at which it joined, because a removed node produces no findings.
+    /// Returns when a node joined the cluster, which is taken to be the first membership change that targets it. That
+    /// change could also be a removal, but this is harmless because a removed node produces no further findings.
     pub(crate) fn joined_at(&self, node: u16) -> Option<u64> {
         let steps = self.timeline.faults.values();
         let steps =

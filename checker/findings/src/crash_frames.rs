@@ -36,7 +36,7 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
         let Some(node) = &finding.location.node else {
             continue;
         };
-        // If the log is unreadable, the finding is identified by its existing fields.
+        // Treat an unreadable log as empty. The finding then gets no stack frame.
         let log = || {
             String::from_utf8_lossy(&fs::read(logs.join(format!("{node}.log"))).unwrap_or_default())
                 .into_owned()

@@ -42,7 +42,7 @@ enum Kind {
     Replicas,
     /// Clients received incorrect responses.
     Responses(Symptom),
-    /// Clients of one kind of object received incorrect responses.
+    /// Clients of an object workload, such as a counter or a queue, received incorrect responses.
     Objects(Symptom),
     /// Transactions that span several Raft groups are inconsistent across the groups.
     Groups,
@@ -116,8 +116,8 @@ impl<'a> Defect<'a> {
         Severity::of(self.invariant, &self.finding.anomaly)
     }
 
-    /// Whether the defect is an incorrect response to a client. Such a defect is not attributed to the state of its
-    /// node, because that is only the node that the client happened to contact.
+    /// Whether the defect is an incorrect response to a client. Such a defect is not blamed on the node in the finding,
+    /// which is merely the node that the client happened to contact.
     fn is_of_clients(&self) -> bool {
         matches!(
             self.kind,
@@ -192,8 +192,9 @@ impl Group<'_> {
         former.dedup();
         let mut renamed: Vec<Signature> = Vec::new();
         if self.all().any(|one| one.released_name != one.name) {
-            // Always list the cause's previous name first, even if it is unchanged. Otherwise, a user who accepted one
-            // of its effects as a known finding would implicitly accept the cause too.
+            // Always list the root cause's previous name first, even if it is unchanged. Otherwise the first name would
+            // be that of a symptom, and a user who accepted only the symptom as a known finding would implicitly accept
+            // the root cause too.
             for name in self.all().map(|one| Signature::new(&*one.released_name)) {
                 if !renamed.contains(&name) {
                     renamed.push(name);

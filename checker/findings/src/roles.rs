@@ -105,7 +105,7 @@ mod tests {
         assert_eq!((role(0, 1), role(1, 1)), (Role::Leader, Role::Follower));
         assert_eq!((role(0, 6), role(1, 6)), (Role::CutOff, Role::CutOff));
         assert_eq!((role(0, 12), role(2, 12)), (Role::Follower, Role::Follower));
-        // The leader was replaced before keyquake observed the new leader.
+        // Node 0 is still the recorded leader at this time, but the active fault may have isolated it.
         assert_eq!(role(0, 4), Role::CutOff);
     }
 }

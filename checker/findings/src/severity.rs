@@ -76,7 +76,8 @@ impl Severity {
                 | I::Conv
                 | I::RwtSame,
             ) => Severity::Consistency,
-            // Except for unexpected step outcomes, these invariants report consistency anomalies that clients observed.
+            // A violation of these two invariants is a consistency anomaly that clients observed, unless it is an
+            // unexpected outcome of an operator step.
             Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {
                 Severity::Consistency
             }

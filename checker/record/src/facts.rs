@@ -81,7 +81,7 @@ struct FactsLine {
     facts: EventFacts,
 }
 
-/// The stored facts of a history, keyed by event index. Histories written by released versions have none.
+/// The stored facts of a history, keyed by event index. Histories written by earlier versions of keyquake have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts(pub(crate) BTreeMap<u64, EventFacts>);
 

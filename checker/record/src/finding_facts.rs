@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::subject::StepSubject;
 
-/// The circumstances that distinguish findings of the same anomaly.
+/// The details that distinguish findings with the same anomaly, such as the step that failed or the role of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingFacts {

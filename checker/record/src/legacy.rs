@@ -1,4 +1,5 @@
-//! Recovers facts from the sentences that released versions stored instead of data.
+//! Parses structured details out of the human-readable messages that earlier versions of keyquake stored in their
+//! place.
 //!
 //! The patterns match what those versions wrote, so do not update them when the current messages change.
 

@@ -10,7 +10,7 @@ use elle_rs::history::{Key, Kind};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// How long before its recorded expiry time an element may expire when clocks are correct. The tolerance is needed
+/// How much earlier than recorded an element with a TTL may expire when no clock is skewed. The tolerance is needed
 /// because a busy host can record the expiry late. The workloads and the checker must use the same value.
 pub const EARLY_EXPIRY: Duration = Duration::from_millis(500);
 

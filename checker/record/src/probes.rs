@@ -9,7 +9,8 @@ pub struct ProbeLog {
     pub nodes: u16,
     pub from_ns: u64,
     pub until_ns: u64,
-    /// For each node and operation, the gaps are in chronological order. Gaps of about a second or less are omitted.
+    /// The periods without a successful probe, in chronological order for each node and operation. Periods of about a
+    /// second or less are omitted.
     pub gaps: Vec<ProbeGap>,
     pub downtimes: Vec<Downtime>,
 }

@@ -36,8 +36,8 @@ impl RevisionLine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RevisionEntry {
-    /// A client is about to request these changes. Each attempt can explain at most one revision for each value that it
-    /// writes.
+    /// A client is about to request these changes. The store may assign at most one revision to each value in an
+    /// attempt.
     Attempt(Vec<KeyChange>),
     Response(RevisionResponse),
     Watch {

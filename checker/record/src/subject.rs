@@ -1,6 +1,6 @@
 //! Identifies what an operator step's outcome refers to, such as a call or the start of a node.
 //!
-//! The key strings in this file are part of finding IDs. Never reword them.
+//! The `key` strings in this file are part of finding IDs. Never reword them.
 
 use std::fmt::Display;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct StepSubject {
     #[serde(flatten)]
     pub kind: SubjectKind,
-    /// Identifies the subject in finding IDs.
+    /// The text that identifies the call, node or state in finding IDs, such as `start of n2`.
     pub key: String,
 }
 
@@ -27,7 +27,7 @@ pub enum SubjectKind {
 }
 
 impl StepSubject {
-    /// Returns the subject for a request. `node` is the recipient, if the plan names one.
+    /// Refers to the response to a request. `node` is the recipient, if the plan names one.
     pub fn call(call: impl Display, request: impl Display, node: Option<&str>) -> Self {
         let key = match node {
             Some(node) => format!("{request} at {node}"),
@@ -47,7 +47,7 @@ impl StepSubject {
         Self::start(&format!("{node} with the next key"))
     }
 
-    /// Returns the subject for the cluster's keys after a request that must not change them.
+    /// Refers to the cluster's keys after a request that must not change them.
     pub fn keys_after(request: impl Display, is_repeated: bool) -> Self {
         let outcome = if is_repeated {
             "accepted again"
@@ -57,22 +57,22 @@ impl StepSubject {
         Self::other(format!("keys, after {request} was {outcome}"))
     }
 
-    /// Returns the subject for a node's files after it refused to start.
+    /// Refers to a node's files after it refused to start.
     pub fn disk_after_start(node: &str) -> Self {
         Self::other(format!("disk of {node}, at the refused start"))
     }
 
-    /// Returns the subject for a member's process after a step that may halt it.
+    /// Refers to a member's process after a step that may halt it.
     pub fn affected_member(node: &str) -> Self {
         Self::other(format!("{node}, because of it"))
     }
 
-    /// Returns the subject for the applied index of a halted node.
+    /// Refers to the applied index of a halted node.
     pub fn halt_index(node: &str) -> Self {
         Self::other(format!("where {node} halts"))
     }
 
-    /// Returns the subject for a node's process during a KMS fault.
+    /// Refers to a node's process during a KMS fault.
     pub fn without_kms(node: &str) -> Self {
         Self::other(format!("{node}, without the KMS"))
     }

@@ -147,7 +147,7 @@ impl FaultInterval {
         self.at(FaultStep::Effective).is_some() && self.at(FaultStep::Ineffective).is_none()
     }
 
-    /// Returns whether the fault was effective and was healed.
+    /// Returns whether the fault stayed in effect for its entire duration and was then healed successfully.
     pub fn is_proven(&self) -> bool {
         self.was_effective()
             && self.at(FaultStep::Healed).is_some()

@@ -117,8 +117,8 @@ fn power_losses(
     let mut losses = BTreeMap::<String, Vec<(u64, u64)>>::new();
     let entries = started(plan, timeline).into_iter();
     for (_, _, fault) in entries.filter(|(_, planned, _)| *planned.kind == POWER_LOSS) {
-        // The fault's second event is recorded after the injection. If there is no such event, the power loss may have
-        // happened at any later time.
+        // The power loss happens between the fault's first and second history events. If there is no second event, it
+        // may have happened at any time after the first.
         let until_ns = fault.events.get(1).map_or(u64::MAX, |event| event.time_ns);
         for node in &fault.nodes {
             losses
@@ -154,7 +154,8 @@ fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
             continue;
         };
         let response = timeline.response(number);
-        // A store that accepts a deliberately invalid retirement violates RET-REFUSE. The key does not count as retired.
+        // Ignore the key in a deliberately invalid retirement request. If the store accepts the request, that is
+        // already reported under RET-REFUSE.
         let key_id = response
             .and_then(|response| response.facts.key_id)
             .filter(|_| request.mistake.is_none());

@@ -179,8 +179,8 @@ fn write_certificates(dir: &RunDir, checked: &Judged) -> anyhow::Result<Vec<Stri
     Ok(uncertified)
 }
 
-/// Verifies the certificate of a violation. A counterexample that took a long search to find may exceed the
-/// verifier's search limit.
+/// Verifies the certificate of a violation against the history. This can fail even for a real violation, if confirming
+/// the counterexample exceeds the verifier's search limit.
 fn check_counterexample(dir: &RunDir, certificate: &Certificate) -> Result<(), String> {
     if certificate.verdict == Verdict::Violated.as_str() {
         let reader =

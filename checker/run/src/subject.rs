@@ -110,8 +110,8 @@ fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Can
     let cutover = |call| {
         let entries = evidence::started(plan, timeline).into_iter();
         let effective = entries.filter_map(|(number, planned, fault)| {
-            // The timeline marks a step as effective even if it was rejected as expected, so check that the call was
-            // accepted.
+            // A step also gets an `Effective` event if the store rejected it as expected, so check the response to see
+            // whether encryption was really enabled.
             let response = timeline.response(number);
             let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
             // A call that was in flight during a fault may not have taken effect.

@@ -11,8 +11,8 @@ use crate::context::FindingContext;
 /// The signature of a node that was added or replaced, and never received the cluster's keys.
 pub const JOINED_WITHOUT_KEYS: &str = "nodes: a node that joined has no keys";
 
-/// Gives the subsequent defects of each broken node the name of the defect that broke the node. Data loss and exposed
-/// secrets keep their own names.
+/// Renames every later defect of a broken node after the defect that broke it, so that they are reported together. Data
+/// loss and exposed secrets keep their own names.
 pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
     let mut nodes = Vec::from_iter(
         defects

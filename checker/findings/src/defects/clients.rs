@@ -37,7 +37,7 @@ const SYMPTOMS: [(&str, Symptom); 7] = [
 /// The faults that lose unsynced data.
 const POWER: [&str; 2] = ["power-loss", "disk-error"];
 
-/// The kinds of incorrect responses. Each kind can be a consequence of the kinds before it.
+/// The kinds of incorrect responses, ordered so that each can be caused by the ones declared before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Symptom {
     Corrupt,
@@ -79,8 +79,8 @@ pub fn name(
         let is_service = finding.anomaly == Anomaly::Unavailable;
         let what = match symptom {
             _ if is_service => "no service",
-            // Enabling Raft log encryption (the cutover) blocks all in-flight writes. If a later response does not
-            // reflect such a write, it is therefore classified as lost at the cutover.
+            // Enabling Raft log encryption (the cutover) blocks all in-flight writes. If a later read misses such a
+            // write, the write is classified as lost at the cutover.
             Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.description(),
             _ => symptom.description(),
         };

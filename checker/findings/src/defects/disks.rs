@@ -55,8 +55,8 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     (kind, name)
 }
 
-/// Gives all differences between replicas the same name, because the reported mechanism depends on which disk copy
-/// revealed the difference.
+/// Gives all differences between replicas the same name. Their `mechanism`, such as a lost range of the log, is not a
+/// stable identifier, because it depends on which disk copy revealed the difference.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let differences = defects
         .iter()

@@ -196,7 +196,7 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
             is_same_node && one.finding.anomaly == Anomaly::SidecarsDiffer
         }
         (Kind::Process, Kind::Process) => is_same_node && cause.time_ns() <= one.time_ns(),
-        // A node halts at an entry that it can't decode.
+        // A log entry that should have been encrypted halts the nodes that fail to decode it.
         (Kind::Disk, Kind::Process) => is_linked && cause.name == PLAINTEXT_ENTRIES,
         // A snapshot is a copy of the database, so plaintext in the database also appears in the snapshot.
         (Kind::Disk, Kind::Disk) if (&*cause.name, &*one.name) == PLAINTEXT_COPY => is_same_node,
@@ -224,7 +224,7 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
             cause.finding.anomaly == Anomaly::StaleRead
                 && one.reader.zip(cause.reader).is_some_and(is_near)
         }
-        // An incorrect response also has an incorrect revision.
+        // A node that returns an incorrect value also returns an incorrect revision with it.
         (Kind::PowerLoss | Kind::Responses(_) | Kind::Objects(_), Kind::Revisions) => {
             cause.reader.is_some_and(|(node, time)| {
                 one.node().and_then(node_position) == Some(node)

@@ -70,8 +70,9 @@ pub fn name(
     })
 }
 
-/// Updates a defect to its current name. A crash or halt is named only after the store's error message. An admin call
-/// is named after the call, regardless of whether it was sent once, twice or concurrently.
+/// Updates a defect to its current name. The name of a crash or halt is based on the store's error message, regardless
+/// of the step during which it happened. An admin call is named after the call, regardless of whether it was sent once,
+/// twice or concurrently.
 pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
     let finding = defect.finding;
     let step = match finding.circumstances() {

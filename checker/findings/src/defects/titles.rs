@@ -90,7 +90,7 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
     }
 }
 
-/// Returns an outcome as a verb phrase, in the present tense and in the infinitive.
+/// Returns two verb phrases for an outcome: one in the present tense, and one that can follow "should".
 fn verb(outcome: &Outcome) -> (String, String) {
     let with = |error: &Option<String>| {
         error
@@ -158,7 +158,7 @@ fn excerpt(message: &str) -> String {
     let is_plain = |word: &str| {
         !word.contains(|character: char| character.is_ascii_digit() || "=()<".contains(character))
     };
-    // A layer that consists of a single word is a package name.
+    // A single word between colons is a package name rather than a message.
     let layers = error
         .split(": ")
         .filter(|layer| layer.split(' ').filter(|word| is_plain(word)).count() > 1);

@@ -10,7 +10,7 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::violation::{Circumstance, Circumstances, Violation};
 
-/// Returns the circumstances of one of the run's defects.
+/// Returns the conditions that may explain a defect, such as a node without keys or an active fault.
 pub fn circumstances(
     defect: &Defect<'_>,
     all: &[Defect<'_>],
@@ -82,8 +82,8 @@ pub fn violations<'a>(defects: impl Iterator<Item = &'a Defect<'a>>) -> Vec<Viol
     all
 }
 
-/// Unlike a signature, the kind omits details that vary between runs of the same plan: the role of a node, the type of
-/// cycle, and which disk copy revealed a difference.
+/// Returns the value of `Violation::kind` for a defect. Unlike a signature, it omits details that vary between runs of
+/// the same plan: the role of a node, the type of cycle, and which disk copy revealed a difference.
 fn kind(defect: &Defect<'_>) -> String {
     let (invariant, anomaly) = (defect.invariant, &defect.finding.anomaly);
     match defect.kind {
