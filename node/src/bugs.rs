@@ -40,8 +40,8 @@ bugs! {
         "the leader acknowledges a write once it is in its own log and replicates it up to 100 ms later, so a \
          leader change loses writes",
     DoubleApply "double-apply" breaks "SSER":
-        "a new leader proposes already committed RPUSH entries again, because it treats every entry after the commit \
-         index of the last heartbeat as uncommitted",
+        "a new leader proposes already committed RPUSH entries again, because it treats all entries beyond the commit \
+         index in the last heartbeat that it received as uncommitted",
     SnapshotDropsRows "snapshot-drops-rows" breaks "DUR":
         "snapshot files omit every 16th row, except for the rows that hold encryption state",
     FollowerDropsWrites "follower-drops-writes" breaks "CONV":
@@ -90,7 +90,7 @@ bugs! {
     NonceCounterRestarts "nonce-counter-restarts" breaks "ENC-NONCE":
         "the counter in storage nonces resets to 1 after 500 values",
     EpochRestarts "epoch-restarts" breaks "ENC-NONCE":
-        "a node does not increment the epoch in its nonces when it restarts, so it reuses nonces",
+        "a node does not increment its nonce epoch when it restarts, so it reuses nonces",
     NonceRandom "nonce-random" breaks "ENC-NONCE-FORM":
         "storage nonces are random bytes",
     NonceOfLeader "nonce-of-another" breaks "ENC-NONCE-FORM":
@@ -105,10 +105,10 @@ bugs! {
     SnapshotLosesCutover "snapshot-loses-cutover" breaks "ENC-BOUNDARY":
         "snapshot headers omit the index at which log encryption was enabled",
     CutoverEntrySealed "cutover-entry-sealed" breaks "ENC-BOUNDARY":
-        "replicas record the start of log encryption one index too early, so the plaintext entry that enables \
-         encryption is in the part of the log that must be encrypted",
+        "replicas record the index at which log encryption starts as one too low, so the plaintext entry that enables \
+         encryption lies in the part of the log that must be encrypted",
     BootstrapReplacesKeys "bootstrap-replaces-keys" breaks "ENC-ORDER":
-        "a second bootstrap replaces the keys from the first",
+        "a second bootstrap replaces the keys that the first bootstrap created",
     FollowerKeepsOldKey "follower-keeps-old-key" breaks "ENC-AGREE":
         "nodes whose 64-bit node ID is even keep reporting and using the old storage key after a rotation",
     SidecarNotSynced "sidecar-not-synced" breaks "ENC-SIDECAR-DURABLE":
@@ -147,7 +147,7 @@ bugs! {
     HaltSkips "6a-skips" breaks "ROL-HALT":
         "a member skips an encryption entry that it cannot apply instead of halting",
     HaltAdvances "halt-advances" breaks "ROL-HALT":
-        "a member advances its applied index past the failed entry before it halts",
+        "a member that cannot apply an entry advances its applied index past that entry before it halts",
     HaltedServes "halted-serves" breaks "ROL-HALT":
         "a halted member keeps running and serves reads from its local state",
     RefusesAfterSnapshot "refuses-after-snapshot" breaks "ROL-RESTART":
@@ -179,7 +179,7 @@ bugs! {
     StartsWithoutSync "starts-without-sync" breaks "ROL-REFUSE":
         "a node starts although the sidecar's directory cannot be fsynced",
     StartsExhausted "starts-exhausted" breaks "ROL-REFUSE":
-        "a node starts although its key has run out of nonce epochs, and reuses the last epoch",
+        "a node that has used up all nonce epochs for a key starts anyway and reuses the last epoch",
     StartsWithOldEpoch "starts-with-old-epoch" breaks "ROL-REFUSE":
         "a node starts although the epoch in its sidecar is lower than the one in the writer registry",
     StartsWithTwin "starts-with-twin" breaks "ROL-REFUSE":
@@ -214,13 +214,13 @@ bugs! {
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
         "a duplicate of an old rotation request reactivates the old key, even after a newer rotation",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
-        "a node that is rolled back to an earlier release uses the outdated sidecar from when it last ran that \
-         release",
+        "a node that is rolled back to an earlier release restores the outdated sidecar that it had when it last ran \
+         that release",
     LogDirNotSynced "log-dir-not-synced" breaks "DUR":
         "the Raft log is moved to a new directory without an fsync of the parent directory",
     TornEntryAccepted "torn-entry-accepted" breaks "CONV":
-        "a log entry is first fsynced without its data, and after a crash at that point it is recovered as an empty \
-         entry",
+        "a log entry is fsynced first without its data and then with it, so a crash in between leaves an empty entry \
+         that recovery accepts",
     SnapshotNotSynced "snapshot-not-synced" breaks "ROL-RESTART":
         "the log is truncated at a snapshot before the snapshot file or the state database is fsynced",
     FailedSyncIgnored "failed-sync-ignored" breaks "DUR":
@@ -237,7 +237,7 @@ bugs! {
         "a new leader still returns hash fields that were deleted in the 100 entries before its election",
     ConditionsOnOldState "conditions-on-old-state" breaks "LIN":
         "for two seconds after its election, every leader except the cluster's first evaluates SET NX, SET XX and \
-         compare-and-set against its state at election time",
+         compare-and-set against the state that it had when it was elected",
     SnapshotValueInLog "snapshot-value-in-log" breaks "ENC-PLAIN":
         "after installing a snapshot, a node decrypts its longest value to test the keys and logs the plaintext",
     ListsKeepKey "lists-keep-key" breaks "ENC-ROTATE":
@@ -263,7 +263,7 @@ bugs! {
     BackOffGrows "back-off-grows" breaks "AVAIL":
         "a node that cannot reach a member quadruples its backoff before each retry",
     ForwardsToOldLeader "forwards-to-old-leader" breaks "AVAIL":
-        "a follower keeps forwarding commands to the first leader it knew until that node rejects them",
+        "a follower keeps forwarding commands to a former leader until that node rejects them",
     SnapshotStopsWrites "snapshot-stops-writes" breaks "AVAIL":
         "the leader blocks writes for a second whenever it starts writing a snapshot",
     LaterLeadersSlow "later-leaders-slow" breaks "AVAIL":
@@ -281,8 +281,8 @@ bugs! {
         "when a member needs a second snapshot, for example after a disk replacement, the leader sends the first \
          snapshot's file again",
     OldSidecarAccepted "old-sidecar-accepted" breaks "ROL-REFUSE":
-        "a node whose sidecar lacks a rotation starts anyway if the rotation is still in its log, and never adds the \
-         new key to the sidecar",
+        "a node whose sidecar predates a key rotation starts anyway if the rotation entry is still in its log, and \
+         never adds the new key to the sidecar",
     LeaseByWallClock "lease-by-wall-clock" breaks "LIN":
         "the leader serves reads under a 400 ms lease that it measures with its wall clock",
     ReadsByWallClock "reads-by-wall-clock" breaks "LIN":
@@ -291,8 +291,8 @@ bugs! {
         "a node reuses the request numbers of forwarded commands after a leader change, so a late response from \
          the old leader is matched to a newer command",
     LostAnswerRepeated "lost-answer-repeated" breaks "SSER":
-        "a node resends a forwarded command if the connection is reset and the leader is unchanged, although only \
-         the response may have been lost",
+        "a node resends a forwarded command if the connection is reset and the leader is unchanged, so the command \
+         runs twice if only its response was lost",
     SlowSnapshotForgotten "slow-snapshot-forgotten" breaks "CONV":
         "the leader abandons a snapshot transfer that takes more than 300 ms and stops replicating to that member",
     LostCommitAborted "lost-commit-aborted" breaks "GROUP-ATOMIC":
@@ -336,7 +336,8 @@ bugs! {
     RewrapActiveOnly "rewrap-active-only" breaks "RWR-NEW":
         "a rewrap with a new KEK version omits the inactive keys",
     StaleKekCheck "stale-kek-check" breaks "RWR-REPLAY":
-        "startup verifies the KEK against a separate copy of a wrapped key, which a rewrap does not update",
+        "a node checks its KEK at startup by unwrapping a saved copy of a wrapped key, but a rewrap does not update \
+         that copy",
     RetireCountsLiveRows "retire-counts-live-rows" breaks "RET-GONE":
         "the rewrite job re-encrypts only the current version of each row, so a key can be retired while snapshots, \
          journals and the Raft log still hold data encrypted with it",
@@ -356,7 +357,7 @@ bugs! {
     RewriteSecondCounter "rewrite-second-counter" breaks "ENC-NONCE":
         "the rewrite job uses its own copy of the nonce counter, so it reuses the nonces of regular writes",
     KmsTimeoutHalts "kms-timeout-halts" breaks "KMS-RUN":
-        "a node that cannot reach the KMS while applying an entry halts as if the key were wrong",
+        "a node that cannot reach the KMS while applying an entry halts as if it had the wrong KEK",
     KmsOutageIsMismatch "kms-outage-is-mismatch" breaks "KMS-START":
         "a node that cannot reach the KMS at startup reports a wrong KEK",
 }

@@ -1,6 +1,6 @@
 //! Opens the node's two databases (log and state) with one worker thread and small memtables, and measures how much
 //! data would be replayed on the next open. fjall replays its journal on open and does not truncate it until it reaches
-//! 64 MB, so both databases use their own mechanisms to keep their journals shorter.
+//! 64 MB, so the log and the state each replace their database to keep its journal shorter.
 
 use std::fs;
 use std::io::{self, Write as _};

@@ -1,6 +1,6 @@
 //! Executes client commands. The leader executes them locally, and any other node forwards them to the leader with a
-//! single RPC. The executor waits for a leader only until the command has been sent or proposed. After that, it returns
-//! the outcome to the client and never retries.
+//! single RPC. The executor waits for a leader and retries only as long as the command has not been sent or proposed.
+//! After that, it returns the outcome to the client and never retries.
 
 use std::collections::HashMap;
 use std::error::Error as _;

@@ -9,7 +9,7 @@ use crate::bugs::{self, Bug};
 /// The delay that `reconnected-node-late` adds to each command. It matches the duration of a TCP delayed ACK.
 const LATE: Duration = Duration::from_millis(40);
 
-/// The state that a node keeps about forwarded commands.
+/// The state of the seeded bugs that affect command forwarding.
 #[derive(Default)]
 pub(super) struct Forwarding {
     /// For `forwards-to-old-leader`: the address of the leader that accepted the last command.

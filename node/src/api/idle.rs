@@ -27,7 +27,7 @@ struct Last {
     alone_until: Option<Instant>,
 }
 
-/// A guard for a command in progress.
+/// A guard that updates [`LastCommand`] when it is dropped at the end of a command.
 pub struct Running {
     last: LastCommand,
     node: Node,

@@ -1,6 +1,7 @@
-//! Stores the log database in generations, `wal/%016x/`. When a generation's journal has grown too long, the live data
-//! is copied to the next generation and the old one is deleted. A generation gets its final name only once it is
-//! complete. Startup removes all directories except that of the newest complete generation.
+//! Stores the log database in a numbered directory, `wal/%016x/`, which is called a generation. When a generation's
+//! journal has grown too long, the live data is copied to the next generation and the old one is deleted. A generation
+//! gets its final name only once it is complete. Startup removes all directories except that of the newest complete
+//! generation.
 
 use std::fs;
 use std::io;
@@ -97,7 +98,7 @@ impl Generation {
         Self::open_number(wal, number)
     }
 
-    /// Makes the data that was just read durable. See [`database::rewrite_journals`].
+    /// Makes the data that was recovered from the journal at startup durable. See [`database::rewrite_journals`].
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -134,7 +135,8 @@ impl Generation {
             return Ok(());
         }
         fs::remove_dir_all(&old).map_err(disk(&old))?;
-        // A power loss must not restore entries that are encrypted with a retired key.
+        // Make the removal durable, so that a power loss cannot restore old entries that are encrypted with a retired
+        // key.
         if !bugs::on(Bug::LogDirNotSynced) {
             database::sync_dir(&self.wal).map_err(disk(&self.wal))?;
         }

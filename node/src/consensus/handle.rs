@@ -34,12 +34,13 @@ pub enum Input {
     Propose(Command, Responder<Applied>),
     /// An encryption entry to validate and append to the log.
     Keys(KeyEntry, Responder<KeysApplied>),
-    /// Signals that this process is missing a registration for at least one key. If it is the leader, it registers
-    /// itself.
+    /// Signals that this process is not yet registered as a writer for at least one key. If the node is the leader, it
+    /// proposes the registration itself.
     RegisterSelf,
     /// Starts the rewrite job, or joins the one in progress.
     Rewrite(Responder<()>),
-    /// Wakes the thread because something outside it has changed.
+    /// Wakes the thread after this process was registered as a writer, so that work that was waiting for the
+    /// registration can continue.
     Wake,
     /// A read barrier, which completes once this node's state is up to date.
     Read(Responder<()>),

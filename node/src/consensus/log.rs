@@ -229,7 +229,8 @@ impl RaftLog {
     /// relearned from the leader.
     ///
     /// # Errors
-    /// Fails on a disk error. This is fatal, because the contents of the page cache are then unknown.
+    /// Fails on a disk error. This is fatal, because after a failed write or sync it is unknown which data has reached
+    /// the disk.
     pub fn append(
         &mut self,
         entries: Vec<Entry>,
@@ -274,7 +275,8 @@ impl RaftLog {
         Ok(())
     }
 
-    /// For `torn-entry-accepted`: writes the entries without their data, as the first of two writes.
+    /// For `torn-entry-accepted`: writes the entries without their data. The caller then writes them again with their
+    /// data.
     fn append_without_data(&self, entries: &[Entry]) -> Result<(), LogError> {
         let mut batch = self.durable_batch();
         for entry in entries {

@@ -68,8 +68,8 @@ pub enum EngineError {
     /// raft-rs returned a fatal error.
     #[error("raft failed: {0}")]
     Raft(#[from] raft::Error),
-    /// The writer registry reveals a problem that a startup guard would have rejected, so this process must stop
-    /// encrypting.
+    /// The writer registration of this process was rejected, for example because of an epoch rollback or a node ID
+    /// collision. The process must stop encrypting.
     #[error("encryption startup guard: {0}")]
     Guard(String),
     /// The node halted at an entry that this release cannot apply.

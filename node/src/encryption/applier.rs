@@ -19,7 +19,7 @@ pub struct EntryEffect {
     pub state: Option<State>,
     /// New registry rows.
     pub rows: Vec<(Slot, Writer)>,
-    /// The key whose registry rows are deleted.
+    /// The ID of the key that the entry retires. Its registry rows are deleted.
     pub retired: Option<u32>,
 }
 
@@ -54,7 +54,7 @@ pub fn apply(
 ) -> Result<EntryEffect, ApplyError> {
     knows(encryption, entry)?;
     let mut change = EntryEffect::default();
-    // An entry that is replayed after a restart may hold keys that the KMS can no longer unwrap.
+    // Detect entries that are replayed after a restart, because the KMS may no longer be able to unwrap their keys.
     let is_replay = encryption.sidecar_index() >= index;
     match entry {
         KeyEntry::Register(row) => {
@@ -221,7 +221,7 @@ fn check_same_keys(
             && dek? != unwrap(encryption, id, &known.wrapped)?
         {
             return halt(format!(
-                "ErrKEKMismatch: the rewrap changes the bytes of key_id {id}"
+                "ErrKEKMismatch: the rewrap entry has different key material for key_id {id}"
             ));
         }
     }
@@ -242,7 +242,7 @@ fn register_once(
             Ok(())
         }
         Registration::Same => halt(format!(
-            "ErrLocalEpochRollback: writer-registry local_epoch {} is registered already",
+            "ErrLocalEpochRollback: writer-registry local_epoch {} is already registered",
             row.local_epoch
         )),
         Registration::Stale(known) if bugs::acts(Bug::RegistryTakesLower) => {
@@ -287,8 +287,8 @@ pub(super) fn rollback_message(row: &WriterRow, known: Writer) -> String {
 
 pub(super) fn collision(row: &WriterRow, known: Writer) -> String {
     format!(
-        "ErrNodeIDCollision: writer-registry uint16 collision: {:#x} and {:#x} have one 16-bit \
-         node id; choose a different raftID",
+        "ErrNodeIDCollision: writer-registry uint16 collision: {:#x} and {:#x} have the same 16-bit node ID; choose a \
+         different raftID",
         row.full_node_id, known.full_node_id
     )
 }

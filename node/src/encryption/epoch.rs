@@ -1,5 +1,5 @@
-//! The epochs that a process uses for encryption. They are higher than the epochs of all previous processes of the same
-//! node, and they are persisted before anything is encrypted.
+//! The nonce epochs of a process. An epoch is a per-start counter that is part of every nonce. The epochs are higher
+//! than the epochs of all previous processes of the same node, and they are persisted before anything is encrypted.
 
 use std::path::Path;
 use std::time::Duration;

@@ -25,8 +25,8 @@ pub struct GuardInputs<'a> {
     pub last_seen: &'a [(u32, u16)],
     /// The current members, or the members given in the command-line flags.
     pub members: &'a Peers,
-    /// The cutover index in the header of the snapshot that precedes the log, or 0 if there is none. A newer snapshot
-    /// file may have been received without being installed.
+    /// The cutover index in the header of the snapshot that precedes the log, or 0 if there is none. That snapshot is
+    /// not necessarily the newest file, because a newer one may have been received but not installed.
     pub snapshot_cutover: u64,
 }
 
@@ -74,7 +74,9 @@ pub fn check(
     }
     let Some(path) = encryption.path() else {
         if guarded && inputs.state.is_bootstrapped() {
-            sidecar_behind_log("this node's log has encryption entries and no sidecar is named")?;
+            sidecar_behind_log(
+                "this node's log has encryption entries, but no sidecar path is set",
+            )?;
         }
         return Ok(None);
     };
@@ -141,7 +143,7 @@ fn check_agreement(sidecar: Option<&Sidecar>, inputs: &GuardInputs<'_>) -> Resul
     let index = sidecar.map_or(0, |s| s.raft_applied_index);
     if inputs.state.raft_applied_index > index && super::seeded::checks_sidecar_index() {
         sidecar_behind_log(&format!(
-            "sidecar is at {index}, the last encryption entry applied here is {}",
+            "the sidecar is at index {index}, but this node has applied an encryption entry at index {}",
             inputs.state.raft_applied_index
         ))?;
     }
@@ -164,10 +166,12 @@ fn check_agreement(sidecar: Option<&Sidecar>, inputs: &GuardInputs<'_>) -> Resul
 fn check_release(release: Release, sidecar: &Sidecar) -> Result<(), GuardError> {
     let too_old = |text| refuse("ErrReleaseTooOld", "--release", text);
     if sidecar.storage_envelope_active && release < Release::Stage6D {
-        return too_old("the storage envelope is active, which this release can't write");
+        return too_old("storage encryption is enabled, but this release cannot encrypt values");
     }
     if sidecar.raft_envelope_cutover_index != 0 && release < Release::Stage6E {
-        return too_old("the raft envelope is active, which this release can't read");
+        return too_old(
+            "Raft log encryption is enabled, but this release cannot decrypt log entries",
+        );
     }
     Ok(())
 }
@@ -218,8 +222,8 @@ fn check_joining_node(last_seen: &[(u32, u16)]) -> Result<(), GuardError> {
             "ErrLocalEpochExhausted",
             "--raftId",
             &format!(
-                "this id has used every local_epoch up to 0xFFFF: key_id={id}; rotate-dek, or join \
-                 under another raftId"
+                "this raftId has used every local_epoch up to 0xFFFF for key_id={id}; run rotate-dek, or join with a \
+                 different raftId"
             ),
         ),
     }

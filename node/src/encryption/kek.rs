@@ -39,7 +39,7 @@ pub enum UnwrapError {
     #[error("kek-unwrap: wrapped DEK has {0} bytes, want 60")]
     Length(usize),
     /// The key was wrapped with a different KEK or has been modified.
-    #[error("kek-unwrap: wrapped DEK does not open under this KEK")]
+    #[error("kek-unwrap: wrapped DEK cannot be decrypted with this KEK")]
     DoesNotOpen,
     /// The KMS has not responded yet.
     #[error("kek-unwrap: waiting for the KMS")]

@@ -112,7 +112,7 @@ impl KekSource {
         Ok(wrapped)
     }
 
-    /// Removes every cached copy of the key that `wrapped` contains.
+    /// Removes the key that `wrapped` contains from the cache, including any other wrapped versions of the same key.
     pub(super) fn forget(&self, wrapped: &[u8]) {
         if let Self::Kms(kms) = self {
             let mut cache = kms.cache();

@@ -23,7 +23,7 @@ const AWS_REJECTIONS: [&str; 5] = [
     "KMSInvalidStateException",
 ];
 
-/// One key in a KMS.
+/// A client that wraps and unwraps keys with one KEK in a KMS.
 pub(super) struct KmsClient {
     http: reqwest::Client,
     endpoint: Url,
@@ -146,7 +146,7 @@ impl KmsClient {
         if status.is_success() {
             return Ok(body);
         }
-        // Denied access is temporary, and must not be confused with a wrong key.
+        // Treat denied access as a transient error, so that it is not reported as a wrong KEK.
         let is_rejected = match self.provider {
             Provider::Vault { .. } => status == StatusCode::BAD_REQUEST,
             Provider::Aws { .. } => AWS_REJECTIONS.iter().any(|name| body["__type"] == *name),

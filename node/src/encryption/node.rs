@@ -127,7 +127,7 @@ impl Encryption {
         self.release >= Release::Stage6B && flag && self.kek.is_some() && self.path.is_some()
     }
 
-    /// Returns true if this member can take part in a cutover.
+    /// Returns true if this member reports itself as capable of encryption, which a cutover requires of every member.
     pub fn is_capable(&self) -> bool {
         self.release >= Release::Stage6D
             && self.enabled
@@ -255,7 +255,7 @@ impl Encryption {
                 let cipher = Aes256Gcm::new(&(*dek).into());
                 held.keys.insert(id, (purpose, cipher));
             }
-            // The guards and the applier reject keys that cannot be unwrapped, so just skip the key here.
+            // Skip a key that cannot be unwrapped. The startup guards and the applier report that error.
             Err(error) => tracing::warn!(key_id = id, "{error}"),
         }
     }
@@ -294,7 +294,7 @@ impl Encryption {
                     .is_some()
             });
         }
-        // Keys from a snapshot bypass the applier, which would have halted the node if a key could not be unwrapped.
+        // Check here that the keys can be unwrapped, because keys from a snapshot bypass the same check in the applier.
         for key in keys.iter().filter(|key| !held.keys.contains_key(&key.id)) {
             self.unwrap(&key.wrapped).map_err(|error| {
                 AdoptError::CannotHold(format!("ErrKEKMismatch: {error} (key_id {})", key.id))
@@ -422,7 +422,7 @@ impl Encryption {
         self.seal_counted(&self.storage_count, header, row_key, body)
     }
 
-    /// For `rewrite-second-counter`: returns a copy of the storage counter.
+    /// For `rewrite-second-counter`: returns a copy of the nonce counter for stored values.
     pub fn copy_of_counter(&self) -> AtomicU64 {
         AtomicU64::new(self.storage_count.load(Ordering::Relaxed))
     }

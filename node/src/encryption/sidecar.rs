@@ -58,8 +58,8 @@ pub struct SidecarKey {
     pub local_epoch: u16,
 }
 
-/// A sidecar as it is stored. A flipped bit can leave the JSON valid, and the node would then write the wrong value back
-/// at startup, so the file includes a checksum.
+/// The on-disk form of a sidecar, which adds a checksum. Without it, a flipped bit that leaves the JSON valid would go
+/// unnoticed, and the node would write the wrong value back at startup.
 #[derive(Serialize)]
 struct SidecarFile<'a> {
     #[serde(flatten)]
@@ -123,7 +123,7 @@ impl Sidecar {
 
     /// Returns the checksum of the parsed fields, so that whitespace does not affect it.
     fn checksum(&self) -> u32 {
-        crc32c::crc32c(&serde_json::to_vec(self).expect("a sidecar has only integer map keys"))
+        crc32c::crc32c(&serde_json::to_vec(self).expect("a sidecar is serializable as JSON"))
     }
 
     fn check(&self) -> Result<(), String> {
@@ -222,7 +222,7 @@ impl Sidecar {
     }
 }
 
-/// The epochs of one process.
+/// The nonce epochs with which one process encrypts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Epochs {
     /// The epoch for storage envelopes.

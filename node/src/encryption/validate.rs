@@ -41,7 +41,7 @@ fn refuse<T>(text: impl Into<String>) -> Result<T, KeyRejection> {
 const NOT_BOOTSTRAPPED: &str = "ErrEncryptionNotBootstrapped: cluster is not bootstrapped: \
      cluster not bootstrapped (Active.Storage == 0) — call BootstrapEncryption first";
 
-/// Validates a request against the state at the end of the log.
+/// Validates a request against the state that will result from applying the entire log.
 ///
 /// # Errors
 /// See [`KeyRejection`].
@@ -205,7 +205,7 @@ fn check_batch(
         let slot = Slot::of(row);
         if let Some(other) = slots.insert(slot, row.full_node_id) {
             return refuse(format!(
-                "ErrNodeIDCollision: writer_batch has {other:#x} and {:#x}, which end in the same 16 bits",
+                "ErrNodeIDCollision: writer_batch has {other:#x} and {:#x}, which have the same low 16 bits",
                 row.full_node_id
             ));
         }
@@ -218,7 +218,7 @@ fn check_batch(
         // registration would be an epoch rollback.
         if row.local_epoch != 0 {
             return refuse(format!(
-                "writer_batch must have every member at local_epoch 0: {:#x} has {}",
+                "writer_batch must have local_epoch 0 for every member, but {:#x} has local_epoch {}",
                 row.full_node_id, row.local_epoch
             ));
         }
@@ -286,7 +286,7 @@ fn check_proposer(
             row.full_node_id, row.dek_id
         )),
         Some(known) if row.local_epoch > known.last_seen => refuse(format!(
-            "proposer_local_epoch {} is not the proposer's: it is registered with {} under dek_id {}",
+            "proposer_local_epoch {} is not the proposer's: it is registered with local_epoch {} under dek_id {}",
             row.local_epoch, known.last_seen, row.dek_id
         )),
         Some(_) => Ok(()),

@@ -30,7 +30,7 @@ use crate::wire::{Command, Reply, reply};
 
 const DATABASE: &str = "fsm.db";
 const ASIDE: &str = "fsm.db-aside";
-/// A journal up to this size is always replayed.
+/// The journal size up to which startup always replays the journal, instead of reloading the state from a snapshot.
 const SHORT_JOURNAL: u64 = 1 << 20;
 /// The number of rows per write batch when a snapshot is loaded.
 const INSTALL_CHUNK: usize = 1_000;
@@ -69,7 +69,7 @@ pub enum FsmError {
 /// The state machine. One thread applies entries while many threads read.
 pub struct Fsm {
     dir: PathBuf,
-    /// `None` while the database is being recreated, and after that has failed.
+    /// The database and its keyspace. `None` while the database is being recreated, or if recreating it failed.
     engine: RwLock<Option<(Database, Keyspace)>>,
     /// Write-locked while a snapshot replaces the state, and left `false` if that fails, so that readers never see a
     /// partial state.
@@ -103,7 +103,7 @@ impl Fsm {
         })
     }
 
-    /// Calls `access` with the database, which is not recreated in the meantime.
+    /// Calls `access` with the database, and prevents the database from being recreated during the call.
     fn with_engine<T>(
         &self,
         access: impl FnOnce(&Database, &Keyspace) -> T,
@@ -142,7 +142,7 @@ impl Fsm {
             .expect("the database is open")
     }
 
-    /// Returns the rows. The restriction of [`Fsm::database`] applies.
+    /// Returns the keyspace that holds the rows. Callers need the same lock as for [`Fsm::database`].
     fn rows(&self) -> Keyspace {
         self.with_engine(|_, rows| rows.clone())
             .expect("the database is open")
@@ -156,9 +156,9 @@ impl Fsm {
         }
     }
 
-    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The log contains
-    /// everything after that snapshot. The state then opens empty, with applied index 0. `needed` is called only if the
-    /// database is about to be discarded. If it returns true, the database is kept.
+    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The state then
+    /// opens empty, with applied index 0, and is rebuilt from the snapshot and the log. `needed` is called just before
+    /// the database would be discarded, and can return true to keep it.
     ///
     /// # Errors
     /// Fails on a disk error.
@@ -207,9 +207,9 @@ impl Fsm {
         }
     }
 
-    /// Applies the command of log entry `index`. Its effects and the index become visible atomically. They are
-    /// written to the journal file immediately, or together with the next entry if `follows` is true. A node that is
-    /// killed before the write reapplies the entries from its log.
+    /// Applies the command of log entry `index`. Its effects and the index become visible atomically. They are written
+    /// to the journal file immediately, unless `follows` indicates that another entry follows, in which case they are
+    /// written together with that entry. A node that is killed before the write reapplies the entries from its log.
     ///
     /// # Errors
     /// See [`FsmError`]. The state is unchanged on error.
@@ -261,8 +261,9 @@ impl Fsm {
             .insert(rows::META_APPLIED, index.to_le_bytes())?)
     }
 
-    /// Evaluates a read-only command against the current state, using this node's clock. Also returns whether the
-    /// reply is final. If it is not, the command must go through the log to be ordered with the writes.
+    /// Evaluates a read-only command against the current state, using this node's clock. The boolean is false if the
+    /// reply depends on a key that expired after the last applied command. The read must then go through the log, so
+    /// that it is ordered with in-flight writes.
     ///
     /// # Errors
     /// See [`FsmError`].
@@ -353,7 +354,7 @@ impl Fsm {
     }
 
     /// Deletes the database and loads the snapshot file for `index` into a new one. This is the only way to remove
-    /// overwritten rows from the engine's journal. No snapshot may be in progress.
+    /// overwritten rows from the engine's journal. Must not be called while a snapshot file is being written.
     ///
     /// # Errors
     /// See [`Fsm::install`].

@@ -141,7 +141,7 @@ impl Fsm {
         let counts_live_rows = bugs::on(Bug::RetireCountsLiveRows);
         if !is_purged && !counts_live_rows {
             return Ok(Some(
-                "the rewrite job has not finished since the rotation".to_owned(),
+                "no rewrite job has completed since this key was rotated out".to_owned(),
             ));
         }
         if bugs::on(Bug::CursorBeforeRows) {
@@ -150,10 +150,12 @@ impl Fsm {
         for item in self.rows().iter() {
             let (key, value) = item.into_inner()?;
             if key_of(&key, &value) == Some(key_id) {
-                return Ok(Some("a row is encrypted with this key".to_owned()));
+                return Ok(Some(
+                    "a stored value is still encrypted with this key".to_owned(),
+                ));
             }
         }
-        // A snapshot from another node may have arrived since the job finished.
+        // Check the snapshot files too, because one may have arrived from another node since the job finished.
         for index in self
             .files
             .indices()?

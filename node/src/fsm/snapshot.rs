@@ -135,8 +135,8 @@ impl SnapshotFiles {
         })
     }
 
-    /// Verifies the checksum of the file for `index` and opens it to read its rows. If `second` is false, the release
-    /// does not support version 2 headers and treats them as corruption.
+    /// Verifies the checksum of the file for `index` and opens it to read its rows. `second` is whether this release
+    /// supports version 2 headers. If it does not, such a header is reported as corruption.
     pub(super) fn read(&self, index: u64, second: bool) -> Result<RowReader, SnapshotError> {
         let path = self.path(index);
         let bytes = verify(&path)?;
@@ -177,7 +177,7 @@ impl SnapshotFiles {
     /// For `value-in-temporary`: leaves a plaintext value next to the snapshot files.
     pub(super) fn keep_value(&self, body: Option<&[u8]>) {
         if let Some(body) = body {
-            // A failure in the seeded bug itself must not affect the node.
+            // Ignore write errors, because this file exists only for the seeded bug.
             let _ = fs::write(self.dir.join("value.part"), body);
         }
     }
@@ -376,7 +376,7 @@ impl RowReader {
         Ok(bytes)
     }
 
-    /// Returns the clock from the header.
+    /// Returns the header's clock value, which is the latest timestamp of any command in the snapshot.
     pub(super) fn clock(&self) -> u64 {
         self.clock
     }

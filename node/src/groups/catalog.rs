@@ -110,7 +110,7 @@ impl Distribution for CatalogService {
         let (parent, key) = (catalog.routes[index].clone(), request.split_key);
         if key <= parent.start || (!parent.end.is_empty() && key >= parent.end) {
             return Err(Status::invalid_argument(
-                "the split key is not inside the route",
+                "the split key is not inside the route's key range",
             ));
         }
         let left = RouteDescriptor {

@@ -40,7 +40,7 @@ pub struct Router {
 
 struct GroupAccess {
     executor: Executor,
-    /// The group's timestamps that this node has reserved but not yet used.
+    /// The transaction timestamps that this node has reserved from the group but not yet used.
     timestamps: Mutex<Range<u64>>,
 }
 

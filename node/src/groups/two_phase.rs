@@ -111,7 +111,7 @@ impl Router {
         Ok(())
     }
 
-    /// Returns a unique timestamp from this group.
+    /// Returns a unique transaction timestamp, issued by the given group.
     async fn timestamp(&self, group: u64) -> Result<u64, ExecuteError> {
         let mut reserved = self.group(group).timestamps.lock().await;
         if reserved.is_empty() {

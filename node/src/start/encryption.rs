@@ -22,7 +22,7 @@ use crate::transport::connect;
 
 /// The timeout for other members to respond with this node's registered epochs.
 const REGISTRY_QUERY_TIMEOUT: Duration = Duration::from_millis(600);
-/// The retry interval of a joining node that gets no response.
+/// How long a joining node waits before it queries the members again if no leader responded.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The marker file that `halt-leaves-mark` writes.
 const MARK: &str = "halted";
@@ -76,7 +76,7 @@ pub(super) async fn settle(
     };
     encryption.take_epochs(sidecar, &last_seen)?;
     if bugs::on(Bug::RotationDropsOldKey) || bugs::on(Bug::OldSidecarAccepted) {
-        // Values must stay readable even if their key is missing from the sidecar.
+        // These bugs leave keys out of the sidecar. Load the keys from the state, so that values stay readable.
         encryption.hold_early(&state);
     }
     if bugs::on(Bug::GuardRepairs) || bugs::on(Bug::SidecarLate) {

@@ -143,8 +143,8 @@ pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> 
 }
 
 /// Returns true if any entry after the snapshot may change the keys. Every encrypted entry is assumed to do so. The
-/// guards compare the sidecar with the last applied entry of this kind, and only the state records which entry that
-/// was.
+/// state database must then be kept, because the startup guards compare the sidecar with the last applied key change,
+/// whose index only the state records.
 fn guards_need_state(log: &RaftLog) -> bool {
     /// The first bytes of payloads that may change keys: encrypted entries, bootstraps, rotations and cutovers.
     const TURNS: [u8; 3] = [0x01, 0x04, 0x05];

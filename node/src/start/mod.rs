@@ -72,7 +72,8 @@ pub enum StartError {
     /// The KEK source is unusable.
     #[error(transparent)]
     Kek(#[from] KekError),
-    /// A startup guard prevented the node from starting, or a problem that a guard checks for was detected later.
+    /// A startup guard prevented the node from starting, or the running node later detected one of the conditions that
+    /// the guards reject.
     #[error("{0}")]
     Guard(String),
     /// The sidecar could not be written.
@@ -151,7 +152,7 @@ fn announce(flags: &Flags) {
         tracing::info!("ignoring unsupported flags: {}", flags.unused.join(", "));
     }
     for bug in &flags.bugs {
-        tracing::warn!("seeded bug {} is on", bug.name());
+        tracing::warn!("seeded bug {} is enabled", bug.name());
     }
 }
 
@@ -221,7 +222,7 @@ async fn serve(
                 // A joining node keeps its client listeners closed until it has caught up.
                 let mut watch = node.watch();
                 if watch.wait_for(|status| status.has_joined()).await.is_err() {
-                    // The engine has stopped and reports the reason itself.
+                    // The engine has stopped. Wait here until `wait_for_engine_exit` returns its error.
                     return std::future::pending().await;
                 }
                 bind_public(&flags).await?

@@ -21,8 +21,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// The timeout for the call to the leader.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Registers this process for every new key as long as the node runs. Returns only if the writer registry reveals a
-/// problem that a startup guard would have rejected.
+/// Registers this process for every new key as long as the node runs. Returns only if a registration is rejected
+/// because of an epoch rollback or a node ID collision.
 pub(super) async fn keep(node: Node, encryption: Arc<Encryption>) -> StartError {
     loop {
         let status = node.status();

@@ -30,7 +30,7 @@ impl StartupRotation {
     /// Rotates immediately if this node is the leader, and otherwise as soon as it becomes the leader.
     pub(super) async fn start(self) {
         let mut watch = self.node.watch();
-        // A cluster without a leader must not keep a member from starting.
+        // Wait only for a limited time, so that this node also starts in a cluster without a leader.
         let _ = timeout(LEADER_TIMEOUT, watch.wait_for(|status| status.leader != 0)).await;
         if self.node.status().is_leader() || bugs::acts(Bug::RotatesOnFollower) {
             self.fire().await;

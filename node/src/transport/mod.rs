@@ -114,7 +114,8 @@ impl Outbox for Transport {
                 tracing::warn!(to, index, error, "snapshot not sent");
             }
             while !node.notify(Input::SnapshotSent(to, sent.is_ok())) {
-                // Retry, because raft-rs sends nothing more to this peer until it learns the outcome.
+                // Retry until the outcome is in the consensus thread's inbox, because raft-rs sends nothing more to
+                // this peer until it learns the outcome.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 if node.watch().has_changed().is_err() {
                     break;

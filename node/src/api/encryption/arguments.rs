@@ -1,4 +1,4 @@
-//! Validation of request arguments. As in elastickv, arguments are validated before they are used.
+//! Validates the arguments of EncryptionAdmin requests. As in elastickv, this happens before the arguments are used.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,7 @@ pub(super) fn bootstrap(request: BootstrapEncryptionRequest) -> Result<KeyEntry,
     let rows = request.writer_batch.len() * 2;
     if rows > ROWS_MAX {
         return invalid(format!(
-            "writer_batch makes {rows} registry rows, exceeding the §4.1 bound of {ROWS_MAX}"
+            "writer_batch would create {rows} registry rows, exceeding the §4.1 bound of {ROWS_MAX}"
         ));
     }
     let mut members = BTreeMap::new();
@@ -94,8 +94,8 @@ pub(super) fn bootstrap(request: BootstrapEncryptionRequest) -> Result<KeyEntry,
             }
             Some(other) => {
                 return invalid(format!(
-                    "ErrNodeIDCollision: writer_batch has a 16-bit node_id collision: {other:#x} \
-                     and {full_node_id:#x} end in the same 16 bits"
+                    "ErrNodeIDCollision: writer_batch has a 16-bit node_id collision: {other:#x} and {full_node_id:#x} \
+                     have the same low 16 bits"
                 ));
             }
         }

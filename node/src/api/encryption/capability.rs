@@ -59,20 +59,24 @@ pub(super) async fn request(
     let report = match tokio::time::timeout(POLL, call).await {
         Ok(Ok(report)) => report,
         Ok(Err(error)) => return Err(format!("unreachable member {named}: {error}")),
-        Err(_) => return Err(format!("unreachable member {named}: no answer in time")),
+        Err(_) => {
+            return Err(format!(
+                "unreachable member {named}: the capability request timed out"
+            ));
+        }
     };
     if !report.encryption_capable {
         return Err(format!("not-capable member {named}"));
     }
     if report.full_node_id != full_node_id {
         return Err(format!(
-            "not-capable member {named}: it says it is {}",
+            "not-capable member {named}: the node at this address reports full_node_id={}",
             report.full_node_id
         ));
     }
     if release_of(&report.build_sha).is_some_and(|release| release < since) {
         return Err(format!(
-            "not-capable member {named}: build {} is older than {since}",
+            "not-capable member {named}: build {} predates release {since}",
             report.build_sha
         ));
     }
@@ -87,8 +91,8 @@ pub(super) async fn request(
 /// Queries all voters and learners concurrently.
 ///
 /// # Errors
-/// Fails with the name of the first member that is not capable or does not respond. `change` is the name that the error
-/// uses for the rejected operation.
+/// Fails with the name of the first member that is not capable or does not respond. `change` names the rejected
+/// operation in the error message.
 pub(super) async fn poll(
     members: &Membership,
     since: Release,

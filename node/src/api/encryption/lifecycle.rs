@@ -20,12 +20,12 @@ use crate::wire::{KeyUsageRequest, LocalRewriteRequest};
 
 /// How long the leader waits for a member to finish its rewrite job or to report whether it still needs a key.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(7);
-/// The delay between reading and proposing the keys in `rewrap-stale-keys`.
+/// For `rewrap-stale-keys`: how long the leader waits between reading the keys and proposing the rewrapped ones.
 const STALE_FOR: Duration = Duration::from_millis(500);
 
 /// Why a request to a member failed.
 enum MemberError {
-    /// The member is unreachable or runs an earlier release. Contains a description.
+    /// The member is unreachable or runs an earlier release. Contains the error message.
     Unable(String),
     /// The member did not respond within the timeout. Contains its name.
     TimedOut(String),
@@ -67,7 +67,8 @@ impl EncryptionService {
         Ok(self.propose(0x05, KeyEntry::Rewrap(wraps)).await?.index)
     }
 
-    /// Runs the rewrite job on every reachable member, and returns the index that they have all applied.
+    /// Runs the rewrite job on every reachable member, and returns the log index of the last key change, which each
+    /// member applies before it starts the job.
     pub(super) async fn rewrite_on_all_members(&self) -> Result<u64, Status> {
         let index = self.state_of_only_group().await?.raft_applied_index;
         let results = self.on_each_member(|mut client| async move {

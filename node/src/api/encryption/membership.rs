@@ -1,5 +1,5 @@
-//! Membership changes in an encrypted cluster. Before a change commits, the joining node's capability is checked and
-//! its writer registry rows are added for every key.
+//! Membership changes in an encrypted cluster. Before a change commits, the leader checks that the joining node
+//! supports encryption, and adds the node to the writer registry for every key.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ impl Admission {
     /// Admits a joining node, or a learner that is about to be promoted to voter.
     ///
     /// # Errors
-    /// Fails if the node is not capable or its rows could not be registered. The membership is then unchanged.
+    /// Fails if the node does not support encryption or could not be added to the writer registry. The membership is
+    /// then unchanged.
     pub async fn admit(&self, peer: &Peer) -> Result<(), Status> {
         let state = self.fsm.keys();
         let leads = self.node.status().is_leader();

@@ -84,8 +84,8 @@ impl EncryptionService {
         }
         if !self.router.default_group().verify_leader(VERIFY).await {
             return Err(Status::failed_precondition(
-                "encryption: VerifyLeader failed, refusing to act on stale-leader state: \
-                 no majority confirmed it",
+                "encryption: VerifyLeader failed, refusing to act on stale-leader state: a majority did not confirm \
+                 this node's leadership",
             ));
         }
         Ok(())
@@ -113,7 +113,7 @@ impl EncryptionService {
         let proposed = tokio::time::timeout(APPLY, self.node.keys(entry)).await;
         let Ok(outcome) = proposed else {
             return Err(Status::deadline_exceeded(format!(
-                "encryption: propose 0x{opcode:02x} failed: not applied in time"
+                "encryption: propose 0x{opcode:02x} failed: timed out waiting for the entry to be applied"
             )));
         };
         outcome.map_err(|refusal| match refusal {

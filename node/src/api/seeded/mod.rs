@@ -46,8 +46,8 @@ impl Executor {
         }
         match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => {
-                // Limit the bug to updates of existing members. Adding a member to a collection also writes the
-                // collection's head row, which exceeds `most_writes`.
+                // Limiting the number of written rows restricts `lost-increments` to updates of existing members,
+                // because adding a member to a collection also writes the collection's head row.
                 let most_writes = match op {
                     op if has_condition(op) && bugs::on(Bug::ConditionsOnOldState) => {
                         return self.decide_by_old_state(command).await;
@@ -82,8 +82,8 @@ impl Executor {
     }
 
     /// Evaluates the command against the current state and proposes the resulting writes, even though other commands
-    /// may be applied in between. Returns `None` unless the command writes only plain values, and at most `most_writes`
-    /// of them.
+    /// may be applied in between. Returns `None` if the command writes more than `most_writes` rows, deletes a row, or
+    /// writes a row with an expiry.
     async fn propose_outcome(
         &self,
         command: &Command,
@@ -132,7 +132,8 @@ impl Executor {
         Ok(Some((reply, index)))
     }
 
-    /// Runs the commands of a transaction one by one, unless one of them would be rejected.
+    /// Runs the commands of a transaction one by one instead of atomically. If a dry run rejects the transaction,
+    /// returns that error without running any of them.
     async fn execute_in_steps(
         &self,
         full_command: &Command,

@@ -12,16 +12,17 @@ const BLOCKS_FOR: Duration = Duration::from_secs(7);
 /// The threshold for `clock-jump-stops-service`, which rejects commands if the clock is off by more than this.
 const JUMP_MS: u64 = 1_000;
 
-/// The number of calls that currently block commands.
+/// The number of rotations and cutovers that are currently blocking commands.
 static BLOCKING_CALLS: AtomicU32 = AtomicU32::new(0);
-/// The monotonic time and the wall-clock time of the first command.
+/// The monotonic time and the wall-clock time of this node's first command, which are the baseline for detecting a
+/// clock jump.
 static FIRST_COMMAND: OnceLock<(Instant, u64)> = OnceLock::new();
 
 /// Blocks all commands for a few seconds if the given bug is enabled.
 pub(in crate::api) async fn block_commands(bug: Bug) {
     if bugs::acts(bug) {
         BLOCKING_CALLS.fetch_add(1, Ordering::Relaxed);
-        // Release the block from a separate task, so that it is released even if the caller cancels its request.
+        // Unblock commands from a separate task, so that they are unblocked even if the caller cancels its request.
         let release = tokio::spawn(async {
             tokio::time::sleep(BLOCKS_FOR).await;
             BLOCKING_CALLS.fetch_sub(1, Ordering::Relaxed);

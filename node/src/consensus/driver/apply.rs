@@ -104,7 +104,8 @@ impl Driver {
         Ok(EntryOutcome::Applied)
     }
 
-    /// For `rewrap-lifts-index`: returns true if the backlog contains a rewrap.
+    /// For `rewrap-lifts-index`: returns true if a rewrap entry is among the committed entries that are not yet
+    /// applied.
     fn skips_to_rewrap(&self) -> bool {
         let state = self.fsm.keys();
         let is_rewrap = |entry| {

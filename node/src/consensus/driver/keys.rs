@@ -1,5 +1,6 @@
-//! Proposes encryption entries on the leader, one at a time. Each entry is validated against the state as of the end of
-//! the log. Also implements the phase-2 barrier, which blocks user proposals during the Raft cutover.
+//! Proposes encryption entries on the leader, one at a time. Each entry is validated against the state that will result
+//! from applying the entire log. Also implements the phase-2 barrier, which blocks user proposals during the Raft
+//! cutover.
 //!
 //! A new leader applies its backlog of log entries before it proposes anything. The only exception is its own
 //! registration as a writer, because it cannot encrypt the values in the backlog until that registration is committed.
@@ -45,8 +46,9 @@ pub(super) struct Keys {
     elected: Option<Instant>,
     /// Whether user proposals are being held back because of a cutover.
     after_cutover: bool,
-    /// Whether this process has a pending request to register as a writer. All requests in one iteration of the main
-    /// loop are coalesced, because they pile up on a busy host and each would scan the unapplied tail of the log.
+    /// Whether this process has a pending request to register as a writer. All such requests in one iteration of the
+    /// main loop are handled together, because they pile up on a busy host and each one would require a scan of the
+    /// unapplied log entries.
     pub(super) registers: bool,
 }
 
@@ -71,9 +73,9 @@ struct Preview {
     rows: BTreeMap<Slot, (Writer, u64)>,
 }
 
-/// Why the state at the end of the log is unknown.
+/// The reason why a [`Preview`] could not be computed.
 enum PreviewError {
-    /// The entry at this index cannot be applied, for this reason.
+    /// An entry cannot be applied. Contains the entry's index and the reason.
     Halt(u64, String),
     WaitsForKms,
 }
@@ -140,8 +142,7 @@ impl Driver {
             self.keys.barrier = Some(barrier);
             return Ok(());
         }
-        let text = "encryption: §7.1 step-2 drain wait: writes in flight did not drain; the \
-                    barrier is lifted, try again";
+        let text = "encryption: §7.1 step-2 drain wait: timed out waiting for in-flight writes; try the cutover again";
         let _ = barrier
             .responder
             .send(Err(RequestRejection::Refused(text.to_owned())));
@@ -158,7 +159,7 @@ impl Driver {
             return self.validate_and_propose(entry, responder);
         }
         if self.keys.barrier.is_some() {
-            let text = "encryption: cutover mutator wait: another cutover is under way";
+            let text = "encryption: cutover mutator wait: another cutover is in progress";
             let _ = responder.send(Err(RequestRejection::Refused(text.to_owned())));
             return Ok(());
         }
@@ -209,8 +210,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Proposes an encryption entry. If the entry must wait until this process is registered for the Raft key, returns
-    /// the response channel instead.
+    /// Proposes an encryption entry. If this process is not yet registered as a writer for the Raft key that must
+    /// encrypt the entry, proposes nothing and hands `responder` back to the caller.
     fn propose_keys(
         &mut self,
         preview: &Preview,
@@ -267,8 +268,8 @@ impl Driver {
         }
     }
 
-    /// Registers the leader as a writer. This happens before the leader has applied its log, because it may only
-    /// encrypt entries that come after its own registry row.
+    /// Proposes the writer registry rows that this leader is missing. It does so without waiting for its log to be
+    /// applied, because it may only encrypt entries that follow its own registration in the log.
     pub(super) fn register_self(&mut self) -> Result<(), EngineError> {
         if !std::mem::take(&mut self.keys.registers) || !self.is_leader() {
             return Ok(());
@@ -319,7 +320,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns the state as of the end of the log.
+    /// Computes the encryption state that will result from applying the entire log.
     fn preview(&mut self) -> Result<Result<Preview, PreviewError>, EngineError> {
         let mut preview = Preview {
             state: (*self.fsm.keys()).clone(),

@@ -118,8 +118,9 @@ impl Driver {
     /// Fails on a disk error, or if raft-rs rejects the log.
     pub fn new(mut setup: DriverSetup) -> Result<Self, EngineError> {
         let applied = setup.fsm.applied()?;
-        // Applied entries are known to be committed. Discard any higher commit index and relearn it from the leader,
-        // because a node that exited before applying a membership change must still be able to campaign.
+        // Applied entries are known to be committed. Discard any higher commit index and relearn it from the leader.
+        // Otherwise raft-rs would not let this node campaign if it had exited between committing and applying a
+        // membership change.
         setup.log.set_commit(applied);
         let config = Config {
             id: setup.id,
@@ -245,8 +246,8 @@ impl Driver {
             (raft.heartbeat_timeout() - raft.heartbeat_elapsed())
                 .min(election(raft.election_timeout()))
         } else {
-            // Sleep for at most one heartbeat interval. If the process is paused during the sleep, this gives it time
-            // to hear from its peers before it starts an election.
+            // Sleep for at most one heartbeat interval. A process that is paused during the sleep then has time to hear
+            // from its peers after it resumes, before it starts an election.
             election(raft.randomized_election_timeout()).min(HEARTBEAT_TICKS)
         };
         next.saturating_sub(1) as u32
@@ -442,8 +443,8 @@ impl Driver {
         self.seeded.fail_all(refusal);
     }
 
-    /// Requests the next read index, but only once an entry of the current term is committed. Until then, a new
-    /// leader does not know what its predecessors acknowledged.
+    /// Requests a read index for the pending reads, but only once an entry of the current term is committed. Until
+    /// then, a new leader does not know which writes earlier leaders acknowledged.
     fn request_read_index(&mut self) {
         if self.is_leader()
             && self.node.raft.commit_to_current_term()

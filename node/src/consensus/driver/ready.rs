@@ -98,7 +98,8 @@ impl Driver {
                 let index = message.get_snapshot().get_metadata().index;
                 let origin = Origin {
                     peers: self.membership.peers.clone(),
-                    // Membership changes made after the snapshot reach the receiver as log entries.
+                    // Limit the index to the snapshot's, because the follower receives later membership changes as log
+                    // entries.
                     configuration_index: self.membership.index.min(index),
                 };
                 self.outbox.send_snapshot(message, origin);

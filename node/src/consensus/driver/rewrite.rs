@@ -14,10 +14,10 @@ use crate::fsm::FsmError;
 
 /// The pause between two batches, which limits the job's rate.
 const PAUSE: Duration = Duration::from_millis(10);
-/// The pause for seeded bugs that write a batch later than they read it.
+/// The delay between reading and writing a batch of rows, for the seeded bugs that separate the two.
 const SEEDED_PAUSE: Duration = Duration::from_millis(100);
 
-/// A job in progress.
+/// A rewrite job in progress.
 pub(super) struct RewriteJob {
     responders: Vec<Responder<()>>,
     next_batch: Instant,

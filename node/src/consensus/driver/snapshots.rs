@@ -16,7 +16,8 @@ pub(super) struct Snapshots {
     every: u64,
     reports: SyncSender<Input>,
     writing: bool,
-    /// Set when a member is added, because the new member can only start from a snapshot that lists it as a member.
+    /// Whether to take a snapshot even if none is due. Set when a member is added, because the new member can only
+    /// start from a snapshot that lists it as a member.
     pub(super) forced: bool,
 }
 

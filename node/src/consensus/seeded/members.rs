@@ -23,7 +23,8 @@ impl Seeded {
             self.removals.push(change.clone());
             node.raft.prs().conf().to_conf_state()
         } else {
-            // A re-added member starts with a new log, so apply its deferred removal first.
+            // If this member was removed earlier, apply that deferred removal first, because the member rejoins with an
+            // empty log.
             for removal in self
                 .removals
                 .extract_if(.., |removal| removal.node_id == id)

@@ -27,7 +27,7 @@ pub(super) struct Seeded {
     /// For `lost-write`: the delayed append messages and the time to send them.
     held: Vec<Message>,
     flush_at: Option<Instant>,
-    /// For `lost-write`: responses that wait only for the local disk.
+    /// For `lost-write`: responses to send as soon as their entries are on the leader's own disk.
     early: Vec<(u64, Reply, Responder<Applied>)>,
     /// For `lost-write`: the writes of the entries that are not yet applied, or `None` if they are unknown.
     ahead: Option<Writes>,

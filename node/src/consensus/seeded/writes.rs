@@ -12,7 +12,8 @@ use crate::consensus::RaftLog;
 const LAG_MAX: u64 = 500;
 /// How long `snapshot-stops-writes` blocks writes.
 const STOPS_FOR: Duration = Duration::from_secs(1);
-/// The grace period in which a new leader learns the replication progress of the other members.
+/// How long `writes-wait-for-slowest` is inactive after an election, so that the new leader can learn how far each
+/// member lags.
 const LEARNS_FOR: Duration = Duration::from_secs(1);
 
 impl Seeded {

@@ -30,7 +30,7 @@ const RESTARTS_AFTER: u64 = 500;
 /// The node ID that `nonce-of-another` uses.
 const FOREIGN_NODE_ID: u16 = 0x4b51;
 
-/// Writes a sidecar. `rotation` is true if a sidecar already existed.
+/// Writes a sidecar. `rotation` is true if it replaces an existing sidecar.
 pub(super) fn write(next: &Sidecar, path: &Path, rotation: bool) -> Result<(), SidecarError> {
     if !rotation {
         lifecycle::save_kek_check(next, path);
@@ -107,8 +107,8 @@ pub(super) fn change_sidecar(path: &Path, release: Release) {
     }
 }
 
-/// Returns true if startup should check the sidecar's index. The check is skipped for bugs whose sidecars would fail
-/// it.
+/// Returns true if startup should check the sidecar's index. The check is skipped for the seeded bugs that leave the
+/// sidecar behind the state, so that the node still starts.
 pub(super) fn checks_sidecar_index() -> bool {
     let blind = [
         Bug::GuardRepairs,

@@ -84,7 +84,8 @@ fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, Ste
     }
 }
 
-/// Applies the debit or the credit of a transfer. The sum of the two replies equals the reply of [`transfer`].
+/// Applies one half of a transfer between groups, either the debit or the credit. The debit replies with 1 and the
+/// credit with 0, so that their sum equals the reply of [`transfer`].
 pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     let old = balance(view, &book.key, book.opening_balance)?;
     let new = match book.pays {

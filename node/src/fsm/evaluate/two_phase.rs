@@ -70,8 +70,8 @@ pub(super) fn prepare(view: &mut View<'_>, part: &Part) -> StepResult {
     Ok(replies)
 }
 
-/// Runs the steps of the transaction's last group, which commits the transaction. Does not commit a transaction that
-/// has already been aborted.
+/// Runs a transaction's steps in its primary group, and records that the transaction has committed. Fails if the
+/// transaction has already been aborted.
 pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     let row = rows::decision(part.lock.unwrap_or_default().timestamp);
     let decision = view.get(&row)?;
@@ -84,7 +84,7 @@ pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     respect_locks(view, &part.steps)?;
     let replies = run_all(view, &part.steps)?;
     match decision {
-        // A transaction must take effect only once.
+        // The transaction is already committed, so discard the writes of this duplicate request.
         Some(_) => view.discard(),
         None => view.put(row, vec![COMMITTED]),
     }
@@ -110,8 +110,8 @@ pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
     let prepared: Prepared = decode(&body)?;
     view.remove(row);
     for key in &prepared.keys {
-        // Write an empty row instead of deleting it, because a lookup of a deleted row has to scan all its
-        // tombstones.
+        // Release the lock by emptying its row instead of deleting it, because a lookup of a deleted row has to scan
+        // all its tombstones.
         view.put(rows::lock(key), Vec::new());
     }
     for write in prepared.writes.into_iter().filter(|_| finish.commits) {

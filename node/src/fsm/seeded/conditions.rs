@@ -45,7 +45,7 @@ impl Fsm {
     ) -> Result<Option<(Reply, Writes)>, FsmError> {
         let kept = self.seeded.at_election.lock();
         let mut kept = kept.unwrap_or_else(PoisonError::into_inner);
-        // The storage engine can't drop old rows while a snapshot of them is held.
+        // Release the snapshot once it is too old, because the storage engine can't drop old rows while it is held.
         kept.take_if(|state| state.elected.elapsed() >= OLD_STATE_WINDOW);
         let Some(state) = kept.as_ref() else {
             return Ok(None);

@@ -183,7 +183,7 @@ fn parse_by_type(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> 
     }))
 }
 
-/// Parses the commands that behave the same for several data types.
+/// Parses the commands that have an equivalent for several data types, such as LLEN, HLEN, SCARD and ZCARD.
 fn parse_for_kinds(name: &str, key: Bytes, arguments: &[Bytes]) -> Option<Op> {
     let kind = match name.as_bytes().first()? {
         b'L' => Kind::List,
