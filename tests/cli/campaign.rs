@@ -69,7 +69,7 @@ fn dry_run_describes_the_trials_and_creates_nothing() {
     let trials = gate["trials"].as_array().expect("a list");
     assert_eq!(trials.len(), 3, "{gate}");
     assert_eq!(trials[0]["what"], "kill");
-    // The estimate covers one trial of 9 s and two of 45 s. Each has 15 s of overhead, and two run at a time.
+    // The estimated duration covers one trial of 9 s and two of 45 s. Each has 15 s of overhead, and two run at a time.
     assert_eq!(gate["takes_s"], 72);
     assert!(!scene.dir.path().join("runs").exists());
 }

@@ -301,7 +301,8 @@ fn history_without_reads_is_inconclusive() {
     );
 }
 
-/// The initial value can be a keyword, and a store can return a value with a different type.
+/// `--initial` accepts a keyword as the initial value, and `--compare-as-text` lets a read return the written value as
+/// a different type.
 #[test]
 fn initial_and_compare_as_text_change_the_verdict() {
     let scene = Scene::new();

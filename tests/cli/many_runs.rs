@@ -184,8 +184,8 @@ fn filters_shows_completes_and_deletes_runs() {
         "{}",
         refused.stderr
     );
-    // Closing the file would not release the lock, because a child process that another test has just forked may share
-    // it.
+    // Unlock explicitly. Closing the file may not release the lock, because a child process that another test has just
+    // forked can still have the same descriptor open.
     going_on.unlock().expect("the lock is released");
     let dry = scene.run(&["delete", &id, "--with-findings", "--dry-run"]);
     assert!(

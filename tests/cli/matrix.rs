@@ -12,7 +12,8 @@ fn rejects_unknown_bugs_and_invalid_plans() {
         assert!(output.stderr.contains(text), "{}", output.stderr);
     };
     refused(&[], "specify it with --table");
-    // This also validates the table, because a missing bug or a wrong invariant would be reported first.
+    // This also validates `docs/matrix.toml`. If it omitted a bug or named a wrong invariant, that error would be
+    // reported instead of the unknown bug.
     refused(&["--table", &table, "--bug", "gremlin"], "no bug gremlin");
     let other = docs("plans/rollout/only-6a.toml");
     let args = ["--table", &table, "--plan", &other, "--bug", "stale-read"];

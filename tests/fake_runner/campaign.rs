@@ -7,7 +7,8 @@ use crate::end_to_end::{self, Cli, array, assert_contains, string};
 use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
-/// A campaign without a bug. A trial takes 5 min 3 s, and starts only if 5 min 15 s are left.
+/// A campaign without a seeded bug. A trial takes 5 min 3 s, and starts only if at least 5 min 15 s remain until the
+/// deadline.
 const CLEAN: &str = r#"
 format = 1
 time = "5m"
@@ -20,7 +21,8 @@ faults = ["none"]
 pub fn a_killed_campaign_leaves_no_trials_that_count(cli: &FakeCli) {
     cli.write("campaign.toml", CAMPAIGN);
     cli.pause_after(COMMAND, 0).signal(Signal::SIGKILL);
-    // The page exists even though the campaign was killed, because it is written while the campaign runs.
+    // The campaign's HTML page exists even though the campaign was killed, because it is written while the campaign
+    // runs.
     assert_contains(
         &cli.campaign_page("html"),
         "keyquake campaign campaign.toml",
@@ -92,7 +94,7 @@ pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
 
 pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
     cli.write("campaign.toml", CLEAN);
-    // The total number of failures exceeds the limit of six, but there are never six in a row.
+    // Seven trials fail in total, but a campaign gives up only after six consecutive failures.
     let mut script = [Outcome::Fail; 8];
     script[5] = Outcome::ByPlan;
     let line = "campaign campaign.toml --time 51m --parallel 1 --seed 1 --json";

@@ -71,7 +71,8 @@ impl FakeCli {
         paused
     }
 
-    /// Returns the contents of the page with this file extension. There must be only one campaign.
+    /// Returns the contents of the campaign's page with this file extension. The results must contain only one
+    /// campaign.
     pub fn campaign_page(&self, extension: &str) -> String {
         let files = fs::read_dir(self.path("runs/campaigns")).expect("a directory of pages");
         let mut paths = files.map(|file| file.expect("a directory entry").path());

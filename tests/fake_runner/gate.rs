@@ -9,7 +9,8 @@ use crate::fake_cli::FakeCli;
 
 const GATE: &str = "gate gate.toml --json";
 
-/// Writes a gate with two clean plans, `a.toml` and `b.toml`. Each trial takes 9 s, and starts only if 21 s are left.
+/// Writes a gate with two clean plans, `a.toml` and `b.toml`. Each trial takes 9 s, and starts only if at least 21 s
+/// remain until the deadline.
 fn write_clean_gate(cli: &FakeCli, settings: &str) {
     let [a, b] =
         ["a.toml", "b.toml"].map(|name| add_plan(cli, name, "matrix/nothing-happens.toml", None));

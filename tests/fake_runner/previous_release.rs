@@ -52,7 +52,7 @@ pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
     assert_eq!(results(&gate.json()), [(LEAK, "pre-existing")]);
     assert_contains(&gate.stderr, "on the previous release is violated");
 
-    // The run for the next candidate finds the previous release's results in the cache.
+    // When the gate checks another new build, it reuses the cached results of the previous release.
     write_gate(
         cli,
         "cleartext-values",

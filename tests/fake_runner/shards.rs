@@ -61,7 +61,7 @@ pub fn shards_of_a_replay_have_one_rate(cli: &FakeCli) {
     assert_eq!(cli.time().duration_since(start).as_secs(), 0);
     assert_eq!(merge().json(), rate);
 
-    // A pinned plan records the combined reproduction rate of the job and the unsharded replay.
+    // The reproduction rate in the pinned plan includes both the sharded job's trials and the unsharded replay.
     assert_eq!(cli.run(&format!("findings pin {id} kept.toml")).code, 0);
     assert_contains(&cli.read("kept.toml"), "shown = 4\ntrials = 4\n");
 }
@@ -190,7 +190,7 @@ pub fn a_campaign_that_lost_its_share_must_run_again(cli: &FakeCli) {
     assert_ne!(cli.run(line).code, 4);
     let complete = job();
     assert_eq!(complete["shards"][0]["state"], "done");
-    // The first session's trial was uploaded from the local results.
+    // The restarted shard has also uploaded the trial from its first attempt, which it found in its local results.
     assert_eq!(complete["trials"]["all"], 2);
 }
 

@@ -128,7 +128,7 @@ fn release_5d_rejects_every_mutation_with_a_named_error() {
         );
     }
     // Do not read the commit index any earlier, because it advances when the leader commits the first entry of its
-    // term. The errors above show that this has happened.
+    // term. The errors above show that the leader has already done so.
     let before = nodes.commit_index(&scene);
     for args in changes {
         let output = nodes.admin(&scene, &[args, &["--json"]].concat());

@@ -58,7 +58,7 @@ fn dump_dom(scene: &Scene, file: &Path) -> CommandOutput {
             "--dump-dom",
         ])
         .args(["--enable-logging=stderr", "--v=0"])
-        // Lets the outer page inspect its frames.
+        // Allow the wrapper page to inspect the pages in its frames.
         .arg("--allow-file-access-from-files")
         // The browser must not send any traffic.
         .args([

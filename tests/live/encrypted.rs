@@ -101,7 +101,7 @@ fn rolling_restarts_turn_encryption_flags_on_and_off() {
              encryption = \"{flags}\"\n"
         )
     };
-    // As long as the cluster has no keys, a node may start with or without the flags.
+    // As long as the cluster has no keys, a node may start with or without the encryption flags.
     let faults = [roll("1s", "on"), roll("3s", "off")].concat();
     let file = scene.file("plan.toml", plan("release = \"6b\"", &faults));
     assert_eq!(scene.conclusive(&["run", "--plan", &file]).code, 0);
@@ -268,7 +268,8 @@ mod slow {
 
     #[test]
     fn a_trigger_finds_a_bug_with_a_50_ms_window() {
-        // On a busy host the time at which a kill exposes the bug is later and less predictable, so try several delays.
+        // On a busy host, the window in which a kill exposes the bug starts later and varies more, so try several
+        // delays.
         let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
         retry(delays.len(), || {
             let delay = delays.next().expect("a delay for each attempt");
@@ -282,8 +283,8 @@ mod slow {
             Ok(())
         });
         let scene = Scene::new();
-        // Without the bug, the response arrives long before the delay expires. A missed trigger makes the run
-        // inconclusive.
+        // Without the bug, the rotation completes long before the trigger's delay of 900 ms expires. The trigger is
+        // therefore missed, which makes the run inconclusive.
         let clean = IN_THE_WINDOW
             .replace("bugs = [\"state-before-sidecar\"]", "")
             .replace("after = \"20ms\"", "after = \"900ms\"");

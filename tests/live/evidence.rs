@@ -89,7 +89,7 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
 }
 
 /// The store allows Raft log encryption (phase 2) to be enabled before storage encryption (phase 1). Values may then be
-/// plaintext in the tables, but not in the log. A request that is resent later is accepted and has no effect.
+/// plaintext in the tables, but not in the log. An admin request that is resent later is accepted and has no effect.
 #[test]
 fn phase_2_alone_leaves_plaintext_in_the_tables() {
     const PLAN: &str = r#"

@@ -3,7 +3,7 @@
 use keyquake_test_support::{Scene, verdict_of};
 use serde_json::Value;
 
-/// Runs these plan entries, asserts that the run is valid, and returns its verdict.
+/// Runs a plan with this encryption stage and these faults, asserts that the run is valid, and returns its verdict.
 fn assert_valid(encryption: &str, faults: &str) -> Value {
     let plan = format!(
         r#"
@@ -42,6 +42,6 @@ fn a_node_that_survives_a_bit_flip_can_take_part_in_a_cutover_on_the_fuse_disk()
         r#"{ at = "1s", for = "5s", fault = "bit-flip", target = "follower", file = "wal/*.jnl", draw = 92 },
         { at = "4s", fault = "admin", call = "enable-storage-envelope" }"#,
     );
-    // This invariant is checked only after a cutover.
+    // ENC-ONEWAY is checked only after a cutover, so its verdict shows that the cutover happened.
     assert_eq!(verdict_of(&verdict, "ENC-ONEWAY"), "valid");
 }

@@ -13,7 +13,8 @@ fn concurrent_runs_have_separate_networks() {
     options
         .programs
         .add(None, ImageSource::Program(binary().into()));
-    // An unprivileged process can get namespaces only while it is still single-threaded.
+    // Use a partition only as root, because an unprivileged process can create namespaces only while it is
+    // single-threaded.
     let fault = if nix::unistd::geteuid().is_root() {
         options.network = NetworkKind::Namespace;
         "partition-one"

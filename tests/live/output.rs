@@ -88,7 +88,7 @@ fn a_run_survives_a_full_disk_for_its_results() {
     let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut run = run.spawn().expect("keyquake starts");
     let mut stderr = wait_for_progress(&mut run);
-    // Each of these files is first written to a temporary name, so the symlinks make those writes fail.
+    // keyquake writes each of these files to `NAME.tmp` first. Link those paths to `/dev/full` to make the writes fail.
     for file in [
         "verdict.json",
         "run.json",

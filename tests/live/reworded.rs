@@ -10,7 +10,8 @@ use serde_json::Value;
 
 const NONSENSE: &str = "lorem ipsum";
 
-/// The JSON fields that hold keyquake's own messages. `said` and `log_line` hold text from the store.
+/// The JSON fields that hold keyquake's own messages. `said` and `log_line` are omitted, because they hold the store's
+/// text.
 const MESSAGES: [&str; 12] = [
     "description",
     "ended",

@@ -17,10 +17,10 @@ mod as_root {
         let scene = Scene::new();
         let results = scene.dir.path().join("runs");
         recorded::unpack("valid", &results);
-        // An outdated report would cause a warning, because the other user cannot replace it.
+        // Regenerate the report first. The unprivileged user cannot replace an outdated one, and would get a warning.
         assert_eq!(scene.run(&["report", "latest"]).code, 0);
 
-        // The other user may have no access to the build directory.
+        // Copy the binary, because the unprivileged user may have no access to the build directory.
         let copy = scene.dir.path().join("keyquake");
         fs::copy(binary(), &copy).expect("a copy of the binary");
         for path in [scene.dir.path(), &results, &copy] {

@@ -10,7 +10,7 @@ mod as_root {
     #[test]
     fn an_unprivileged_user_can_run_the_default_test() {
         let scene = Scene::new();
-        // The other user may have no access to the build directory.
+        // Copy the binary, because the unprivileged user may have no access to the build directory.
         let own = scene.dir.path().join("keyquake");
         std::fs::copy(binary(), &own).expect("a copy of the binary");
         for path in [scene.dir.path(), &own] {

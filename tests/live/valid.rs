@@ -9,7 +9,7 @@ fn the_default_run_is_valid_and_writes_all_files() {
     assert_eq!(output.code, 0);
     let result = output.json();
     assert_eq!(result["verdict"], "valid");
-    // ERR is omitted, because it is checked only if an operation failed with a definite error.
+    // The invariant ERR is not listed, because it is checked only if an operation failed with a definite error.
     for id in [
         "LIN",
         "SSER",

@@ -199,7 +199,7 @@ async fn wait_for_expiry(
         assert!(since.elapsed() < after * 20, "{key} did not expire");
         sleep(Duration::from_millis(10)).await;
     }
-    // The clock has a resolution of one millisecond.
+    // Allow a small margin, because the node's clock has a resolution of one millisecond.
     assert!(since.elapsed() + Duration::from_millis(2) > after, "{key}");
 }
 

@@ -57,7 +57,8 @@ fn runnable(page: &str) -> Vec<Shown> {
 }
 
 fn assert_page_works(page: &str, commands: &[Shown]) {
-    // On a busy host a shortened run completes too few operations, so each retry gives that command more time.
+    // On a busy host, a shortened run may complete too few operations, so each retry extends the time of the command
+    // that failed.
     let mut retried: Vec<String> = Vec::new();
     retry(ATTEMPTS, || {
         let output = follow(page, commands, &retried);
@@ -171,7 +172,7 @@ fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
         args.extend(["--protocol", "resp", "--workload", "register,append"]);
     }
     if generates_plan && !args.contains(&"--seed") {
-        // Within the shortened time, not every seed generates all named faults.
+        // Fix the seed, because with some seeds the shortened run has no time for all of the requested faults.
         args.extend(["--seed", SEED]);
     }
     let mut text = args.join(" ");

@@ -60,7 +60,7 @@ fn import_graphs<'a>(modules: &'a BTreeMap<Module, &str>) -> [Imports<'a>; 2] {
             let Some(to) = defining_file(&uses, &path) else {
                 continue;
             };
-            // The paths do not diverge if one module contains the other.
+            // Find the depth at which the two module paths diverge. There is none if one module contains the other.
             if let Some(depth) = from.iter().zip(to).position(|(one, other)| one != other) {
                 files.entry(from).or_default().insert(to);
                 siblings
@@ -121,7 +121,7 @@ fn defining_file<'a>(
     let file = file_of(path)?;
     let origin = |item| uses[file].iter().find(|used| used.last() == Some(item));
     match path.get(file.len()).and_then(origin) {
-        // A path into another crate resolves to the importing file itself.
+        // Follow the re-export, unless it leads to another crate, in which case `file_of` returns this same file.
         Some(origin) if file_of(origin) != Some(file) => defining_file(uses, origin),
         _ => Some(file),
     }

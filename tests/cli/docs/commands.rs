@@ -83,8 +83,8 @@ fn mentioned(page: &str) -> Vec<String> {
     found
 }
 
-/// The track record's plans need builds of real stores, which the tests don't have. The missing binary must be the only
-/// error.
+/// The plans in `docs/plans/track-record` need builds of real stores, which the tests don't have. A plan is therefore
+/// considered valid if its only error is the missing binary.
 #[test]
 fn track_record_plans_are_valid() {
     let dir = root().join("docs/plans/track-record");

@@ -185,7 +185,8 @@ fn plans_of_bugs() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// These tables are written by hand, because the descriptions in `keyquake faults` are too long for them.
+/// The manual's tables of faults and operator steps are not generated, because the descriptions in `keyquake faults`
+/// are too long for a table.
 #[test]
 fn every_fault_and_step_has_a_row() {
     let mut missing = Vec::new();

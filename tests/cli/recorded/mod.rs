@@ -129,8 +129,8 @@ fn check_recording(name: &str) {
     let result = recompute(&scene, &run);
 
     result.assert_facts(name);
-    // Also compare with the results of the version that recorded the run, so that updating the snapshots cannot hide a
-    // difference.
+    // Also compare with the results that are stored in the recording, so that updating the snapshots cannot hide a
+    // changed verdict.
     assert_eq!(without_causes(&result.verdict), stored_verdict);
     assert_eq!(facts::of_findings(&result.findings), stored_findings);
     assert_eq!(result.certificates, stored_certificates);

@@ -22,7 +22,8 @@ bug = ["kek-in-log"]
 /// The command that runs the campaign. Its time limit allows two concurrent trials, but not a third.
 pub const COMMAND: &str = "campaign campaign.toml --time 21s --parallel 2 --seed 1 --json";
 
-/// The caller must write [`CAMPAIGN`] to `campaign.toml`. The results must not contain earlier trials of this campaign.
+/// Before calling this, write [`CAMPAIGN`] to `campaign.toml`. The results directory must not contain earlier trials of
+/// this campaign.
 pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
     let first = cli.run(COMMAND);
     assert_eq!(first.code, 1);

@@ -17,7 +17,7 @@ pub use self::gate::a_build_is_compared_with_the_last_release;
 pub use self::merge::a_shard_uploads_its_results_and_another_host_merges_them;
 pub use self::repeat::a_finding_is_replayed_shrunk_and_bisected;
 
-/// The command line under test, with either runner.
+/// The command line under test, which runs its trials either with the fake runner or on real clusters.
 pub trait Cli {
     /// Returns the working directory.
     fn scene(&self) -> &Scene;

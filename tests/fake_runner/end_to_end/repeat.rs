@@ -98,7 +98,8 @@ fn bisect(cli: &impl Cli, id: &str) {
 fn pin(cli: &impl Cli, id: &str) {
     let pin = format!("findings pin {id} kept.toml --on 6d --valid-from 6e");
     assert_eq!(cli.run(&pin).code, 0);
-    // Shrinking has measured the reproduction rate, which determines the number of trials.
+    // The pinned plan records the reproduction rate that `shrink` measured. `replay` derives its number of trials from
+    // that rate.
     let pinned = cli.read("kept.toml");
     let (plan, _) = pinned.split_once("[must.frequency]").expect("a frequency");
     assert_eq!(cli.run("replay kept.toml").code, 0);

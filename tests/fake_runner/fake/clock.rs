@@ -106,7 +106,8 @@ impl Clock for SimulatedClock {
         self.start.1 + self.schedule().elapsed
     }
 
-    /// Advances immediately, because commands back off only while no trial is running.
+    /// Advances the simulated time immediately. No trial can end in the meantime, because commands sleep only while no
+    /// trial is running.
     fn sleep(&self, duration: Duration) {
         self.schedule().elapsed += duration;
     }

@@ -42,7 +42,7 @@ pub enum Outcome {
 }
 
 impl Config {
-    /// Returns `None` in the process that runs the tests.
+    /// Reads the configuration from [`CONFIG`]. Returns `None` in the parent process, which runs the tests.
     pub fn from_env() -> Option<Config> {
         let json = std::env::var(CONFIG).ok()?;
         Some(serde_json::from_str(&json).expect("a valid configuration"))
@@ -56,7 +56,8 @@ pub fn pause_file(state: &Path) -> PathBuf {
 
 /// Runs the command line.
 pub fn main(config: Config) -> ExitCode {
-    // Unwinding would join trial threads that wait for simulated time, and the test would hang.
+    // A panic must not unwind, because that would join trial threads that are waiting for simulated time, and the test
+    // would hang.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);

@@ -45,7 +45,8 @@ impl FakeRunner {
         started: Timestamp,
         options: &RunOptions,
     ) -> anyhow::Result<JudgedRun> {
-        // The ID uses the end time, which is unique. Concurrent trials can have the same start time and seed.
+        // Derive the run ID from the end time, which is unique, whereas concurrent trials can have the same start time
+        // and seed.
         let finished = self.clock.timestamp();
         let dir =
             Runs::at(&options.results).create(plan.seed, finished, options.mark.as_deref())?;
@@ -64,7 +65,7 @@ impl FakeRunner {
 
         let page = dir.report_html();
         let html = fs::read_to_string(&page)?.replace(recorded_command, &info.command);
-        // Writing through the hard link would change the recording.
+        // Remove the file first, because it is a hard link and writing to it would modify the recording.
         fs::remove_file(&page)?;
         fs::write(&page, html)?;
         Ok(JudgedRun {

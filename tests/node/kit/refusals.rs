@@ -97,7 +97,7 @@ impl Lab {
             how.check(what, &status);
             match after {
                 Ok(after) if after == before + 1 => return,
-                // The extra entry may be a new leader's first entry, or a retried write.
+                // Try again, because the log may have grown due to a new leader's first entry or a retried write.
                 _ if self.leader().await != leader => continue,
                 Err(_) => continue,
                 Ok(after) => {

@@ -39,7 +39,7 @@ async fn a_member_that_is_down_blocks_all_writes() {
     shows("writes-wait-for-slowest", &[BARE; 3], async |lab| {
         lab.lead(0).await;
         lab.kill(2);
-        // A new leader first has to learn the progress of its followers.
+        // The bug becomes active only after a new leader has had time to learn its followers' progress.
         sleep(Duration::from_secs(1)).await;
         let kv = lab.cluster.kv(0).await;
         let puts = (0..600).map(|number| {
@@ -76,8 +76,8 @@ async fn abandoned_connections_are_never_freed() {
         };
         let set = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
         for _ in 0..5 {
-            // Each connection is closed before the node reads its command. The listen backlog holds at most 128
-            // connections.
+            // Pause the node, so that each connection is closed before the node reads its command. Open only 100 at a
+            // time, because the listen backlog holds at most 128.
             lab.cluster.pause(0);
             for _ in 0..100 {
                 send(set).await;

@@ -219,7 +219,8 @@ async fn replayed_encryption_entries_change_nothing() {
             replay(&mut lab, &state).await;
         }
     }
-    // A replay must not leave behind any state that breaks the next replay.
+    // Replay the log once more, to check that the previous replay left the node in a state from which it can recover
+    // again.
     replay(&mut lab, &state).await;
     assert!(lab.nonces.len() > 30);
 }

@@ -35,7 +35,7 @@ async fn roll_back_in_phase_1(release: &'static str) {
     lab.settle().await;
     lab.write("sealed", 5).await;
     lab.restart_as(0, Setup::bare(release));
-    // The node may halt while it replays an encryption entry, which also counts as visible damage.
+    // The node may halt while it replays an encryption entry, which is also an acceptable, visible failure.
     let up = lab.leads_or_exits(0).await;
     let harm = if up {
         visible_harm(&lab, 0).await

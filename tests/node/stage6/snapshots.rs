@@ -222,14 +222,14 @@ async fn guards_reject_the_disk_of_a_5d_member_past_the_bootstrap() {
     lab.cluster.kill(2);
     let index = lab.bootstrap().await.index;
     lab.write("meanwhile", 120).await;
-    // Release 5d does not recognize the new rows, and nothing is encrypted yet.
+    // The 5d node can catch up, because it ignores the snapshot's encryption rows and no value is encrypted yet.
     lab.start(2);
     lab.cluster
         .until(2, "catching up", move |s| s.applied_index > index)
         .await;
     lab.check_on(2).await;
-    // The node's log is now past an entry that it could not apply, so a release with guards refuses to start. The
-    // node must be replaced as if it had lost its disk.
+    // The snapshot has moved the node past the bootstrap entry without creating a sidecar, so a release with startup
+    // guards refuses to start. The node must be replaced as if it had lost its disk.
     lab.kill(2);
     lab.setups.insert(2, Setup::all("6f"));
     let guard = "ErrSidecarBehindRaftLog";
