@@ -213,7 +213,11 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 /// Asserts that a page loads no resources, and that each of its links points to an existing file.
 fn check_links(page: &Path) {
     let text = fs::read_to_string(page).expect("a page");
-    assert!(!text.contains("src="), "{} loads a resource", page.display());
+    assert!(
+        !text.contains("src="),
+        "{} loads a resource",
+        page.display()
+    );
     for link in text.split(" href=\"").skip(1) {
         let (link, _) = link.split_once('"').expect("the end of a link");
         let file = link.split(['?', '#']).next().unwrap_or_default();
