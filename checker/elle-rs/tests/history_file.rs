@@ -265,7 +265,7 @@ fn a_failed_write_closes_the_writer() {
     let mut writer = Writer::new(Full(20)).unwrap();
     writer.append(&event(1)).unwrap();
     assert!(writer.flush().is_err());
-    // Nothing may follow a half-written chunk.
+    // After a partial write of a chunk, the writer must reject all further events.
     assert!(writer.append(&event(2)).is_err());
     assert!(writer.flush().is_err());
 }
@@ -321,7 +321,7 @@ fn arbitrary_bytes_never_panic() {
         if round % 2 == 0 {
             bytes.splice(0..0, written(0, 1));
         }
-        // Valid checksums let the garbage reach the decoders.
+        // Give some inputs valid checksums, so that the random bytes reach the decoders.
         if round % 4 == 0 {
             let payload = if round % 8 == 0 {
                 bytes.split_off(12)

@@ -29,8 +29,9 @@ pub(super) fn components(view: View<'_>) -> Components {
     walk(view, 0..view.states())
 }
 
-/// Finds the components of a view whose edges are a subset of the edges of `full`. Only the states in `all` are
-/// searched, because a state that is not on a cycle in `full` cannot be on a cycle in `view`.
+/// Finds the components of `view`, whose edges must be a subset of those of `full`. `all` holds the components of
+/// `full`. Only their states are searched, because a state that is not on a cycle in `full` cannot be on a cycle in
+/// `view`.
 pub(super) fn components_within(view: View<'_>, full: View<'_>, all: &Components) -> Components {
     let members = all.members.iter().copied();
     match (full.apart, view.apart) {

@@ -11,7 +11,7 @@ use super::view::{Edge, View};
 use super::{Graph, Kinds};
 use crate::txn::store::{Id, NONE};
 
-/// The kinds of cycles, worst first.
+/// The kinds of dependency cycles, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum CycleKind {
     /// Only write-write edges.
@@ -86,8 +86,8 @@ pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) 
     }
 }
 
-/// Returns [`Kinds::TIMED`] if the graph's inferred edges were derived from `order`, and [`Kinds::NONE`] otherwise.
-/// Inferred edges may be used only together with the order that they were derived from.
+/// Returns [`Kinds::TIMED`] if the graph used `order` (process or real-time order) to infer version order, and
+/// [`Kinds::NONE`] otherwise. An edge inferred in this way is valid only in a view that also includes `order`.
 fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     if order != Kinds::NONE && order == graph.deduced_from {
         return Kinds::TIMED;
@@ -95,8 +95,8 @@ fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     Kinds::NONE
 }
 
-/// Finds cycles of the given kinds, first from data dependencies alone and then with each of `orders`. Returns the
-/// worst cycle first.
+/// Finds cycles of the given kinds, first among the data dependencies alone and then with process or real-time edges
+/// added, as listed in `orders`. The most severe cycle comes first in the result.
 pub(crate) fn forbidden(graph: &Graph<'_>, kinds: &[CycleKind], orders: &[Kinds]) -> Vec<Cycle> {
     let Some(&worst) = kinds.last() else {
         return Vec::new();
@@ -193,8 +193,9 @@ impl<'a> Searcher<'a> {
             let mut nth = 0;
             while let Some((to, edge)) = self.graph.nth(node, nth) {
                 nth += 1;
-                // For a G-single, `view` excludes read-write edges so that the return path has none. The cycle must
-                // still start with one, so `first` is added back for this test.
+                // A G-single cycle has exactly one read-write edge, which is the edge that the search starts from.
+                // `view` excludes read-write edges to keep them out of the rest of the cycle, so `first` is added back
+                // here.
                 if edge.plain() != first || !view.kinds.with(first).counts(edge) {
                     continue;
                 }
@@ -354,8 +355,9 @@ fn classify(hops: &[Hop], deduced_from: Kinds) -> (CycleKind, Kinds) {
     let missed = (0..hops.len()).filter(|&at| is_rw(at)).count();
     let adjacent = (0..hops.len()).any(|at| is_rw(at) && is_rw(at + 1));
     let kind = match missed {
-        // An edge inferred from process or real-time order is classified as a read-write edge, because a read would
-        // have missed a write if the two versions were in the opposite order.
+        // A cycle without read-write edges is still a G-single if it relies on a version order inferred from process or
+        // real-time order. If the versions were actually in the opposite order, a read would have missed a write, which
+        // is a read-write edge.
         0 if deduced => CycleKind::GSingle,
         0 if has(Kinds::WR) => CycleKind::G1c,
         0 => CycleKind::G0,

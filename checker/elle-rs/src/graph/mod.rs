@@ -39,7 +39,8 @@ impl Kinds {
     pub const REALTIME: Kinds = Kinds(16);
     /// The second half of an `RW` edge that passes through a helper node. It leads from the helper to the writer.
     pub const TAIL: Kinds = Kinds(32);
-    /// The edge was inferred from process or real-time order, so it applies only together with that order.
+    /// A flag for an edge whose version order was inferred from process or real-time order. Such an edge is valid only
+    /// at isolation levels that enforce that order.
     pub const TIMED: Kinds = Kinds(64);
 
     pub const fn with(self, other: Kinds) -> Kinds {
@@ -83,7 +84,7 @@ pub(crate) struct Graph<'a> {
     first_started: Vec<u32>,
 }
 
-/// A source of edges. It is iterated twice, first to count the edges and then to store them.
+/// A source of dependency edges. The graph iterates over it twice, first to count the edges and then to store them.
 pub(crate) trait Edges {
     /// Calls `give` with each edge, in the same order each time, and returns the number of helper nodes. These are
     /// numbered after the transactions.
@@ -118,7 +119,7 @@ impl<'a> Graph<'a> {
         let size = offsets.last().copied().unwrap_or(0) as usize;
         let mut targets = vec![0; size];
         let mut kinds = vec![Kinds::NONE; size];
-        // Filling a row advances its start offset until it equals the row's end offset.
+        // Inserting a node's edges advances its start offset, which ends up at the start of the next node's edges.
         edges.each(&mut |from, to, kind| {
             if from != to {
                 let at = &mut offsets[from as usize + 1];

@@ -1,4 +1,4 @@
-//! Topological sort of all states (Kahn 1962).
+//! Topological sort of a view of the dependency graph (Kahn 1962).
 
 use super::view::View;
 
@@ -10,8 +10,8 @@ pub(crate) fn sort(view: View<'_>) -> Option<Vec<u32>> {
         view.each(state, |to, _| before[to as usize] += 1);
     }
     let mut order: Vec<u32> = Vec::with_capacity(states as usize);
-    // Using a stack keeps related transactions close together in the result, which is also good for cache locality.
-    // Only the roots are processed in FIFO order.
+    // Using a stack instead of a queue keeps related transactions close together in the result, which also improves
+    // cache locality. States without predecessors are still visited in index order.
     let mut ready: Vec<u32> = Vec::new();
     for root in 0..states {
         if before[root as usize] != 0 {

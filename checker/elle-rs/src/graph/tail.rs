@@ -20,9 +20,9 @@ pub(crate) fn tail(
         }
         return;
     }
-    // A transaction that is both a reader and a writer would get a false cycle to itself through the helper, so it gets
-    // direct edges instead. Any two such transactions form a lost update. One cycle is enough to show that, so only
-    // neighbors in the list are connected.
+    // A transaction that is both a reader and a writer would get a false cycle to itself through the helper node, so it
+    // gets direct edges instead. Any two such transactions form a lost update. One cycle is enough to report that, so
+    // only consecutive ones are connected to each other, rather than all pairs.
     let mut writers: Vec<Id> = unread.to_vec();
     writers.sort_unstable();
     let writes = |id: &Id| writers.binary_search(id).is_ok();

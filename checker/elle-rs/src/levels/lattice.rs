@@ -36,8 +36,8 @@ const LEVELS: [(&str, &[&str]); 26] = [
             "view-serializable",
         ],
     ),
-    // The levels that view serializability implies are defined by what clients observe, so any order that explains all
-    // reads satisfies them.
+    // These levels constrain only what clients observe. View serializability implies them, because it guarantees a
+    // serial order that explains every read.
     (
         "view-serializable",
         &[

@@ -1,7 +1,7 @@
-//! Infers the dependencies between transactions from the lists.
+//! Infers the dependencies between list-append transactions from the order of each list.
 //!
-//! Appends that were never read come after all reads. If many transactions read the complete list, a *tail* node
-//! connects those readers to the unread appends.
+//! An append that no read returned must come after every read of its key. If many transactions read the complete list,
+//! a helper node (the *tail*) connects those readers to the unread appends.
 
 use super::lists::{Length, Lists};
 use crate::graph::{Edges, Kinds, tail};

@@ -1,4 +1,4 @@
-//! Explains the edges between transactions on lists.
+//! Explains the dependency edges between list-append transactions.
 
 use super::lists::Lists;
 use crate::graph::{Hop, Kinds};

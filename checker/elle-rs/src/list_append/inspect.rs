@@ -22,8 +22,8 @@ pub(super) fn inspect(store: &Store, lists: &Lists, findings: &mut Findings) {
     inspector.reads();
 }
 
-/// Finds a read that contradicts its own transaction. One finding is enough, because a store with this bug triggers it
-/// constantly.
+/// Reports a read that contradicts the earlier steps of its own transaction. Only the first such read is reported,
+/// because a store with this bug would produce a flood of findings.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     for special in &store.special_reads {
         let SpecialRead::Internal {
@@ -224,8 +224,8 @@ impl Inspector<'_> {
         });
     }
 
-    /// Reports a read that returned one of its own transaction's appends among the elements that should all come from
-    /// other transactions.
+    /// Reports a read in which one of the transaction's own appends appears too early, in the prefix of the list that
+    /// other transactions should have written.
     fn own_before(&mut self, key: u32, id: Id, nth: usize, length: u32) {
         let own = self.lists.appends_of(key, id);
         if let Some(append) = own.iter().find(|append| append.position < length) {

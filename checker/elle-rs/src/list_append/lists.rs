@@ -7,18 +7,17 @@ use crate::txn::findings::Findings;
 use crate::txn::store::{Id, NONE, Step, StepKind, Store};
 use crate::txn::table::Table;
 
-/// All lists, with one row per key.
+/// The inferred order of every list. Each vector stores the data of all keys consecutively, as one row per key.
 pub(super) struct Lists {
     /// The start of each key's row in `order` and `writers`, followed by the end of the last row.
     at: Vec<u32>,
     order: Vec<u32>,
     /// The transaction that appended each element, or [`NONE`] if no such transaction took effect.
     writers: Vec<Id>,
-    /// For each key, the length of the prefix that its inferred order shares with its first branch. A branch is one of
-    /// the mutually contradicting lists that reads of the key returned.
+    /// For each key, the length of the common prefix of its inferred order and its first branch. If reads of a key
+    /// return lists that contradict each other, each of those lists is called a branch.
     fits: Vec<u32>,
-    /// The length of the prefix that the inferred order shares with each of a key's other contradicting lists (see
-    /// `fits`).
+    /// Like `fits`, but for the remaining branches, by (key, branch index).
     others_fit: FxHashMap<(u32, u32), u32>,
     /// The start of each key's row in `appends`. Each row is sorted by transaction.
     appends_at: Vec<u32>,
@@ -101,7 +100,8 @@ impl Lists {
         writers.find(|&writer| writer != NONE)
     }
 
-    /// Returns the result of a step, if the step is its transaction's first read of the key.
+    /// Returns the length of the list that a step read, or `None` unless the step is its transaction's first read of
+    /// the key.
     #[inline]
     pub fn first_read(&self, store: &Store, step: Step) -> Option<Length> {
         let key = step.key();
@@ -182,8 +182,9 @@ pub(super) fn order(store: &Store, own_in_position: bool, findings: &mut Finding
     lists
 }
 
-/// Picks the longest branch of each key and compares the other branches with it. In the result, `at` temporarily holds
-/// the index of each key's chosen branch instead of a row offset.
+/// Chooses the longest list that was read from each key as the key's order, and computes the prefix that it shares with
+/// each branch (see `Lists::fits`). In the result, `at` temporarily holds the index of each key's chosen branch instead
+/// of a row offset.
 fn longest(store: &Store) -> Lists {
     let mut lists = Lists {
         at: vec![0; store.keys.len() + 1],
@@ -218,8 +219,8 @@ fn longest(store: &Store) -> Lists {
     lists
 }
 
-/// Returns, for each key, the longest extension of its order. An extension is a run of elements that were read only by
-/// the transaction that appended them, and that follow all elements read by other transactions.
+/// Returns, for each key, the longest sequence of elements that can be added to the end of its inferred order. These
+/// elements were read only by the transaction that appended them, and follow all elements that others read.
 fn extensions(store: &Store, lists: &Lists) -> FxHashMap<u32, Vec<u32>> {
     let mut best: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
     // For each key, the transaction that appended to it last, and how many appends it made.

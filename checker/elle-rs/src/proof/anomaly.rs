@@ -7,7 +7,8 @@ use crate::txn::Store;
 use crate::txn::numbers::NIL;
 use crate::txn::store::{Id, SpecialRead, StepKind};
 
-/// The maximum number of unordered transactions in a certificate. The verifier tries all of their orders.
+/// The maximum number of transactions in a certificate that claims that no order of them is valid. The limit is low
+/// because the verifier tries every order.
 const FEW: usize = 12;
 
 /// Returns the evidence for a finding, or `None` if the transactions listed in it don't demonstrate the anomaly.
@@ -69,7 +70,7 @@ pub(super) fn shows(store: &Store, finding: &Finding) -> Option<Shows> {
     }
 }
 
-/// Returns the values of an anomaly between two transactions, in the order that certificates require.
+/// Returns the values that demonstrate an anomaly between two transactions, in the order that certificates list them.
 fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Vec<i64>> {
     let (a, b) = (Part::of(store, one, key), Part::of(store, other, key));
     let failed = |id: Id| store.outcome[id as usize] == Outcome::Fail;
@@ -128,7 +129,8 @@ fn own_order(
     Some(pair.to_vec())
 }
 
-/// Finds a read of a list in which a value from `first` precedes a value from `second`.
+/// Searches all reads of a key for a list in which a value from `first` precedes a value from `second`, and returns
+/// those two values.
 fn was_read(store: &Store, key: u32, first: &[i64], second: &[i64]) -> Option<Vec<i64>> {
     let reads = store.ids().flat_map(|id| Part::of(store, id, key).all);
     reads.into_iter().find_map(|list| {

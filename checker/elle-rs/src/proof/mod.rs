@@ -66,7 +66,8 @@ impl Subject<'_> {
                 let (finding, shows) = shown.next().ok_or_else(|| {
                     let names: Vec<&str> = findings.iter().map(|f| f.anomaly.as_str()).collect();
                     format!(
-                        "no small set of operations demonstrates {} on its own; see the explanation instead",
+                        "the {} anomaly cannot be proven from a small set of operations; see the finding's \
+                         explanation instead",
                         names.join(" or ")
                     )
                 })?;
@@ -83,14 +84,14 @@ impl Subject<'_> {
         let level = self.outcome.level;
         if store.contradicts() && !level.is_snapshot_or_more() {
             return Err(format!(
-                "reads within a transaction contradict each other; {level} allows this, but no order of transactions \
-                 explains it"
+                "reads within a transaction contradict each other; {level} allows this, but a certificate needs an \
+                 order of transactions that explains every read"
             ));
         }
         if !level.forbids("incompatible-order") && !store.branches.is_empty() {
             return Err(format!(
-                "some reads of a list contradict each other; {level} allows this, but it leaves no version order to \
-                 certify"
+                "some reads of a list contradict each other; {level} allows this, but a certificate needs an order of \
+                 appends that explains every read"
             ));
         }
         match proof {

@@ -13,14 +13,14 @@ use super::zones::{self, Zones};
 use crate::graph::{Edges, Kinds, tail};
 use crate::txn::store::{Id, NONE, Step, StepKind, Store};
 
-/// The inference rules that an isolation level allows.
+/// The rules for inferring version order that are sound at an isolation level.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deduce {
     pub writes_follow_reads: bool,
     pub atomic_visibility: bool,
     /// Whether a greater value is always a later version, as with counters.
     pub growing: bool,
-    /// The order from which versions may be inferred: process order, real-time order, or neither.
+    /// The order of transactions from which version order may be inferred: process order, real-time order, or neither.
     pub order: Kinds,
     /// Whether the start and the commit of a transaction are separate events, as in snapshot isolation.
     pub apart: bool,
@@ -50,9 +50,9 @@ impl<'a> RegisterEdges<'a> {
     }
 }
 
-/// Infers version order from atomic visibility. A transaction that reads one write of transaction X observes all of X's
-/// writes. If it read a different version of another key that X wrote, that version is later than X's version. So is
-/// the reader's own write to that key.
+/// Infers version order from atomic visibility. A transaction R that reads one write of a transaction W must observe
+/// all of W's writes. So if W also wrote another key, any different version of that key that R read or wrote is later
+/// than W's version.
 fn visible(store: &Store, versions: &Versions) -> Vec<(u32, u32, u32)> {
     let mut pairs = Vec::new();
     let mut cursors = versions.touches.starts();
@@ -125,7 +125,8 @@ struct Scratch {
 }
 
 impl Scratch {
-    /// Collects the readers of each version of a key. Versions are identified by their positions in the key's row.
+    /// Collects the readers of each version of a key. A version is identified by the index of its write in `row`, which
+    /// holds all accesses to the key.
     fn fill(&mut self, start: usize, row: &[Touch]) {
         self.at.clear();
         self.at.resize(row.len() + 2, 0);

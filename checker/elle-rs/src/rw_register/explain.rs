@@ -1,4 +1,4 @@
-//! Explains the edges between transactions on registers.
+//! Explains the dependency edges between register transactions.
 
 use super::edges::RegisterEdges;
 use super::versions::{INITIAL, Touch, UNKNOWN};
@@ -57,8 +57,9 @@ impl Explanation<'_> {
 
     fn written_after(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let versions = self.edges.versions;
-        // Consider a transaction's intermediate writes too, because an edge may come from one that was read and then
-        // overwritten, or that was observed after another transaction's write.
+        // An edge may also come from a write that its own transaction later overwrote, for example if another
+        // transaction read that intermediate value. So consider all writes of both transactions, not just their last
+        // ones.
         let row = versions.touches.row(key);
         let of = |id: u32| {
             let writes = move |touch: &&Touch| touch.is_write && touch.transaction == id;
@@ -113,7 +114,7 @@ impl Explanation<'_> {
         })
     }
 
-    /// Returns the rule by which one version precedes another, and its explanation.
+    /// Returns the name and a description of the inference rule that orders `version` before `later`, if there is one.
     fn before(&self, key: u32, version: u32, later: u32) -> Option<(&'static str, &'static str)> {
         if version == INITIAL {
             return Some(("initial", "the initial state precedes every write"));

@@ -53,8 +53,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     let result = match &versions.ambiguous {
         Some(reason) => ambiguous(findings, reason),
         None => {
-            // The stronger levels assume that real-time order includes process order, which is false for a history
-            // without invocations.
+            // Trying a stronger level first is a shortcut that assumes that real-time order includes process order.
+            // This is false for a history without invocations.
             let is_clean = found == 0 && !store.completions_only;
             let stronger = if is_clean { stronger(level) } else { &[] };
             let mut proofs = stronger
@@ -71,8 +71,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
                 if !one_order {
                     return sort(view);
                 }
-                // No order was found for the stronger levels, so this level may be violated too. Rule out cycles before
-                // searching again.
+                // The search already failed at the stronger levels, so this level may be violated too. Check for cycles
+                // first, which is cheaper than another search.
                 if !stronger.is_empty() {
                     sort(view)?;
                 }
@@ -103,8 +103,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     conclude(result, &check, doubt, budget, explains, counts)
 }
 
-/// Returns the stronger levels to try first. They constrain the order more, so if one of them holds, the search finds
-/// an order sooner.
+/// Returns the stronger levels to try before `level`. They allow fewer orders of transactions, so the search finishes
+/// sooner, and an order that satisfies one of them also satisfies `level`.
 fn stronger(level: Level) -> &'static [Level] {
     match level {
         Level::Serializable | Level::StrongSessionSerializable | Level::RepeatableRead => {

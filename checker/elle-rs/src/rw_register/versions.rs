@@ -19,7 +19,7 @@ pub(super) use crate::txn::schedule::INITIAL;
 pub(crate) struct Touch {
     pub transaction: Id,
     pub value: u32,
-    /// The version that was written or read, identified by the position of its write among all accesses.
+    /// The version that was written or read, identified by the index of its write in `Versions::touches`.
     pub version: u32,
     pub is_write: bool,
     /// Whether this is the transaction's last write to the key, which is the only one that other transactions may read.
@@ -243,7 +243,8 @@ impl Versions {
 
     /// Finds a cycle of versions in which each was written by a transaction that had read the previous one.
     fn cyclic(&self, store: &Store, key: u32, findings: &mut Findings) {
-        // Any cycle contains a transaction that read from a transaction with a higher ID.
+        // Fast path: IDs cannot increase all the way around a cycle, so a cycle requires a transaction that read from
+        // one with a higher ID.
         let mut updates = self.updates(key);
         let is_later = |(read, write): (u32, u32)| {
             read != INITIAL && self.touch(read).transaction > self.touch(write).transaction
@@ -347,7 +348,7 @@ impl Versions {
     }
 }
 
-/// Finds a cycle of transactions.
+/// Finds a cycle in the graph `next` by depth-first search from the transactions in `from`.
 fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Option<Vec<Id>> {
     // The position of each visited transaction on the current path, or `None` if it leads to no cycle.
     let mut positions: FxHashMap<Id, Option<usize>> = FxHashMap::default();
@@ -380,8 +381,8 @@ fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Optio
     None
 }
 
-/// Reports a read that contradicts its own transaction. One finding is enough, because a store with this bug triggers
-/// it constantly.
+/// Reports a read that contradicts the earlier steps of its own transaction. Only the first such read is reported,
+/// because a store with this bug would produce a flood of findings.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     let steps = store.ids().flat_map(|id| store.steps_of(id));
     let Some(step) = (!store.special_reads.is_empty())

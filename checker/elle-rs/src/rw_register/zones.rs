@@ -13,12 +13,12 @@ use crate::txn::store::{Id, NONE, Store};
 
 #[derive(Clone, Copy)]
 struct Zone {
-    /// The position of the version's write in the key's row of accesses.
+    /// The index of the version's write among the accesses to its key.
     version: u32,
     writer: Id,
-    /// The earliest completion among the version's transactions, or [`NONE`] if none is known.
+    /// The earliest completion of a transaction that wrote or read the version, or [`NONE`] if none is known.
     end: u32,
-    /// The latest start among the version's transactions.
+    /// The latest start of a transaction that wrote or read the version.
     latest_start: u32,
 }
 
@@ -38,9 +38,11 @@ pub(super) struct Chain {
 }
 
 impl Zones {
-    /// Computes the zone of each version, which is the interval between its earliest completion and its latest start.
-    /// If two zones contradict each other, only the times of the writers are used. Stale reads then still appear as
-    /// cycles.
+    /// Computes the zone of each version: the interval between the earliest completion and the latest start of the
+    /// transactions that wrote or read it.
+    ///
+    /// If the zones would order two versions before each other, they are recomputed from the writers' times alone. The
+    /// stale reads that caused the contradiction then show up as dependency cycles.
     pub fn fill(&mut self, store: &Store, versions: &Versions, row: &[Touch], start: usize) {
         self.collect(store, versions, row);
         for touch in row.iter().filter(|touch| !touch.is_write) {
@@ -96,8 +98,8 @@ impl Zones {
         }
     }
 
-    /// Returns whether two versions must each precede the other. In that case, at least one zone is forward (its `end`
-    /// precedes its `latest_start`) and contains the other's `end`.
+    /// Returns whether the zones order some two versions before each other. This happens if each zone's `end` precedes
+    /// the other's `latest_start`.
     fn contradict(&self) -> bool {
         self.zones.iter().enumerate().any(|(at, zone)| {
             let after = self.zones[at + 1..].iter();
@@ -153,8 +155,9 @@ impl Zones {
             let before =
                 self.zones
                     .partition_point(|other| other.end < zone.latest_start) as u32;
-            // The helper chain covers only the versions that are sorted before this one. Those that are sorted after it
-            // but must still precede it overlap with it in time, and get direct edges.
+            // The chain of helper nodes connects this version only to versions with an earlier `end`. A version with a
+            // later `end` also precedes it if that `end` is before this version's `latest_start`, and needs direct
+            // edges.
             if let Some(last) = before.min(at).checked_sub(1) {
                 for &(first, kind) in lanes {
                     give(first + last, zone.writer, kind);
@@ -174,10 +177,11 @@ impl Zones {
         linked * lanes.len() as u32
     }
 
-    /// Emits the edges of a transaction that read one version and wrote another. The transaction precedes the writers
-    /// of later versions but must not precede itself, so its edge into the helper chain skips past the version that it
-    /// wrote. The skipped versions overlap with that version in time, so there are few of them unless updates were
-    /// lost.
+    /// Emits the edges of a transaction that read one version and wrote another.
+    ///
+    /// As a reader, the transaction precedes the writers of all later versions, but it is one of those writers itself.
+    /// To avoid a false cycle, its edge enters the chain of helper nodes after the version that it wrote. The versions
+    /// skipped in this way overlap that version in time, so there are few of them unless updates were lost.
     fn of_update(
         &self,
         (id, read, written): (Id, u32, u32),

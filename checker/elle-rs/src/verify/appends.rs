@@ -1,8 +1,8 @@
-//! Converts appends to register updates, using the prefixes of the strings that were read.
+//! Converts string appends to register updates, using the prefixes of the strings that were read.
 //!
-//! If several operations put or append the same fragment, it is unknown which of them wrote a given occurrence. But if
-//! the occurrence follows a string that existed only once, exactly one operation wrote that occurrence. A synthetic
-//! operation with unknown times represents this write.
+//! A *fragment* is the string that one put or append writes. If several operations write the same fragment, it is
+//! unknown which of them wrote a given occurrence. But if the text before that occurrence was the key's value only
+//! once, then exactly one operation appended to it. A synthetic operation with unknown times represents that append.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -46,7 +46,8 @@ pub(super) fn as_updates(
             .is_some_and(|(next, _)| next.starts_with(fragment));
         if ambiguous || fragment.is_empty() {
             return Err(format!(
-                "the string {fragment:?} may be a prefix of another"
+                "reads cannot be split into individual appends, because the written string {fragment:?} is empty or \
+                 is a prefix of another written string"
             ));
         }
     }
@@ -64,9 +65,10 @@ pub(super) fn as_updates(
             reads.insert(text(seen)?, seen);
         }
     }
-    // The reads are sorted. If two disagree about what precedes a fragment, the first one wins.
+    // If two reads disagree about the text before a fragment, the lexicographically smaller read wins.
     for (full_text, seen) in reads {
-        // A string that cannot be split into known fragments keeps its own number, which no operation writes.
+        // A string that cannot be split into known fragments keeps its original value number. No converted operation
+        // writes that number, so the read appears to return a value that was never written.
         let (mut rest, mut now) = (full_text, TextId::Once(NIL));
         while !rest.is_empty() {
             let is_put = |id: &usize| matches!(operations[*id].did, Effect::Write(_));
@@ -83,13 +85,13 @@ pub(super) fn as_updates(
             };
             now = match (&ids[..], now) {
                 (&[id], _) => {
-                    // Reads may show different strings before this fragment. Each of them is a valid constraint, so it
-                    // is sound to record only the first.
+                    // Reads may disagree about the text before this fragment. A valid order must satisfy all of them,
+                    // so using only the first cannot create a false violation.
                     following.entry(id).or_insert(now);
                     TextId::Once(number(id))
                 }
-                // The key may be empty more than once, so a repeated fragment that follows the empty string, or any
-                // other recurring string, may also recur.
+                // Several operations write this fragment. If the text before it can occur more than once, as the empty
+                // string can, then so can the combined string.
                 (_, TextId::Unclear | TextId::Once(NIL)) => TextId::Unclear,
                 (_, TextId::Once(old)) => {
                     let next = number(operations.len() + surrogates.len());
@@ -128,7 +130,7 @@ pub(super) fn as_updates(
                 Some(TextId::Unclear) | None => Effect::Write(number(id)),
             },
             _ => {
-                return Err("the history mixes appends with deletes or compare-and-sets".to_owned());
+                return Err("the proof does not apply if appends are mixed with deletes or compare-and-sets".to_owned());
             }
         };
         updates.push(Operation { did, ..*operation });

@@ -1,5 +1,5 @@
-//! Splits registers into groups such that no transaction spans two groups. Orders of the groups can be combined into an
-//! order of the entire history.
+//! Splits registers into groups such that no transaction spans two groups. Each group can be verified separately,
+//! because linearizations of the groups can be merged into one of the entire history.
 
 use std::collections::BTreeMap;
 

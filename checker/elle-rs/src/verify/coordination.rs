@@ -1,5 +1,7 @@
-//! Verifies certificates for locks, semaphores and versioned registers. A witness is replayed. For a violation, all
-//! orders up to the impossible response are searched again.
+//! Verifies certificates for locks, semaphores and versioned registers.
+//!
+//! For a valid verdict, the witness is replayed. For a violation, the certificate names an operation whose response is
+//! impossible, and the verifier searches all orders of the history up to that response.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -55,7 +57,10 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
         "valid" => {
             let keys: BTreeSet<_> = certificate.parts.iter().map(|part| &part.key).collect();
             if let Some(left) = operations.iter().find(|one| !keys.contains(&one.key)) {
-                return Err(refuted(format!("key {:?} has no witness", left.key)));
+                return Err(refuted(format!(
+                    "the certificate has no witness for key {:?}",
+                    left.key
+                )));
             }
             let mut replayed = 0_usize;
             for certified in &certificate.parts {
@@ -86,7 +91,8 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
             let ops = certified.proof.as_ref().map(|proof| &proof.ops[..]);
             let Some([Some(culprit), ..]) = ops else {
                 return Err(refuted(
-                    "the proof does not identify an impossible response".to_owned(),
+                    "the proof does not specify which operation violates linearizability"
+                        .to_owned(),
                 ));
             };
             refute(certificate, &part(certified), *culprit).map_err(refuted)?
@@ -112,8 +118,8 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
         })?;
         if one.completed.is_some_and(|completed| completed < latest) {
             return Err(format!(
-                "event {position} completed before another operation started, but the witness orders them the other \
-                 way around"
+                "the witness violates real-time order: the operation invoked at event {position} completed before \
+                 another operation started, but is ordered after it"
             ));
         }
         latest = latest.max(one.invoked);
@@ -143,7 +149,7 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         .iter()
         .find(|one| one.invoked == culprit)
         .and_then(|one| one.completed)
-        .ok_or("the operation in the proof has no response")?;
+        .ok_or("the first operation in the proof never received a response")?;
     let mut events: Vec<(u64, usize, bool)> = Vec::new();
     for (id, one) in operations
         .iter()
@@ -158,7 +164,7 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         );
     }
     events.sort_unstable();
-    // Each search state holds the open operations that have taken effect, and the state of the object.
+    // A search state consists of the in-flight operations that have already taken effect, and the state of the object.
     let mut ways: HashSet<(BTreeSet<usize>, State)> = HashSet::from([Default::default()]);
     let mut open: BTreeSet<usize> = BTreeSet::new();
     let mut tried = 0_usize;
@@ -327,7 +333,7 @@ fn read(mut reader: Reader, model: &str) -> Result<Read, VerifyError> {
         }
         let is_ok = entry.kind == Kind::Ok;
         let data = match (is_ok, data, request) {
-            // A number that just echoes the request is not a fencing token.
+            // A response that merely echoes the request's value carries no fencing token.
             (true, Some(data), Some(request))
                 if data.text == request.text && model != VERSIONED =>
             {

@@ -41,7 +41,7 @@ impl<'a> Set<'a> {
         Ok(seen.parts().into_iter().flatten().collect())
     }
 
-    /// Returns the numbers of the elements in a read, with `None` for elements that no other operation uses.
+    /// Returns the interned ID of each element in a read, or `None` for an element that no other operation uses.
     fn seen(&self, read: usize) -> Result<Vec<Option<Number>>, String> {
         let elements = self.elements(read)?.into_iter();
         Ok(elements
@@ -67,7 +67,7 @@ impl<'a> Set<'a> {
                     .any(|element| !visited.insert(element.tokens())))
             }
             ("apart" | "backwards", _) if self.removes => {
-                Err("elements were removed, so the reads don't imply an order".to_owned())
+                Err("the proof requires a grow-only set, but the history removes elements".to_owned())
             }
             ("apart", &[a, b]) => {
                 let (a, b) = (self.seen(a)?, self.seen(b)?);
@@ -83,7 +83,7 @@ impl<'a> Set<'a> {
             }
             ("out-of-bounds", _) if self.removes || self.adds.values().any(|&adds| adds > 1) => {
                 Err(
-                    "elements were removed or added twice, so the size bounds don't apply"
+                    "a proof based on the set's size does not apply if elements are removed or added twice"
                         .to_owned(),
                 )
             }
@@ -121,26 +121,28 @@ impl<'a> Set<'a> {
         bounds
     }
 
-    /// Returns whether a size is below the number of definitely present elements or above the number of possibly
-    /// present ones.
+    /// Returns whether an operation observed a set size that is below the number of definitely present elements, or
+    /// above the number of possibly present ones.
     fn is_size_out_of_bounds(&self, id: usize) -> Result<bool, String> {
         let (size, _) = self.size(id)?;
         let read = &self.operations[id];
-        let end = read.completed.ok_or("the operation never completed")?;
+        let end = read
+            .completed
+            .ok_or("the operation listed in the proof never completed")?;
         let bounds = self.bounds();
         let surely = bounds.values().filter(|(_, there)| *there < read.invoked);
         let perhaps = bounds.values().filter(|(not_there, _)| *not_there < end);
         Ok(size < surely.count() || size > perhaps.count())
     }
 
-    /// Returns whether the number of elements added between two operations exceeds the difference between the sizes
-    /// that they report.
+    /// Returns whether the set sizes that two operations observed differ by less than the number of elements that were
+    /// definitely added between them.
     fn are_sizes_apart(&self, first: usize, then: usize) -> Result<bool, String> {
         let ((less, not_yet), (more, seen)) = (self.size(first)?, self.size(then)?);
         let (first, then) = (&self.operations[first], &self.operations[then]);
         let end = first
             .completed
-            .ok_or("the first operation never completed")?;
+            .ok_or("the first operation listed in the proof never completed")?;
         let bounds = self.bounds().into_iter();
         let between = bounds.filter(|(element, (not_there, there))| {
             let is_later =
@@ -204,7 +206,8 @@ pub(super) fn counter(
     let adds = || operations.iter().filter(is_add);
     let before_after = |id: usize| {
         let (by, now) = counted(&operations[id]);
-        let now = now.ok_or("the proof refers to an operation that did not observe the counter")?;
+        let now =
+            now.ok_or("the proof refers to an operation that did not return the counter's value")?;
         Ok::<_, String>((now - by, now))
     };
     match (pattern, ids) {
@@ -228,7 +231,8 @@ pub(super) fn counter(
                 .map_or(Ok(0), |&id| before_after(id).map(|(_, now)| now))?;
             let (here, until) = (&operations[then], before_after(then)?.0);
             let steps = adds().map(|add| counted(add).0);
-            // If all additions have the same amount, each response reveals the position of its addition.
+            // If all additions add the same amount, the value that an addition returns reveals its position in the
+            // order.
             let step = if steps.clone().min() == steps.clone().max() {
                 steps.min().unwrap_or(0)
             } else {

@@ -1,4 +1,5 @@
-//! Reads a history for the verifier, which pairs events and interprets models independently of the checkers.
+//! Reads a history for the verifier. This code pairs invocations with completions and interprets operations
+//! independently of the checkers.
 
 use std::rc::Rc;
 
@@ -14,13 +15,14 @@ use rustc_hash::FxHashMap;
 
 pub(super) struct History {
     parts: FxHashMap<Number, Vec<Operation>>,
-    /// Maps the name that certificates use for each independent part of the history to the part's number.
+    /// Maps the key of each independent part of the history, as spelled in certificates, to its key in `parts`.
     names: FxHashMap<String, Number>,
     /// The drains without a final response, as (key, invocation index, number of values taken).
     open_drains: Vec<(Number, u64, u32)>,
     /// Whether the history has drains, which observe an entire queue.
     drained: bool,
-    /// Whether any response has a version, and whether any has a value chosen by the store.
+    /// Whether any response contains a version. `has_chosen` is whether any response reports a written value that the
+    /// store chose instead of the client.
     has_versions: bool,
     has_chosen: bool,
     /// The initial value of registers.
@@ -42,7 +44,8 @@ impl History {
     }
 }
 
-/// The ways of interpreting the values that still fit the history, and the reason why the last rejected one didn't fit.
+/// The interpretations of the history's values that fit all events so far, each with the history that results from it.
+/// `reason` explains why the most recently discarded interpretation did not fit.
 struct Interpretations {
     open: Vec<(Interpretation, History)>,
     reason: String,
@@ -63,8 +66,8 @@ impl Interpretations {
         });
     }
 
-    /// Decides whether values are versioned. If any response has a version, all values have one. Otherwise, a leading
-    /// `nil` is part of the value rather than a missing version.
+    /// Decides whether values have the form `[version value]`. They do if any response contains a version. Otherwise, a
+    /// pair such as `[nil 5]` is a plain value, rather than a value with a missing version.
     fn settle(&mut self) {
         let has_versions = self.open.iter().any(|(_, history)| history.has_versions);
         let plain = self.open.iter().any(|(way, _)| !way.versions);
@@ -227,8 +230,8 @@ impl History {
             .collect();
     }
 
-    /// Drops pending writes of `nil`. If the store chooses the written values, such a write may have written
-    /// anything.
+    /// Drops indeterminate writes of `nil`. If the store chooses the written values, `nil` is only a placeholder in the
+    /// request, so the value of such a write is unknown.
     fn drop_unknown_writes(&mut self) {
         let nothing = [
             Effect::Write(NIL),
@@ -283,8 +286,8 @@ impl History {
             .sort_unstable_by_key(|&(_, position, _)| position);
         let mut given: Vec<Number> = Vec::new();
         for (key, invoked, took) in std::mem::take(&mut self.open_drains) {
-            // Skip this drain if an earlier one on the same queue may have taken any value, because the pending
-            // dequeues added for that drain cover this one too.
+            // Skip this drain if an earlier unfinished drain of the same queue reported no values. The pending dequeues
+            // that were added for that drain can already take every value.
             if given.contains(&key) {
                 continue;
             }
@@ -352,7 +355,7 @@ impl History {
     ) -> Result<(), String> {
         let name = match (request.function, model) {
             (Some(name), _) => name,
-            // In a transaction, each step has its own function.
+            // A transaction needs no `:f`, because each of its steps names its own function.
             (None, "multi-register") => known::READ,
             _ => return Err(format!("event {} has no :f", request.place)),
         };

@@ -5,7 +5,7 @@
 
 use crate::history::stream::{Shape, Symbol, Token, Value, known};
 
-/// The data of an entry, kept until the operation completes.
+/// The data of a history event, kept until its operation completes.
 #[derive(Clone)]
 pub(super) struct EntryData {
     pub place: u64,
@@ -90,7 +90,8 @@ const fn way(form: ValueForm, versions: bool) -> Interpretation {
     }
 }
 
-/// All interpretations. Only registers have versions. In `multi-register`, the keys are in the steps.
+/// All interpretations to try. Versions apply only to registers. `multi-register` values are never `[key value]`,
+/// because each transaction step names its own key.
 pub(super) const INTERPRETATIONS: [Interpretation; 4] = [
     way(ValueForm::Alone, false),
     way(ValueForm::WithKeys, false),
@@ -101,8 +102,8 @@ pub(super) const INTERPRETATIONS: [Interpretation; 4] = [
 /// The key of an operation, its request without the key, and its response.
 pub(super) type Split<'a> = (Value<'a>, Value<'a>, Option<Value<'a>>);
 
-/// Splits an operation and returns whether its response has a version. Returns `None` if the operation contradicts
-/// this interpretation. `is_final` is whether the operation was acknowledged.
+/// Splits an operation into its key, request and response, and also returns whether the response has a version. Returns
+/// `None` if the operation contradicts the interpretation `way`. `is_final` is whether it was acknowledged.
 pub(super) fn split<'a>(
     way: Interpretation,
     model: &str,
@@ -167,12 +168,12 @@ fn split_key<'a>(
         let names_a_key = match (name, input.pair()) {
             (Some(known::GET), None) => is_map && is_alone && output != Some(input),
             (Some(known::DELETE), None) => is_map && is_alone,
-            // This is `[key [old new]]`. If the register's values were pairs, the first element would be a pair or
-            // `nil` too.
+            // A compare-and-set of a non-pair and a pair must be `[key [old new]]`. If it were `[old new]` on a
+            // register that holds pairs, `old` would be a pair or `nil`.
             (Some(known::CAS), Some([first, second])) => {
                 second.pair().is_some() && first.pair().is_none() && !first.is_nil()
             }
-            // The response is a pair that repeats the request's key and replaces the second element with a boolean.
+            // A request `[a b]` with the response `[a true]` or `[a false]` shows that `a` is a key.
             (Some(known::ADD | known::REMOVE | known::CONTAINS), Some([first, second])) => {
                 let returned = output.and_then(Value::pair);
                 returned.is_some_and(|[same, result]| {

@@ -96,7 +96,7 @@ fn verify_linearizability(
     let histories = history::read(reader, certificate)?.map_err(refuted)?;
     // The values may have several interpretations. The certificate has to hold for one of them.
     let mut verified = Err(refuted(
-        "the history's values can't be interpreted".to_owned(),
+        "the values in the history are not in a format that the model supports".to_owned(),
     ));
     for history in &histories {
         same_length(certificate, history.entries)?;
@@ -134,7 +134,7 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
     if keys.len() != certified {
         return Err("a key appears twice in the certificate".to_owned());
     }
-    // A part without acknowledged operations doesn't need a witness.
+    // A key without acknowledged operations doesn't need a witness.
     let needed = history
         .parts()
         .filter(|operations| operations.iter().any(|op| op.ok));
@@ -186,7 +186,8 @@ fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verif
     })
 }
 
-/// Returns the position of the operation invoked at event `position`. For a drain, this is its first dequeue.
+/// Returns the index in `operations` of the operation invoked at event `position`. For a drain, this is the index of
+/// its first dequeue.
 fn at(operations: &[Operation], position: u64) -> Result<usize, String> {
     let at = operations.partition_point(|operation| operation.invoked < position);
     match operations.get(at) {
@@ -217,5 +218,7 @@ fn before(first: &Operation, then: &Operation) -> bool {
 }
 
 fn unknown(pattern: &str) -> String {
-    format!("{pattern:?} is not a pattern of this model, or requires different operations")
+    format!(
+        "the proof pattern {pattern:?} is unknown for this model, or the proof lists the wrong operations for it"
+    )
 }

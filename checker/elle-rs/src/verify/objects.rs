@@ -16,7 +16,7 @@ pub(super) fn has(model: &str) -> bool {
     )
 }
 
-/// Checks the proof of a violated part.
+/// Checks a proof that one queue or lock is not linearizable.
 pub(super) fn refute(
     certificate: &Certificate,
     history: &History,
@@ -61,12 +61,14 @@ pub(super) fn refute(
 
 fn named(ids: &[Option<usize>]) -> Result<Vec<usize>, String> {
     let resolved: Option<Vec<usize>> = ids.iter().copied().collect();
-    let resolved = resolved.ok_or("this pattern can't refer to the initial state")?;
+    let resolved = resolved.ok_or(
+        "the proof lists the initial state (null) where its pattern requires an operation",
+    )?;
     let distinct: FxHashSet<usize> = resolved.iter().copied().collect();
     if distinct.len() == resolved.len() {
         Ok(resolved)
     } else {
-        Err("an operation is listed twice".to_owned())
+        Err("the proof lists an operation twice".to_owned())
     }
 }
 
@@ -176,8 +178,9 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Checks that every value in `stayed` was enqueued before `put` started, and that at least one of them must
-    /// still have been in the queue when `take` completed.
+    /// Checks for a FIFO violation in which the value enqueued by `put` and dequeued by `take` overtook an older value.
+    /// All enqueues in `stayed` must have completed before `put` started, and at least one of their values must still
+    /// have been in the queue when `take` completed.
     fn overtaken(&self, put: usize, take: usize, stayed: &[usize]) -> Result<bool, String> {
         if self.put(put)? != self.take(take)? {
             return Ok(false);
@@ -200,8 +203,9 @@ impl<'a> Queue<'a> {
         Ok(one_is_taken_later || unseen < stayed.len())
     }
 
-    /// Checks that the result of the dequeue `culprit` is impossible, because at every time at which it could take
-    /// effect, one of the values in `there` is in the queue and contradicts that result.
+    /// Checks that the dequeue `culprit` returned an impossible result: an empty queue, or a value without the highest
+    /// priority. This is the case if, at every instant of the dequeue, the queue holds a value from one of the enqueues
+    /// in `there` that should have been returned instead.
     fn never_free(
         &self,
         culprit: usize,
@@ -215,7 +219,10 @@ impl<'a> Queue<'a> {
             Effect::Dequeue(None) => {}
             Effect::Dequeue(Some(value)) if self.model == "priority-queue" => {
                 let [put] = self.puts.get(&value).map_or(&[][..], |puts| puts) else {
-                    return Err("the dequeued value was not enqueued exactly once".to_owned());
+                    return Err(
+                        "the proof's dequeue returned a value that was not enqueued exactly once"
+                            .to_owned(),
+                    );
                 };
                 now = now.max(self.operations[*put].invoked);
                 greater_than = number(value);
@@ -240,14 +247,17 @@ impl<'a> Queue<'a> {
             intervals.push((start, until));
         }
         intervals.sort_unstable();
-        let end = operation.completed.ok_or("the dequeue never completed")?;
+        let end = operation
+            .completed
+            .ok_or("the dequeue in the proof never completed")?;
         let mut intervals = intervals.into_iter().peekable();
         let mut reached = now;
         while now <= end {
             while let Some((_, until)) = intervals.next_if(|&(start, _)| start < now) {
                 reached = reached.max(until);
             }
-            // If two intervals only touch, the dequeue can take effect between them.
+            // No listed value is definitely in the queue at `now`, so the dequeue could have taken effect then. This
+            // includes the instant at which one value's interval ends and the next one starts.
             if reached <= now {
                 return Ok(false);
             }
@@ -261,7 +271,10 @@ impl<'a> Queue<'a> {
         let mut left = Vec::new();
         for (value, puts) in &self.puts {
             let &[put] = &puts[..] else {
-                return Err("a value was enqueued more than once".to_owned());
+                return Err(
+                    "the proof requires unique values, but a value was enqueued more than once"
+                        .to_owned(),
+                );
             };
             if let Some(completed) = self.operations[put].completed
                 && !self.takes.contains_key(value)
@@ -276,11 +289,11 @@ impl<'a> Queue<'a> {
             .collect())
     }
 
-    /// Returns the time until which a value is definitely in the queue.
+    /// Returns the earliest time at which a value may have left the queue.
     ///
-    /// A value without a known dequeue may have been taken by an indeterminate dequeue. In a priority queue, any
-    /// indeterminate dequeue may have taken it. In other queues, the nth such value is assigned to the nth
-    /// indeterminate dequeue, because any other assignment keeps values in the queue for longer.
+    /// A value without a known dequeue may have been taken by an indeterminate dequeue. In a priority queue, any of
+    /// these may have taken it. In other queues, the nth such value is matched with the nth indeterminate dequeue. That
+    /// matching removes values as early as possible, so it cannot cause a false violation.
     fn until(&self, value: Number, put: usize, ranks: &FxHashMap<usize, usize>) -> u64 {
         let takes = self.takes.get(&value).into_iter().flatten();
         if let Some(&first) = takes.min_by_key(|&&id| self.operations[id].invoked) {
@@ -307,7 +320,7 @@ fn crowded(operations: &[Operation], ids: &[Option<usize>]) -> Result<bool, Stri
         let operation = &operations[id];
         let completed = operation
             .completed
-            .ok_or("a listed operation never completed")?;
+            .ok_or("an operation listed in the proof never completed")?;
         if (operation.did == Effect::Acquire) != acquires {
             return Ok(false);
         }

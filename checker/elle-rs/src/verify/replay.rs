@@ -66,7 +66,9 @@ pub(super) fn replay(
         let operation = operations
             .get(id)
             .filter(|operation| operation.invoked == position)
-            .ok_or_else(|| format!("event {position} appears too often in the witness"))?;
+            .ok_or_else(|| {
+                format!("the witness lists too many dequeues for the drain at event {position}")
+            })?;
         if std::mem::replace(&mut used[id], true) {
             return Err(format!("event {position} appears twice in the witness"));
         }
@@ -75,8 +77,8 @@ pub(super) fn replay(
             .is_some_and(|completed| completed < latest)
         {
             return Err(format!(
-                "event {position} completed before another operation started, but the witness orders them the other \
-                 way around"
+                "the witness violates real-time order: the operation invoked at event {position} completed before \
+                 another operation started, but is ordered after it"
             ));
         }
         latest = latest.max(operation.invoked);
@@ -92,7 +94,7 @@ pub(super) fn replay(
     }
     if !unseen.settle(false) {
         return Err(
-            "an indeterminate dequeue in the witness has no value that it could have removed"
+            "the witness contains an indeterminate dequeue, but the queue holds no value that it could have removed"
                 .to_owned(),
         );
     }
@@ -238,8 +240,8 @@ pub(super) fn step(object: &mut Object, did: &Effect, history: &History, initial
     }
 }
 
-/// An unordered queue in which indeterminate dequeues take unknown values. Values are assigned to those dequeues
-/// whenever the queue is found empty, and at the end of the witness.
+/// The state of an unordered queue. The value that an indeterminate dequeue took is unknown, so it is chosen lazily:
+/// when a dequeue finds the queue empty, or at the end of the witness.
 #[derive(Default)]
 struct Unseen {
     /// For each remaining value, the positions of its enqueues in the witness.
@@ -255,7 +257,8 @@ impl Unseen {
                 self.left.entry(*value).or_default().push(now);
                 true
             }
-            // Taking the newest copy leaves the most choices for indeterminate dequeues.
+            // If the value was enqueued several times, remove the newest copy. Older copies are available to more of
+            // the indeterminate dequeues.
             Effect::Dequeue(Some(value)) => self.left.get_mut(value).and_then(Vec::pop).is_some(),
             Effect::Dequeue(None) => self.settle(true),
             Effect::DequeueUnseen => {

@@ -1,4 +1,5 @@
-//! Interprets responses that change the meaning of a request, such as a rejection or a value chosen by the store.
+//! Interprets responses that show that a request was not simply applied, for example because the store rejected it or
+//! chose the written value itself.
 
 use crate::history::stream::{Symbol, Token, Value, known};
 

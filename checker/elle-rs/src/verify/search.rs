@@ -12,7 +12,7 @@ use crate::history::words::counted;
 /// The maximum number of states that a search visits.
 const SEARCH_STATES_MAX: usize = 5_000_000;
 
-/// A search state: the sorted open operations that have taken effect, and the state of the object.
+/// A search state: the in-flight operations that have already taken effect (sorted), and the state of the object.
 type SearchState = (Vec<usize>, Object);
 
 /// Verifies a proof that was found by search.
@@ -64,7 +64,7 @@ pub(super) fn refute(
     }
     let count = named.len();
     if is_possible(certificate, history, &named, end)? {
-        Err("the listed operations are linearizable".to_owned())
+        Err("the operations listed in the proof are linearizable".to_owned())
     } else {
         Ok(format!(
             "an independent search of {} found no valid order",
@@ -96,8 +96,8 @@ fn is_apart(model: &str, left_out: &[&Operation], named: &[&Operation]) -> bool 
         (false, Effect::Update(old, new)) => stays(old) && stays(new),
         (true, Effect::Enqueue(value) | Effect::Dequeue(Some(value))) => stays(value),
         (true, Effect::Dequeue(None)) => true,
-        // An indeterminate dequeue may have taken one of the omitted values. Without that value, the dequeue must be
-        // allowed to have no effect, which requires that it never completed.
+        // An indeterminate dequeue may have taken one of the omitted values. Once that value is removed from the
+        // history, the dequeue has to be optional, which it is only if it has no completion.
         (true, Effect::DequeueUnseen) => operation.completed.is_none(),
         _ => false,
     };
@@ -132,7 +132,7 @@ fn is_possible(
         });
         before.is_none_or(|before| is_done(done, before) || !open.contains(&before))
     };
-    // Applying a read as early as possible never rules out another choice.
+    // A read does not change the state, so it is safe to apply it as soon as its result matches, without branching.
     let apply_reads = |way: SearchState, looking: &[usize], open: &[usize]| -> SearchState {
         let (mut done, mut object) = way;
         for &id in looking {
@@ -224,8 +224,8 @@ fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
 /// A byte that no string starts with.
 const UNOBSERVABLE: u8 = 0xfe;
 
-/// Replaces a string with a placeholder unless it is a prefix of an expected string. No operation can observe a
-/// replaced string, no matter what is appended to it, so all such states can be merged.
+/// Replaces the object's string with a placeholder unless it is a prefix of one of the `texts` that operations observe.
+/// No sequence of appends can make such a string match a read, so all of these states are equivalent.
 fn forget(object: &mut Object, texts: &[Vec<u8>]) {
     let Object::Text(Some(text)) = object else {
         return;

@@ -27,8 +27,8 @@ struct Register<'a> {
 /// The ID of the chain of updates that starts at the initial value.
 const BEGINNING: usize = usize::MAX;
 
-/// The position of an operation, as (chain, index in the chain, is read). A chain is identified by its first writer.
-/// The flag sorts a read after the writer of its value.
+/// The position of an operation in its chain of updates, as (chain, index in the chain, whether it is a read). A chain
+/// is identified by its first write. The flag makes a read sort after the write of the value that it returned.
 type Position = (usize, usize, bool);
 
 impl Register<'_> {
@@ -54,7 +54,7 @@ impl Register<'_> {
         match self.writers.get(&value).map(|writers| &writers[..]) {
             Some([one]) if value != self.initial => Ok(Some(*one)),
             None if value == self.initial => Ok(None),
-            _ => Err("an observed value has no writer, or more than one".to_owned()),
+            _ => Err("a value that was read does not have exactly one writer".to_owned()),
         }
     }
 
@@ -72,7 +72,10 @@ impl Register<'_> {
             (Some(_), _) => Some(id),
             (None, Some(value)) => self.writer(value)?,
             (None, None) => {
-                return Err("the proof refers to an operation without a value".to_owned());
+                return Err(
+                    "the proof refers to an operation that neither read nor wrote a value"
+                        .to_owned(),
+                );
             }
         };
         let mut length = 0;
@@ -86,7 +89,10 @@ impl Register<'_> {
             writer = self.writer(self.saw(at).unwrap_or(self.initial))?;
             length += 1;
             if length > self.operations.len() {
-                return Err("the updates form a cycle".to_owned());
+                return Err(
+                    "the read-modify-write operations replace each other's values in a cycle"
+                        .to_owned(),
+                );
             }
         }
     }
@@ -135,7 +141,7 @@ pub(super) fn refute(
         ("thin-air", &[Some(observer)]) => {
             let seen = register
                 .saw(observer)
-                .ok_or("the listed operation read no value")?;
+                .ok_or("the operation listed in the proof did not read a value")?;
             let nobody = !register.writers.contains_key(&seen) && seen != register.initial;
             register.in_effect[observer] && nobody
         }
@@ -146,7 +152,9 @@ pub(super) fn refute(
             };
             let (one, other) = (replaced(first), replaced(second));
             let value = one.filter(|_| one == other && first != second);
-            register.writer(value.ok_or("the two operations did not replace the same value")?)?;
+            register.writer(value.ok_or(
+                "the two operations listed in the proof did not replace the same value",
+            )?)?;
             true
         }
         ("circle", _) => circle(
@@ -184,7 +192,9 @@ fn register<'a>(
         )
     };
     if operations.iter().any(|operation| !is_known(&operation.did)) {
-        return Err("the history has deletes, so values don't imply an order".to_owned());
+        return Err(
+            "a proof based on unique values does not apply to a history with deletes".to_owned(),
+        );
     }
     let mut register = Register {
         operations,
@@ -261,7 +271,7 @@ fn backwards(register: &Register<'_>, first: Option<usize>, then: usize) -> Resu
 /// Returns whether each of two chains has an operation that completed before an operation of the other chain started.
 fn crossed(register: &Register<'_>, ids: [Option<usize>; 4]) -> Result<bool, String> {
     let [a_first, b_last, b_first, a_last] = ids;
-    // `None` is the initial state, which belongs to the chain of the initial value.
+    // `None` stands for the initial state rather than an operation.
     let chain = |id: Option<usize>| match id {
         Some(id) => register.place(id).map(|(chain, ..)| chain),
         None => Ok(BEGINNING),

@@ -73,7 +73,7 @@ pub struct Shape {
 /// Runs random transactions, each in its own process.
 pub fn simulate(rng: &mut ChaCha8Rng, store: Store, shape: &Shape) -> Vec<Transaction> {
     let mut value = 0;
-    // (time, transaction, whether this is the commit)
+    // Each event is (time, transaction, whether it is the commit rather than the start).
     let mut events: Vec<(u64, usize, bool)> = Vec::new();
     let transactions = (0..shape.transactions).map(|process| {
         let start = process as u64 * 1_000 + rng.random_range(0..900);

@@ -260,7 +260,8 @@ fn verdicts_match_exhaustive_search_and_certificates_verify() {
             let expected = has_order(model, &operations, &State::default());
             let report = checked(&edn, model);
             let Some(verdict) = verdict(&report) else {
-                // A history is undecided if its only problem is skipped versions, or if it has no version or fence.
+                // A history is undecided if its only anomaly is a skipped version number, or if no response has a
+                // version or a fencing token.
                 let has_fence =
                     |one: &Timed| one.end.is_some() && matches!(one.act, Act::Acquire(Some(_)));
                 let missing_fences =

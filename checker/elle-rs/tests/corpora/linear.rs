@@ -87,7 +87,7 @@ fn knossos() {
     let mut checked = 0;
     for (model, initial) in [
         (ModelName::CasRegister, None),
-        // The initial value comes from the header comment of this model's only history.
+        // The corpus has one multi-register history, whose header comment gives 0 as the initial value.
         (ModelName::MultiRegister, Some(0)),
         (ModelName::Mutex, None),
     ] {

@@ -55,7 +55,7 @@ fn anomalies_between_transactions_are_certified() {
     use Level::{ReadCommitted, RepeatableRead};
     let update = ("ok", "[:r 1 nil] [:append 1 1]", "[:r 1 []] [:append 1 1]");
     let other = ("ok", "[:r 1 nil] [:append 1 2]", "[:r 1 []] [:append 1 2]");
-    // This lost update also forms a cycle, so the certificate gives the cycle instead.
+    // This lost update also forms a dependency cycle, so the certificate reports G2-item rather than `lost-update`.
     let text = history(&[update, other]);
     let cycle = verified(&text, Model::ListAppend, RepeatableRead).unwrap();
     assert_eq!(cycle.anomaly.as_deref(), Some("G2-item"));

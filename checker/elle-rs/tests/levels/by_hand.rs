@@ -6,8 +6,8 @@ use elle_rs::verify::verify;
 
 use crate::transactions::reader;
 
-/// When an intermediate write is read after another transaction's write, each data edge of the cycle still has its
-/// key.
+/// A transaction reads an intermediate value after another transaction has overwritten the key. Every data dependency
+/// in the resulting cycle must still name its key.
 #[test]
 fn cycle_through_intermediate_write_is_explained() {
     let text = "\

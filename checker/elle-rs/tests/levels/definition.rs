@@ -89,8 +89,8 @@ impl Definition<'_> {
                     return false;
                 };
                 let next = list.get(seen).map(|&(_, at)| at);
-                // At every level, a transaction's write follows the version that it read. This is Elle's
-                // `cyclic-versions`, which Adya's weakest level would allow.
+                // A transaction's write must follow the version that it read. Elle reports a violation as
+                // `cyclic-versions` at every level, although Adya's read uncommitted would allow it.
                 let own = list
                     .iter()
                     .position(|&(_, at)| at == reader)
@@ -115,7 +115,7 @@ impl Definition<'_> {
                 }
             }
         }
-        // Register reads never show two values together, so they can't reveal a write cycle.
+        // A register read returns a single value and so reveals no order of writes. G0 is therefore undetectable.
         (self.model == Model::Register && self.edges == Edges::Ww) || is_acyclic(leads)
     }
 

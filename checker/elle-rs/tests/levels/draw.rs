@@ -133,7 +133,7 @@ fn steps(
     steps
 }
 
-/// Executes the steps with the timing of either a correct or a broken store.
+/// Executes the transactions on a simulated store, randomly chosen to be correct or faulty, and fills in their reads.
 fn run(rng: &mut ChaCha8Rng, all: &mut [Transaction], reads_again: bool) {
     let how = rng.random_range(0..4);
     let any_time = rng.random();

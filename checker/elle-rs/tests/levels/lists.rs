@@ -115,7 +115,8 @@ fn verdicts_on_random_lists_are_certified() {
         "lost-append",
         "future-read",
     ] {
-        // These anomalies may never get a certificate, because cycles and more severe anomalies take precedence.
+        // These anomalies may not occur in any certificate, because a cycle or a more severe anomaly in the same
+        // history is certified instead.
         let seldom = ["dirty-update", "lost-update", "future-read", "lost-append"];
         let seen = certified.get(anomaly).copied().unwrap_or(0);
         assert!(seen > 0 || seldom.contains(&anomaly), "{anomaly}");

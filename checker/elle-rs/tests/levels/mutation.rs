@@ -34,7 +34,8 @@ fn anomalies(transactions: &[Transaction], level: Level) -> Vec<String> {
     }
 }
 
-/// Corrupts each history and expects one of the `wanted` anomalies.
+/// Corrupts generated histories with `breaks`, and asserts that the checker finds one of the `wanted` anomalies in
+/// each.
 fn broken(wanted: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Transaction>) -> bool) {
     let mut broken = 0;
     for seed in 0..ROUNDS {

@@ -139,7 +139,7 @@ pub fn certified(report: &Report, text: &str) {
     }
 }
 
-/// Prints the number of valid histories, and checks that both verdicts were frequent.
+/// Prints the number of valid histories, and asserts that valid and violated histories each make up more than 5%.
 pub fn counted(what: &str, valid: u32, rounds: u32) {
     println!("{what}: {valid} of {rounds} valid");
     let fewest = rounds / 20;

@@ -19,7 +19,7 @@ struct Use {
     appends: bool,
 }
 
-/// Transactions on fixed lists. Their reads need not be consistent.
+/// Generated transactions, together with the final contents of the lists. Their reads need not be serializable.
 struct Generated {
     uses: Vec<[Use; KEYS]>,
     /// The transaction that appended each element of each list.

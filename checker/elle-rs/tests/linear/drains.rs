@@ -154,7 +154,8 @@ fn long_queues_are_drained() {
     }
 }
 
-/// Clients that record each drained value as a dequeue complete the drain with a keyword.
+/// Some clients record each drained value as a separate dequeue, and complete the drain with a keyword such as
+/// `:exhausted`.
 #[test]
 fn a_drain_may_be_recorded_value_by_value() {
     let text = entries(&[

@@ -1,6 +1,6 @@
-//! Tests of the exact algorithms, which need no search. Random histories with unique values, many pending operations
-//! and high concurrency are compared with an exhaustive search, and longer ones with the general search. Every
-//! certificate is verified.
+//! Tests of the specialized algorithms that decide linearizability without a search. Their verdicts on random histories
+//! with unique values, many pending operations and high concurrency are compared with an exhaustive search, or with the
+//! general search for longer histories. Every certificate is verified.
 
 use elle_rs::linear::models::MutexModel;
 use elle_rs::linear::{
@@ -149,7 +149,8 @@ fn searched(model: ModelName, operations: &[Timed]) -> Option<bool> {
     if model == ModelName::Mutex {
         return searched_mutex(operations);
     }
-    // Force the general search by adding operations that are never observed but rule out the exact algorithms.
+    // Force the general search by appending operations that no read observes, but that the specialized algorithms do
+    // not support, such as duplicate values.
     let (twice, amounts) = match model {
         ModelName::Set => (Act::Add(1_000, None), [1_000, 1_000]),
         ModelName::Counter => (Act::Plus(0), [7, 8]),

@@ -105,7 +105,8 @@ fn pairs_may_be_values() {
                 continue;
             }
             let text = edn_with(&operations, |_, value| match value.parse::<i64>() {
-                // The first elements of the pairs differ, so misreading them as keys would split the object.
+                // Each value gets a different first element, so a checker that mistook it for a key would split the
+                // history into several objects.
                 Ok(number) => format!("[{number} 5]"),
                 Err(_) => value,
             });
@@ -145,7 +146,8 @@ fn keyed_set_reads_may_be_wrapped_or_bare() {
     }
 }
 
-/// If a value might be the name of a lock, the verdict depends on whether the history has one lock or two.
+/// `"a"` and `"b"` may name two locks, in which case the history is valid, or may be arguments to a single lock, in
+/// which case it is violated.
 #[test]
 fn an_ambiguous_key_is_undecided() {
     let text = entries(&[
@@ -198,7 +200,7 @@ fn rejects_missing_key_in_keyed_history() {
     }
 }
 
-/// In these histories, no response could be wrong, or no read would reveal an error.
+/// A history is vacuous if none of its responses could have revealed a bug in the store.
 #[test]
 fn vacuous_histories_are_never_valid() {
     for (model, lines) in [

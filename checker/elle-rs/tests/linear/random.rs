@@ -1,5 +1,5 @@
 //! Compares the verdicts on small random histories of every model with an exhaustive search, and verifies each
-//! certificate. Both verdicts must be frequent.
+//! certificate. The generator must produce enough of both valid and violated histories.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::linear::ModelName;

@@ -112,7 +112,7 @@ fn check_events(events: &[Event]) -> KeyReport {
     report
 }
 
-/// Corrupts each of `ROUNDS` histories at a random position, and expects one of these anomalies.
+/// Corrupts `ROUNDS` generated histories with `breaks`, and asserts that the checker finds one of `anomalies` in each.
 fn broken(anomalies: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Timed>) -> bool) {
     let mut broken = 0;
     for seed in 0..ROUNDS {

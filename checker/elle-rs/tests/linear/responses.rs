@@ -78,7 +78,7 @@ fn false_response_is_a_rejection() {
             "1 invoke write 31; 1 ok write 31; 1 invoke cas [31 33]; 1 ok cas false; 2 invoke read nil; 2 ok read 31",
             "nonlinearizable",
         ),
-        // The queue was full.
+        // `false` means that the enqueue was rejected, as by a full queue.
         (
             FifoQueue,
             "1 invoke enqueue 5; 1 ok enqueue false; 1 invoke enqueue 6; 1 ok enqueue true; \
@@ -337,7 +337,7 @@ fn values_read_back_as_strings_are_undecided() {
         let report = check(alike(), &Options::new(model)).unwrap();
         assert_eq!(verdict_of(&report), "valid", "{lines}");
         verified(&report.certificate().unwrap(), &text).unwrap();
-        // These values were never written in any form.
+        // Reads of values that were never written, either as strings or otherwise, are still violations.
         let other = text
             .replace("\"19\"", "\"18\"")
             .replace("\"red\"", "\"blue\"");
@@ -362,7 +362,7 @@ fn rejects_values_in_unknown_fields() {
         panic!("{error}")
     };
     assert!(reason.contains("\"painted\""), "{reason}");
-    // A map from nodes to elements is not a set.
+    // A set read that returns a map from node names to elements is rejected.
     let nodes = events("1 invoke add 1; 1 ok add 1; 2 invoke read nil; 2 ok read {\"n1\" [1]}");
     check(reader(&nodes), &Options::new(Set)).unwrap_err();
 }

@@ -46,7 +46,8 @@ pub struct Timed {
     pub act: Act,
 }
 
-/// The contents of an object: numbers (`NONE` if absent), the bytes of a string, or elements.
+/// The state of an object: register or counter values (`NONE` if absent), the bytes of a string, or the elements of a
+/// collection.
 pub type State = Vec<i64>;
 const NONE: i64 = -1;
 

@@ -240,7 +240,8 @@ fn duplicate_of_unadded_element_is_certified() {
     assert_eq!(verified(&certificate, text).unwrap().verdict, "violated");
 }
 
-/// The key of a write is taken from its request, so a response that looks like `[key value]` doesn't introduce one.
+/// Only the request determines whether a write has a key. A response that looks like `[key value]` does not give it
+/// one.
 #[test]
 fn write_key_comes_from_the_request() {
     let text = "

@@ -57,7 +57,7 @@ fn operations_may_start_before_the_first_line() {
             vec![write, (1, "invoke", "read", "nil"), (1, "ok", "read", "88")],
             CUT,
         ),
-        // Both writes are within the excerpt.
+        // The read is stale, and both the write that it returned and the later write are within the excerpt.
         (
             Register,
             [&[write], &later[..], &[(2, "ok", "read", "91")]].concat(),

@@ -53,7 +53,8 @@ fn reads_utf8_with_bom_and_utf16() {
                 .contains("UTF-32")
         );
     }
-    // Put a surrogate pair at every offset of a block, then truncate the text within a character.
+    // Repeat the text so that surrogate pairs straddle the decoder's buffer boundaries. Then truncate it in the middle
+    // of a character.
     let long = EDN.repeat(5_000);
     let file = utf16(&long, "", u16::to_le_bytes);
     let (edn, torn) = to_edn(reader(&file, None).unwrap()).unwrap();

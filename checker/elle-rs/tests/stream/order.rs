@@ -67,14 +67,14 @@ fn an_index_orders_the_lines() {
     assert_eq!(register(&entries(":index", BETWEEN).concat()), "valid");
     let hidden = sorted(entries(":index", AFTER));
     assert_eq!(register(&hidden), "violated");
-    // The index applies even if the line order is impossible.
+    // `:index` determines the order even if the lines are reversed, so that completions precede their invocations.
     let mut backwards = entries(":index", AFTER);
     backwards.reverse();
     assert_eq!(register(&backwards.concat()), "violated");
     let quoted = hidden.replace(":index 7", ":index \"7\"");
     assert_eq!(register(&quoted), "violated");
 
-    // The certificate and the diagram use the same order.
+    // The certificate and the diagram also use the order of `:index`.
     let report = report(&hidden);
     let certificate = report.certificate().unwrap();
     assert_eq!(certificate.counterexample(), [0, 2, 4]);
@@ -111,8 +111,8 @@ fn decreasing_times_are_undecided() {
         digits.replace(", :process", ".5Z\", :process")
     };
     assert!(register(&dated(&accuses)).contains("goes backward on line 5"));
-    // Times can decrease even in valid histories, so the result is conclusive as long as line order and time order give
-    // the same verdict.
+    // Timestamps can go backward even in a valid history, so the verdict is conclusive if ordering by line and ordering
+    // by time give the same result.
     let same = accuses.replace(":value 32", ":value 31");
     assert_eq!(register(&same.replace(":time 3,", ":time 4,")), "valid");
 }
@@ -127,7 +127,7 @@ fn inconsistent_index_is_not_trusted() {
             "{odd}: {reason}"
         );
     }
-    // With two runs in one file, the index restarts and the line order applies.
+    // If a file contains two runs, `:index` restarts at 0, so the events are taken in line order.
     let run = |process: u32| {
         format!(
             "{{:index 0, :process {process}, :key {process}, :type :invoke, :f :write, :value {process}}}\n\

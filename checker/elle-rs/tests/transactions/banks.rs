@@ -36,7 +36,7 @@ fn overdrafts_are_allowed_only_with_the_option() {
     assert_eq!(verdict(&bank(lines, None, false)), "violated");
     let report = bank(lines, None, true);
     assert_eq!(verdict(&report), "valid");
-    // The certificate is rejected if it does not allow overdrafts.
+    // The same certificate is rejected once its `overdrafts` flag is cleared.
     let mut certificate = report.certificate.unwrap();
     certificate.overdrafts = false;
     verify(&certificate, reader(&events(lines))).unwrap_err();

@@ -7,7 +7,8 @@ use elle_rs::verify::verify;
 
 use super::{check, events, reader, reasons, verdict};
 
-/// Returns a history that writes to shop 3 and reads the value from `shop`, in both key notations.
+/// Returns a history that writes to object 3 and then reads that value from the object `shop`. It is returned in two
+/// notations: `[key steps]`, and with a `:key` field.
 fn sold(model: Model, shop: u32) -> [String; 2] {
     let (put, seen) = match model {
         Model::ListAppend => ("[:append :sold 40]", "[40]"),
@@ -40,7 +41,7 @@ fn objects_are_independent() {
             for text in sold(model, shop) {
                 let report = check(&text, &options).unwrap();
                 if model == Model::Rmw && expected == "valid" {
-                    // The write is blind, which this model does not allow.
+                    // `rmw` requires a transaction to read a key before writing it, which this history does not do.
                     continue;
                 }
                 assert_eq!(verdict(&report), expected, "{text}{}", reasons(&report));
@@ -85,7 +86,8 @@ fn each_branch_of_a_bank_has_its_own_total() {
     assert_eq!(verdict(&check(&good, &total).unwrap()), "violated");
 }
 
-/// Simulators record step counts as times, and some files have only one line.
+/// Explanations give times in seconds if they look like nanoseconds, and as plain numbers if they look like a
+/// simulator's step counts. The last case has no times and puts all events on one line.
 #[test]
 fn explanations_use_the_available_time_unit() {
     let line = |process: u32, kind: &str, value: &str, time: u64| {

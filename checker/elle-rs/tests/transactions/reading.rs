@@ -1,4 +1,4 @@
-//! Tests of what counts as a transaction, and of the levels that a report lists.
+//! Tests of which events are recognized as transactions, and of the isolation levels that a report lists.
 
 use elle_rs::levels::Level;
 use elle_rs::picture;
@@ -100,7 +100,7 @@ fn checks_completions_without_invocations() {
     assert_eq!(verdict(&report), "undecided");
     assert!(reasons(&report).contains("check serializable"));
 
-    // If there are several processes, the operations of each are sequential.
+    // Process order is trusted only if the history has more than one process.
     let own = "1 ok txn [[:w 81 3]]\n1 ok txn [[:r 81 nil]]";
     let session = at(Level::StrongSessionSerializable);
     let several = events(&format!("{own}\n2 ok txn [[:r 81 3]]"));
@@ -111,8 +111,8 @@ fn checks_completions_without_invocations() {
     );
 }
 
-/// If a process has two completions in a row, the second operation can't have been invoked before the start of the
-/// history, so its invocation is missing.
+/// A process's first completion may belong to an invocation from before the start of the history. Any later completion
+/// without an invocation is an error.
 #[test]
 fn one_completion_without_its_invocation_is_an_error() {
     let options = Options::new(Model::RwRegister, Level::Serializable);

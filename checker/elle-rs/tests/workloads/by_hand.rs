@@ -87,7 +87,8 @@ fn keys_are_checked_separately() {
     expect(Model::UniqueIds, "valid", "", ids);
 }
 
-/// Jepsen uses the read that completed last. Here, the last reads of two clients overlap and differ.
+/// Jepsen judges a set by the read that completed last. Here, the last reads of two clients overlap and differ, so
+/// either could be the final state.
 #[test]
 fn conflicting_concurrent_last_reads_are_undecided() {
     let lines = "0 invoke add 1\n0 ok add 1

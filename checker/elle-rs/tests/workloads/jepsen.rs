@@ -100,8 +100,8 @@ fn logs_in_json() {
     assert_eq!(verdict(&report), "valid", "{}", reasons(&report));
 }
 
-/// Redis and etcd respond with strings. A quoted count is still a number, but a quoted element may be a different
-/// element.
+/// Redis and etcd return numbers as strings. A counter value of `"5"` is treated as 5, but a set or queue element `"5"`
+/// may be distinct from 5, so those histories are undecided.
 #[test]
 fn numbers_read_back_as_strings() {
     let set = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read [\"5\"]";
@@ -160,8 +160,8 @@ fn a_causal_register() {
     expect(Model::Causal, "violated", "CyclicCO: ", circle);
 }
 
-/// The truncated tail could have contained a read that returns the missing element, but nothing in it could undo a
-/// duplicate ID.
+/// The truncated tail could have contained a read that returns a missing set element, so that history is undecided. A
+/// duplicate ID is a violation no matter what follows.
 #[test]
 fn torn_history_reports_only_irreparable_anomalies() {
     let check_torn = |model, lines: &str| {

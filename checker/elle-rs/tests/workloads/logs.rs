@@ -388,7 +388,7 @@ fn defined(events: &[Event]) -> &'static str {
         {
             return "violated";
         }
-        // Returns whether this consumer was required to receive the record of a send that it skipped over.
+        // Returns whether this consumer should have received the record of `send`, whose offset it skipped.
         let must_get = |send: &Event| match from {
             Some(_) => is_checked || all_acknowledged,
             None => {

@@ -127,8 +127,8 @@ fn defined(operations: &[Timed]) -> &'static str {
             .into_iter()
             .filter(|one| one.is_ok())
             .collect();
-        // Each time the queue was found empty, the copies that were enqueued earlier but never dequeued must have been
-        // removed. Use the largest such count.
+        // If the queue was found empty, every copy of the value that was enqueued before then must have left it. Count
+        // the copies that no known dequeue accounts for, and take the maximum over all such observations.
         let shown = empty.iter().map(|empty| {
             let before = acknowledged.iter().filter(|put| put.is_before(empty));
             before.count().saturating_sub(times)

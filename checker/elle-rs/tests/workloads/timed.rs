@@ -122,8 +122,8 @@ pub fn last_in_some_order<'t>(operations: &[&'t Timed]) -> Vec<&'t Timed> {
     found
 }
 
-/// Returns a verdict that depends on which operation came last: `violated` if every candidate is wrong, and
-/// `undecided` if only some are.
+/// Returns the verdict when any of the operations in `last` may have come last: `violated` if all of them are wrong,
+/// `undecided` if only some are, and `valid` otherwise.
 pub fn by_last(last: &[&Timed], is_wrong: impl Fn(&Timed) -> bool) -> &'static str {
     match last.iter().filter(|one| is_wrong(one)).count() {
         0 => "valid",

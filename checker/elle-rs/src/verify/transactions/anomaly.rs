@@ -23,7 +23,11 @@ pub(super) fn refute(
         .iter()
         .map(|&position| history.at(position))
         .collect::<Result<_, _>>()?;
-    let key = || shows.key.ok_or("the certificate has no key");
+    let key = || {
+        shows
+            .key
+            .ok_or("the certificate does not specify the key on which the anomaly occurred")
+    };
     let is_there = match (anomaly, &named[..], &shows.values[..]) {
         ("long-fork", &[a, b], &[first, second]) => fork(history, [a, b], [first, second]),
         ("internal", &[one], &[]) => one.is_ok() && one.reads(key()?).contradicts,

@@ -97,7 +97,7 @@ fn holds(
         return Ok(format!("{level} permits any total"));
     }
     if certificate.total.is_none() && certificate.totals.is_empty() {
-        return Err("the certificate has no total".to_owned());
+        return Err("the certificate does not specify the expected total balance".to_owned());
     }
     let total = |read: &Read| {
         let total = certificate.totals.get(&read.bank).copied();
@@ -115,7 +115,7 @@ fn holds(
             Err("no operation read the accounts".to_owned())
         }
         Some(position) => Err(format!(
-            "the read invoked at event {position} has a wrong total or balance"
+            "the read invoked at event {position} returned a wrong total, or a missing or negative balance"
         )),
         None => Ok(format!(
             "summed the balances in {}",
@@ -142,7 +142,7 @@ fn broken(
         .iter()
         .map(|position| reads.get(position).cloned())
         .collect::<Option<_>>()
-        .ok_or("a listed operation is not a read of the accounts")?;
+        .ok_or("the certificate lists an operation that is not a read of the accounts")?;
     let is_there = match (anomaly, &named[..]) {
         ("wrong-total", [a, b]) => {
             let are_known = a.total.is_some() && b.total.is_some();

@@ -14,7 +14,9 @@ pub(super) fn refute(history: &History, level: Level, cycle: &[Hop]) -> Result<S
     for (at, hop) in cycle.iter().enumerate() {
         let next = &cycle[(at + 1) % cycle.len()];
         if hop.after != next.before {
-            return Err(format!("edge {at} does not connect to the next edge"));
+            return Err(format!(
+                "edge {at} of the cycle does not end at the transaction where the next edge starts"
+            ));
         }
         holds(history, level, hop).map_err(|reason| {
             format!(
@@ -96,7 +98,9 @@ fn holds(history: &History, level: Level, hop: &Hop) -> Result<(), String> {
                 .ok_or("the transactions overlap".to_owned())
         }
         "wr" | "ww" | "rw" => {
-            let key = hop.key.ok_or("the edge has no key")?;
+            let key = hop
+                .key
+                .ok_or("the dependency edge does not specify a key")?;
             data(history, level, hop, key, before, after)
         }
         other => Err(format!("unknown edge kind {other:?}")),
@@ -135,25 +139,31 @@ fn data(
     after: &Transaction,
 ) -> Result<(), String> {
     if hop.kind == "wr" {
-        let value = hop.value.ok_or("the edge has no value")?;
+        let value = hop
+            .value
+            .ok_or("the dependency edge does not specify a value")?;
         let read = some_read(after, key, |did| match did {
             Access::List(list) => list.contains(&value),
             Access::Value(read) => *read == Some(value),
             Access::Write(_) | Access::Unknown => false,
         });
         let shown = before.wrote(key, value) && read && only_writer(history, key, value);
-        return shown
-            .then_some(())
-            .ok_or("the second transaction did not read the value from the first".to_owned());
+        return shown.then_some(()).ok_or(
+            "the second transaction did not read a value that only the first one wrote".to_owned(),
+        );
     }
-    let next = hop.next.ok_or("the edge has no later value")?;
+    let next = hop.next.ok_or(
+        "the dependency edge does not specify the value that the second transaction wrote",
+    )?;
     if !after.wrote(key, next) || !only_writer(history, key, next) {
         return Err(format!(
             "the second transaction is not the only writer of {next}"
         ));
     }
     if hop.kind == "ww" {
-        let value = hop.value.ok_or("the edge has no value")?;
+        let value = hop
+            .value
+            .ok_or("the dependency edge does not specify a value")?;
         if !before.wrote(key, value) || !only_writer(history, key, value) {
             return Err(format!(
                 "the first transaction is not the only writer of {value}"
@@ -177,7 +187,9 @@ fn data(
             .ok_or("no read of the list proves this order".to_owned());
     }
     if hop.kind == "rw" && !reads_register(before, key, hop.value) {
-        return Err("the first transaction read a different value".to_owned());
+        return Err(
+            "the first transaction did not read the value that the edge specifies".to_owned(),
+        );
     }
     let later = match (hop.value, hop.rule.as_deref()) {
         (None, _) => true,
@@ -186,9 +198,10 @@ fn data(
         (Some(value), Some(rule)) => by_others(history, level, rule, key, value, next),
         _ => false,
     };
-    later
-        .then_some(())
-        .ok_or("the history does not prove which value is later".to_owned())
+    later.then_some(()).ok_or(
+        "the history does not prove that the edge's two values were written in this order"
+            .to_owned(),
+    )
 }
 
 fn reads_of(history: &History, key: i64) -> impl Iterator<Item = &[i64]> {
@@ -233,8 +246,8 @@ fn by_others(history: &History, level: Level, rule: &str, key: i64, value: i64, 
     }
     let name = level.name();
     let known = name.ends_with("serializable") || name.ends_with("snapshot-isolation");
-    // The earliest completion of a transaction that wrote or read `value`, for each process and, under the key `None`,
-    // across all processes.
+    // For each process, the earliest completion of a transaction that wrote or read `value`. The entry for `None` is
+    // the earliest across all processes.
     let mut ends: HashMap<Option<i64>, u64> = HashMap::new();
     for transaction in all().filter(|t| has_observed(t, value)) {
         let Some(end) = transaction.completed else {

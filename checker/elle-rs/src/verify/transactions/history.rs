@@ -118,7 +118,7 @@ impl History {
             Token::Open(Shape::Sequence, _) => parts()
                 .map(|step| step_of(object, step, entry, self.lists, names))
                 .collect::<Option<Vec<Step>>>()
-                .ok_or("a step is neither a read nor a write")?,
+                .ok_or("a transaction has a step that is neither a read nor a write")?,
             Token::Nil if entry.kind != Kind::Ok => Vec::new(),
             _ => return Err("a client event is not a transaction".to_owned()),
         };
@@ -172,7 +172,8 @@ struct Names(HashMap<String, i64>);
 impl Names {
     fn number(&mut self, value: Value<'_>, symbols: &Symbols) -> i64 {
         match value.int() {
-            // The lowest 2^32 integers are reserved for assigned numbers, so they are interned like other values.
+            // The lowest 2^32 values of `i64` are reserved for the numbers assigned here. An integer in that range is
+            // therefore assigned a number too, to avoid collisions.
             Some(number)
                 if number
                     .checked_sub(i64::MIN)
@@ -245,7 +246,7 @@ pub(super) struct Reads<'a> {
     /// What the transaction read from other transactions. For a list, this excludes the transaction's own trailing
     /// appends. For a register, it is the value (if any) returned by the first read before any write.
     pub others: Option<&'a [i64]>,
-    /// The position of that read among the steps.
+    /// The index of the step that read `others`.
     pub at: usize,
     /// Whether a read contradicts the transaction's earlier reads or its own writes.
     pub contradicts: bool,

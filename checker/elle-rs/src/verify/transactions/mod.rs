@@ -46,7 +46,10 @@ pub(super) fn verify(certificate: &Certificate, reader: Reader) -> Result<String
             (Some(order), _) if is_weak(level) => weak::in_order(&history, level, order),
             (Some(order), _) => order::serial(&history, level, order),
             (None, Some(events)) => order::apart(&history, level, events),
-            (None, None) => Err("the certificate has no order".to_owned()),
+            (None, None) => Err(
+                "the certificate of a valid history must contain an order of transactions"
+                    .to_owned(),
+            ),
         },
         "violated" => match (&certificate.cycle, &certificate.shows) {
             (Some(cycle), _) => cycle::refute(&history, level, cycle),

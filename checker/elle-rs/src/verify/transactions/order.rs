@@ -81,7 +81,7 @@ pub(super) fn check_complete(
         };
         if !wanted {
             return Err(format!(
-                "transaction {} has the wrong number of entries ({times}) in the order",
+                "the number of times that transaction {} appears in the order ({times}) does not match its outcome",
                 transaction.invoked
             ));
         }
@@ -159,7 +159,7 @@ pub(super) fn apart(history: &History, level: Level, events: &[i64]) -> Result<S
     let is_snapshot = level.name().ends_with("snapshot-isolation");
     if !is_snapshot {
         return Err(format!(
-            "an order of starts and commits can't prove {level}"
+            "an order of transaction starts and commits can prove only snapshot isolation, not {level}"
         ));
     }
     let mut contents = Contents::new();
@@ -209,5 +209,8 @@ pub(super) fn apart(history: &History, level: Level, events: &[i64]) -> Result<S
         apply(history, &mut contents, &done.own);
     }
     check_complete(history, &happened, 2)?;
-    Ok(format!("replayed {} starts and commits", events.len()))
+    Ok(format!(
+        "replayed {} transaction starts and commits",
+        events.len()
+    ))
 }

@@ -24,8 +24,8 @@ struct OrderState {
 struct OrderSearch<'a> {
     history: &'a History,
     all: Vec<&'a Transaction>,
-    /// The values that transactions outside the set also wrote. A read of such a value may come from one of those
-    /// writes.
+    /// The (key, value) pairs that were also written by transactions that the certificate does not list. A read of such
+    /// a value may come from one of those transactions.
     ambiguous_values: HashSet<(i64, i64)>,
     /// Whether starts and commits are separate, as in snapshot isolation.
     apart: bool,
@@ -99,7 +99,9 @@ pub(super) fn refute(
         contents: BTreeMap::new(),
     };
     if few.has_order(&beginning)? {
-        return Err("an order of the listed transactions explains their reads".to_owned());
+        return Err(
+            "the listed transactions have a valid order that explains all their reads".to_owned(),
+        );
     }
     Ok(format!(
         "no order of {} explains the reads; searched {}",

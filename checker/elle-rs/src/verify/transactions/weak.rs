@@ -150,16 +150,16 @@ impl Check<'_> {
         let is_last = |value: &i64| self.written.get(&(key, *value)).is_some_and(|w| w.is_last);
         if self.committed && !last.is_none_or(is_last) {
             return Err(
-                "the last value that was read is not its writer's final write to the key"
+                "the read observed an intermediate value, which is not its writer's final write to the key"
                     .to_owned(),
             );
         }
         Ok(())
     }
 
-    /// Checks three things for each key: the writers in the longest read are in order, every other read is a prefix of
-    /// the longest read, and unread appends come later. Below read committed, it is enough for one of the longest reads
-    /// to be in order.
+    /// Checks each list against the order of transactions. The elements of the longest read must follow that order,
+    /// every other read must be a prefix of the longest, and appends that were never read must come last. Read
+    /// uncommitted allows reads to disagree, so there it is enough if one of the longest reads follows the order.
     fn lists(&self, longest: &HashMap<i64, Vec<&[i64]>>) -> Result<(), String> {
         for (&key, candidates) in longest {
             let mut wrong = Err(String::new());
@@ -209,7 +209,8 @@ impl Check<'_> {
             let unread = own.contains(&None);
             if unread && !list.is_empty() && position < latest {
                 return Err(format!(
-                    "an append of transaction {} was not read, but is ordered before appends that were read",
+                    "an append of transaction {} is missing from the list, although the list contains appends of \
+                     transactions that are ordered after it",
                     transaction.invoked
                 ));
             }
@@ -252,7 +253,8 @@ impl Check<'_> {
                     Some(walk) if *walk == from => {
                         let (key, position) = at;
                         return Err(format!(
-                            "the overwrites of key {key} form a cycle that includes transaction {position}"
+                            "on key {key}, transaction {position} is part of a cycle of transactions that overwrote \
+                             each other's values"
                         ));
                     }
                     Some(_) => break,
@@ -279,7 +281,7 @@ impl Check<'_> {
         match wrong {
             None => Ok(()),
             Some(pair) => Err(format!(
-                "the value {} is ordered before a smaller value",
+                "values must increase, but the write of {} is ordered before the write of a smaller value",
                 pair[1].0.1
             )),
         }

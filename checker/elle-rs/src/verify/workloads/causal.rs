@@ -148,7 +148,7 @@ impl<'s> Causes<'s> {
                 };
                 if let Some(write) = writes[..before].last().filter(replaces) {
                     return Err(format!(
-                        "event {write} overwrote a value that a causally later read observed"
+                        "a read returned a stale value that the causally earlier write at event {write} had overwritten"
                     ));
                 }
             }

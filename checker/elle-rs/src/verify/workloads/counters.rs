@@ -6,8 +6,8 @@ use super::Definition;
 use super::operations::{ObjectOperations, Operation};
 use crate::history::stream::conventions::integer;
 
-/// The maximum number of disjoint ranges of sums. It is higher than the checker's limit, so that every violation the
-/// checker finds can be confirmed.
+/// The maximum number of disjoint ranges used to represent the possible values of a counter. It is higher than the
+/// checker's limit, so that every violation the checker finds can be confirmed.
 const RANGES_MAX: usize = 1 << 17;
 
 /// The value of an acknowledged read, and the bounds on its possible values.
@@ -138,7 +138,7 @@ impl Counter {
             return Some(false);
         }
         let mut rest = read.value - self.initial;
-        // The reachable sums as inclusive ranges, keyed by their lower bound.
+        // The sums of all subsets of the concurrent additions, as inclusive ranges keyed by their lower bound.
         let mut sums = BTreeMap::from([(0, 0)]);
         for &(start, stop, amount) in &self.additions {
             if stop < read.start {
@@ -185,7 +185,7 @@ impl Definition for Counter {
         });
         if let Some(read) = wrong {
             return Err(format!(
-                "the read invoked at event {} returned a value outside the range that the additions allow",
+                "the read invoked at event {} returned a value that is out of bounds, given the counter's additions",
                 read.start
             ));
         }
@@ -195,7 +195,7 @@ impl Definition for Counter {
                 .any(|read| self.is_complete(read) == Some(false))
         {
             return Err(
-                "one of the last reads returned a value that the additions cannot produce"
+                "a final read returned a value that is not a possible sum of the additions to the counter"
                     .to_owned(),
             );
         }

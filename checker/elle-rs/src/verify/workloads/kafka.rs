@@ -14,8 +14,8 @@ struct Record<'s> {
     operation: &'s Operation,
     message: Message<'s>,
     offset: Option<i64>,
-    /// For a poll, the sequence number of its response. `epoch` is the number of times that logs had been assigned to
-    /// the consumer before.
+    /// For a polled record, the sequence number of the poll response that contained it. `epoch` counts how often the
+    /// consumer's position may have been reset before, such as by a new assignment of logs or a crash.
     batch: u32,
     epoch: u32,
 }
@@ -23,13 +23,14 @@ struct Record<'s> {
 pub struct Logs<'s> {
     sent: Vec<Record<'s>>,
     polled: Vec<Record<'s>>,
-    /// The time at which logs were assigned to each consumer, by process and epoch. It is `u64::MAX` after an operation
-    /// without a response.
+    /// The start time of each consumer epoch, by (process, epoch). It is `u64::MAX` if that time is unknown, as it is
+    /// after an unacknowledged poll.
     begun: HashMap<(i64, u32), u64>,
     /// The consumers whose logs the store may reassign to other consumers.
     shared: HashSet<(i64, u32)>,
     all_acknowledged: bool,
-    /// The start times of the indeterminate transactions with at least one polled message.
+    /// The start times of the indeterminate transactions that must have committed, because a poll returned one of their
+    /// messages.
     committed: HashSet<u64>,
 }
 
@@ -110,7 +111,8 @@ impl<'s> Logs<'s> {
         send.is_ok() || self.committed.contains(&send.start)
     }
 
-    /// Adds an operation and returns whether it polls, or `None` if it is not recognized.
+    /// Adds the sends and polls of an operation. Returns whether it contains a poll, or `None` if it is not a log
+    /// operation.
     fn add(
         &mut self,
         subject: &ObjectOperations<'_>,
@@ -208,7 +210,8 @@ impl<'s> Logs<'s> {
         steps.collect()
     }
 
-    /// Returns whether the log may have been assigned to other consumers between two responses.
+    /// Returns whether the store may have reassigned the logs of this record's consumer to other consumers between
+    /// polls.
     fn is_shared(&self, to: &Record<'_>) -> bool {
         self.shared.contains(&(to.operation.process, to.epoch))
     }
@@ -218,8 +221,8 @@ impl<'s> Logs<'s> {
         from.offset < to.offset || (from.batch != to.batch && self.is_shared(to))
     }
 
-    /// Returns whether a consumer that received `from` and `to` must also have received a record that `send` placed
-    /// between them.
+    /// Returns whether a consumer that received the consecutive records `from` and `to` should also have received the
+    /// record of `send`, whose offset lies between them.
     fn must_have_received(
         &self,
         (from, to): (Option<&Record<'_>>, &Record<'_>),
@@ -303,7 +306,9 @@ impl Definition for Logs<'_> {
                 .entry((&one.message.0, offset))
                 .or_insert(&one.message);
             if *first != one.message {
-                return Err(format!("offset {offset} has two messages"));
+                return Err(format!(
+                    "two different messages have the same offset {offset}"
+                ));
             }
         }
         for one in self.polled.iter().filter(|one| one.operation.is_ok()) {
@@ -332,7 +337,7 @@ impl Definition for Logs<'_> {
         for step @ (from, to) in self.steps() {
             if !self.is_in_order(step) {
                 return Err(format!(
-                    "event {} polled an offset that is not greater than the previous one",
+                    "the poll at event {} returned an offset that is not greater than the consumer's previous offset",
                     to.operation.start
                 ));
             }

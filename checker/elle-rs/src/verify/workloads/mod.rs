@@ -1,5 +1,5 @@
-//! Verifies certificates for Jepsen workloads. Each definition is reimplemented here, read by read. To verify a
-//! `valid` verdict, the entire history is checked again.
+//! Verifies certificates for Jepsen workloads. Each workload's correctness condition (its *definition*) is implemented
+//! here a second time, independently of its checker. To verify a `valid` verdict, the entire history is checked again.
 
 mod causal;
 mod counters;
@@ -16,14 +16,14 @@ use crate::history::stream::Reader;
 use crate::history::words::counted;
 use operations::{Keys, ObjectOperations, Operation};
 
-/// The definition of a workload, applied to one object.
+/// The correctness condition of a workload, applied to one object.
 trait Definition {
     /// Checks that the object satisfies the definition. Returns `false` if no response could have been wrong. The
     /// error describes the anomaly, or why the history is undecided.
     fn holds(&self) -> Result<bool, String>;
 
-    /// Returns whether these operations form the pattern, or `None` if the pattern is unknown. `key` matters only if
-    /// the object has several keys.
+    /// Returns whether these operations exhibit the anomaly named by `pattern`, or `None` if the name is unknown. `key`
+    /// matters only if the object has several keys.
     fn shows(
         &self,
         key: Option<&str>,
@@ -31,8 +31,8 @@ trait Definition {
         operations: &[Option<&Operation>],
     ) -> Option<bool>;
 
-    /// Returns whether the pattern depends on the end of the history. If so, operations missing from a truncated
-    /// history could explain it.
+    /// Returns whether later operations could disprove the anomaly named by `pattern`. If so, a truncated history
+    /// cannot prove it.
     fn is_final(&self, pattern: &str) -> bool {
         pattern == "lost"
     }
@@ -127,7 +127,8 @@ fn definition<'s>(
 fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result<String, String> {
     if !certificate.parts.is_empty() {
         return Err(
-            "for this model, the certificate of a valid history must have no `parts`".to_owned(),
+            "for this model, the certificate of a valid history must have an empty `parts` field"
+                .to_owned(),
         );
     }
     let mut is_informative = false;
@@ -168,7 +169,7 @@ fn shown(
         .proof
         .as_ref()
         .ok_or("the certificate has no proof of the violation")?;
-    // These models check all keys in one scope, and compare the certificate's key themselves.
+    // These models check all keys together, so they have a single scope and match the certificate's key themselves.
     let judges_all = matches!(&*certificate.model, "kafka" | "sequential" | "causal");
     let mut scopes = scopes(certificate, subjects)?.into_iter();
     let scope = scopes

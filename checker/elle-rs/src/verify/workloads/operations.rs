@@ -24,7 +24,7 @@ pub struct Operation {
     /// The values of the request and the response.
     pub asked: Vec<Token>,
     pub answer: Vec<Token>,
-    /// Whether a failed dequeue means that the queue was empty.
+    /// Whether this is a dequeue that failed because the queue was empty.
     pub found_nothing: bool,
     /// Whether the operation has `:final? true`.
     pub is_final: bool,
@@ -229,7 +229,7 @@ impl History {
                         if operation.is_ok() && read_functions.contains(&&*operation.function) =>
                     {
                         return Err(format!(
-                            "the response to event {} has a different key",
+                            "the response to event {} has a different key than the request",
                             operation.start
                         ));
                     }

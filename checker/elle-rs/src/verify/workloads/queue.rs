@@ -75,7 +75,7 @@ impl<'s> Queue<'s> {
         times
     }
 
-    /// Returns whether some enqueue of the value started before `operation`, which took the value, completed.
+    /// Returns whether an enqueue of the value started before the completion of `operation`, which dequeued it.
     fn is_explained(&self, operation: &Operation, value: &Value<'_>) -> bool {
         let mut enqueues = self.enqueues.get(value).into_iter().flatten();
         enqueues.any(|enqueue| enqueue.start < operation.stop)

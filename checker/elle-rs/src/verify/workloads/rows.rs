@@ -73,7 +73,7 @@ impl<'s> Sequential<'s> {
                 Some(pair) => pair,
                 None => {
                     return Err(format!(
-                        "the read invoked at event {} returned no rows",
+                        "the response to the read invoked at event {} does not have the form `[key rows]`",
                         operation.start
                     ));
                 }
@@ -126,7 +126,8 @@ impl Definition for Sequential<'_> {
             .find(|read| read.is_out_of_order() || (!read.is_empty() && !self.is_written(read)));
         match wrong {
             Some(read) => Err(format!(
-                "the read invoked at event {} returned out-of-order or unwritten rows",
+                "the read invoked at event {} returned a row but missed an earlier one, or returned rows that had not \
+                 been written",
                 read.operation.start
             )),
             None => Ok(self

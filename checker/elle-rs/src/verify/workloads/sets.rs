@@ -145,8 +145,9 @@ impl Definition for SetFull<'_> {
             {
                 return Err("an element is missing from a final read".to_owned());
             }
-            // Every read that this search skips either contains the element or was in progress at the time `known`, so
-            // the total time stays linear.
+            // Find the last read that missed the element although it started after the element was known to exist. The
+            // scan skips only reads that contain the element or were in progress at the time `known`, so the total time
+            // is linear.
             let missed = by_stop
                 .iter()
                 .take_while(|&&read| reads[read].operation.stop > known)
@@ -207,9 +208,7 @@ impl Definition for EventualSet<'_> {
         let last = self.last();
         for read in &last {
             if self.0.has_unexpected(read) {
-                return Err(
-                    "one of the last reads contains an element that was never added".to_owned(),
-                );
+                return Err("a final read contains an element that was never added".to_owned());
             }
         }
         for element in self.0.adds.keys() {
@@ -220,11 +219,11 @@ impl Definition for EventualSet<'_> {
                 .iter()
                 .filter(|read| !read.elements.contains_key(element));
             if without.clone().count() == last.len() {
-                return Err("an added element is missing from all of the last reads".to_owned());
+                return Err("an added element is missing from every final read".to_owned());
             }
             if without.any(|read| added < read.operation.start) {
                 return Err(
-                    "one of the last reads is missing an element that was added before the read started"
+                    "a final read is missing an element that was added before the read started"
                         .to_owned(),
                 );
             }
@@ -329,8 +328,8 @@ impl Definition for Comments<'_> {
                 let (Some((missing, seen)), Some(read)) = (rows, self.0.find(*read)) else {
                     return Some(false);
                 };
-                // Every write of the row that was read must have started after `first` completed. Otherwise, the read
-                // may have seen an earlier write of that row.
+                // A row may be written more than once. All writes of the row `seen` must have started after `first`
+                // completed, because otherwise the read may have observed a write that did not follow `first`.
                 let mut writes = self.0.adds.get(&seen).into_iter().flatten();
                 let is_later = writes.all(|write| first.stop < write.start);
                 let has = |row| read.elements.contains_key(row);
