@@ -1,4 +1,4 @@
-//! Finds the runs in progress. Commands that run many trials keep those runs in hidden work directories.
+//! Finds the runs in progress, including the trials that campaigns and gates keep in hidden work directories.
 
 use std::fs;
 use std::path::Path;

@@ -67,8 +67,8 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
         .iter_mut()
         .filter(|campaign| campaign.job.is_none())
     {
-        // A campaign cannot have finished after the next one started, but the modification time of a copied summary may
-        // suggest so.
+        // `finished` may come from the summary's modification time, which is too late if the file was copied. Clamp it
+        // to the start of the next campaign.
         campaign.finished = campaign.finished.min(next);
         next = campaign.started;
     }

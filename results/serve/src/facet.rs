@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// A property that many runs share.
+/// A property that runs can be filtered by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Facet {
     Verdict,

@@ -57,14 +57,14 @@ type Version = [Option<SystemTime>; 3];
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether loading the run's trial record has finished, so that it need not be attempted again.
+    /// Whether an attempt to load the run's trial record has finished, so that it is not repeated.
     is_complete: bool,
 }
 
 pub struct RunIndex {
     results: Arc<ResultsDir>,
     runs: BTreeMap<String, Known>,
-    /// The records in the ledger, including those of deleted runs.
+    /// The trial records in the ledger, including those of deleted runs.
     recorded: BTreeMap<String, TrialRecord>,
 }
 
@@ -85,7 +85,7 @@ struct WorkloadFacet {
 #[derive(Deserialize)]
 struct FaultFacet {
     fault: String,
-    /// The name of the call, if this is an operator step that sends one.
+    /// The name of the admin request, if this is an operator step that sends one.
     call: Option<String>,
 }
 

@@ -32,17 +32,18 @@ pub struct Overview {
 
 pub struct CampaignTrials {
     pub campaign: StoredCampaign,
-    /// The number of valid or violated trials, excluding those that host load may have affected.
+    /// The number of trials with a conclusive verdict, excluding those that may have been affected by an overloaded
+    /// host.
     pub decided: usize,
 }
 
-/// A finding, with the number of trials in each campaign that hit it.
+/// A finding, with the number of trials in which it occurred, per campaign and per release.
 pub struct FindingHistory {
     pub listed: ListedFinding,
-    /// The trial counts, in the order of [`Overview::campaigns`].
+    /// The number of trials with this finding in each campaign, in the order of [`Overview::campaigns`].
     pub shown: Vec<usize>,
-    /// For each release, the number of trials that hit the finding and the total number of trials, excluding those that
-    /// host load may have affected.
+    /// For each release, the number of trials with this finding and the total number of trials. Trials that may have
+    /// been affected by an overloaded host are excluded.
     pub releases: BTreeMap<String, (usize, usize)>,
 }
 
@@ -112,7 +113,8 @@ fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
 struct Trials<'a> {
     trials: &'a [&'a TrialRecord],
     by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
-    /// The number of valid or violated trials in each campaign, excluding those that host load may have affected.
+    /// The number of trials with a conclusive verdict in each campaign, excluding those that may have been affected by
+    /// an overloaded host.
     decided: Vec<usize>,
     /// The start time of the latest campaign.
     latest: Timestamp,
@@ -188,7 +190,8 @@ impl<'a> Trials<'a> {
         found.into_iter().map(history).collect()
     }
 
-    /// Counts the trials by the release of their cluster, skipping those that host load may have affected.
+    /// Counts the trials by the release of their cluster, skipping those that may have been affected by an overloaded
+    /// host.
     fn releases<'t>(
         &self,
         trials: impl Iterator<Item = &'t TrialRecord>,

@@ -1,4 +1,5 @@
-//! The histories of one run, loaded as for the report, plus the details needed for zooming and comparing.
+//! The data from one run's histories: what the report uses, plus the details needed to zoom into the timeline and to
+//! compare runs.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +84,7 @@ impl Recording {
             }),
         );
         if plan.is_none() {
-            let text = "failed to read the plan, so only registers and lists are shown";
+            let text = "failed to read the plan, so only the register and list workloads are shown";
             self.problems.push(text.to_owned());
         }
         self.problems.append(&mut self.collected.unread);

@@ -62,7 +62,8 @@ pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::R
         let app = Router::new()
             .fallback(handle)
             .with_state((site.clone(), port));
-        // `axum::serve` sets no timer, so it would never close a connection on which no complete request arrives.
+        // This loop replaces `axum::serve`, which sets no timeout and so would keep a connection open forever if the
+        // client never finished its request.
         loop {
             let Ok((connection, _)) = listener.accept().await else {
                 tokio::time::sleep(PAUSE).await;

@@ -91,7 +91,8 @@ impl Site {
         Some((state.overview.clone(), read_at.elapsed() > OLD))
     }
 
-    /// Refreshes the index. The runs are published first, and their findings follow once they have been loaded.
+    /// Refreshes the index. The list of runs becomes visible to requests first, and the findings, which are slower to
+    /// load, are added afterward.
     pub fn read(&self) {
         // This guard resets `is_reading` even after an error or a panic, so that the next request can retry.
         struct Reading<'a>(&'a Site);
@@ -146,8 +147,8 @@ impl Site {
     }
 
     fn recording(&self, run: &Arc<IndexedRun>, judgement: Option<&Judgement>) -> Arc<Recording> {
-        // The index allocates a new object for a changed run, so pointer equality means that the cache is valid. A
-        // run without a verdict is never served from the cache, because its history may still be growing.
+        // The index allocates a new `IndexedRun` whenever a run changes, so the cached entry is current if the pointers
+        // are equal. A run without a verdict is never served from the cache, because its history may still be growing.
         let is_kept = |kept: &KeptRecording| Arc::ptr_eq(&kept.run, run) && judgement.is_some();
         let kept = lock(&self.recordings);
         if let Some(kept) = kept.iter().find(|kept| is_kept(kept)) {

@@ -101,7 +101,7 @@ pub fn percent(part: u64, whole: u64) -> String {
     }
 }
 
-/// Returns the title of a cause: "LIN (Linearizability) stale-read on n2, 3 times".
+/// Returns the title of a root cause, such as "LIN (Linearizability) stale-read on n2, 3 times".
 pub fn title_of(cause: &RootCause) -> String {
     let mut title = format!("{} {}", invariant_label(&cause.invariant), cause.anomaly);
     if !cause.nodes.is_empty() {
@@ -110,7 +110,8 @@ pub fn title_of(cause: &RootCause) -> String {
     title + &times(cause.count)
 }
 
-/// Lists the consequences of a cause: "ROL-RESTART (Node restarts) exit; DUR (Durability) lost-write, 2 times".
+/// Lists the violations that followed from a root cause, such as "ROL-RESTART (Node restarts) exit; DUR (Durability)
+/// lost-write, 2 times".
 pub fn consequences(cause: &RootCause) -> String {
     let all = cause.consequences.iter().map(|one| {
         let invariant = invariant_label(&one.invariant);

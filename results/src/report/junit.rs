@@ -40,7 +40,8 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
             .iter()
             .all(|one| one.verdict == Verdict::Valid)
     {
-        // CI systems treat a file without a failing case as a success.
+        // Every invariant holds, but the overall verdict is not valid. Add a failing test case, because CI systems
+        // would otherwise report a success.
         suite.add_test_case(total(run, judgement));
     }
     written(suite)

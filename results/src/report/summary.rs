@@ -13,7 +13,7 @@ use crate::run_info::RunInfo;
 /// The maximum number of findings shown per invariant.
 const FINDINGS_SHOWN: usize = 3;
 
-/// The maximum number of characters of an explanation, for a cause and for an individual finding.
+/// The maximum number of characters in the explanation of a root cause and of an individual finding, respectively.
 const EXPLANATION: usize = 600;
 const FINDING: usize = 240;
 

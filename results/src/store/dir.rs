@@ -17,9 +17,9 @@ use crate::run_info::{RUN_FORMAT, RunInfo};
 /// The version of `verdict.json` that this code writes, and the newest that it can read.
 pub const VERDICT_FORMAT: u32 = 1;
 
-/// The subdirectories that use most of the disk space. Together with `history.kqh` and the file with the structured
-/// details of its events, they make up the run's data, which can be deleted to free space. All other files are the
-/// run's results, which are kept.
+/// The subdirectories that use most of the disk space. Together with `history.kqh` and its file of event details, they
+/// make up the run's *data*, which can be deleted to free space. All other files, such as the verdict and the report,
+/// are kept.
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -232,7 +232,8 @@ impl RunDir {
         if !self.evidence_json().exists() {
             return Ok(None);
         }
-        let hint = "the collected evidence cannot be interpreted without this index";
+        let hint =
+            "this file is the index of the collected evidence, which cannot be read without it";
         let text = self.read(&self.evidence_json(), "evidence/evidence.json", hint)?;
         parse(&self.evidence_json(), &text, EVIDENCE_FORMAT).map(Some)
     }

@@ -1,5 +1,5 @@
-//! `disk-steps.json`: the file operations of the nodes. It is written only if the plan has a trigger on such an
-//! operation.
+//! `disk-steps.json`: a log of the nodes' file operations. It is written only if the plan has a fault that is triggered
+//! by a file operation.
 
 use std::path::PathBuf;
 
@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The version of the file that this code writes, and the newest that it can read.
 pub const DISK_STEPS_FORMAT: u32 = 1;
 
-/// The file operations of all nodes, recorded from the time at which the plan's first trigger on a file operation was
-/// armed.
+/// The file operations of all nodes. Recording starts when the plan first waits for a file operation to trigger a
+/// fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSteps {
     /// The version of the file format. See [`DISK_STEPS_FORMAT`].

@@ -34,8 +34,8 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
 /// Identifies one version of a file: device, inode, size, and ctime in nanoseconds.
 type FileVersion = (u64, u64, u64, i128);
 
-/// The minimum age, in nanoseconds, of a file whose digest is cached. A younger file could change again without
-/// getting a new ctime.
+/// The minimum age, in nanoseconds, that a file must have for its digest to be cached. Timestamps are coarse, so a
+/// newer file could be modified again without its ctime changing.
 const SETTLED: i128 = 1_000_000_000;
 
 /// A cache of file digests. Binaries are large, and every trial of a campaign needs the same digests.

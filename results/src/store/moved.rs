@@ -1,5 +1,5 @@
-//! Moves a run to another directory. The run's files contain its repeat command, which includes the path of the plan,
-//! so they are rewritten for the new location first.
+//! Moves a run to another directory. The run's files contain the command that repeats it, which includes the path of
+//! its plan, so they are first rewritten for the new location.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,8 @@ impl RunDir {
     /// Moves the run into this directory, which must be on the same file system and may contain other runs.
     pub fn move_into(&self, dir: &Path) -> Result<RunDir, StoreError> {
         let moved = RunDir::new(dir.join(self.id()), self.id().to_owned());
-        // Move the run even if the disk is too full to rewrite its files. `read_run` corrects the command anyway.
+        // Move the run even if the disk is too full to rewrite its files. `read_run` corrects the plan's path in the
+        // repeat command anyway.
         let _ = self.write_command_for(&moved);
         fs::rename(self.path(), moved.path()).map_err(StoreError::io("move", self.path()))?;
         Ok(moved)
@@ -31,7 +32,7 @@ impl RunDir {
         }
         // An interrupted run has no report.
         if let Ok(page) = fs::read_to_string(self.report_html()) {
-            // Escape the commands in the same way as the page does.
+            // The report contains the command HTML-escaped, so escape the old and new commands before replacing.
             let [old, new] = [&old, &run.command].map(|text| html! { (text) }.into_string());
             write_atomically(&self.report_html(), page.replace(&old, &new).as_bytes())?;
         }

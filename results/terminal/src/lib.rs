@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::lines::wrapped;
 
-/// The first error that caused output to stdout to be lost.
+/// The first error that occurred while writing to stdout, other than a closed pipe.
 static LOST: OnceLock<String> = OnceLock::new();
 /// The progress bar at the bottom of stderr, if there is one.
 static LAST_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
@@ -117,7 +117,7 @@ pub fn bar(bar: ProgressBar, template: &str) -> Option<ProgressBar> {
         })
 }
 
-/// Returns the error that caused output to stdout to be lost, if any.
+/// Returns the first error that occurred while writing to stdout, other than a closed pipe.
 pub fn lost_output() -> Option<&'static str> {
     LOST.get().map(String::as_str)
 }

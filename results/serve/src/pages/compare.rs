@@ -16,7 +16,7 @@ pub fn page(site: &Site, overview: &Overview, query: &Query) -> anyhow::Result<P
         .collect();
     let runs: Vec<_> = ids.iter().filter_map(|id| overview.run(id)).collect();
     let [one, other] = runs.as_slice() else {
-        let why = "Select exactly two runs on the All runs page. If you selected two, one may have been deleted since.";
+        let why = "Select exactly two runs on the All runs page. If you did, one of them may have been deleted.";
         return Ok(error_page("Select two runs to compare", why, 0));
     };
     let all = [facts(&site.open_run(one)?), facts(&site.open_run(other)?)];

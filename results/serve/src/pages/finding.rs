@@ -71,10 +71,10 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 ul { @for symptom in finding.consequences() { li { (symptom) } } }
             }
             h2 { "Commands" }
-            p { "Measure how often it reproduces, and search for a smaller plan:" }
+            p { "Measure how often this finding reproduces, and search for a smaller plan that reproduces it:" }
             (command(&format!("keyquake replay {}", finding.id)))
             (command(&format!("keyquake shrink {}", finding.id)))
-            p { "Save its plan as a regression test, or accept it:" }
+            p { "Save the plan as a regression test, or accept the finding so that it no longer fails campaigns:" }
             (command(&format!("keyquake findings pin {0} {0}.toml", finding.id)))
             (command(&format!("keyquake findings accept {} --reason 'issue 123'", finding.id)))
             h2 { "Smallest plan" }
@@ -97,7 +97,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
     }
 }
 
-/// Renders the counterexample from the smallest trial, and the logs from that time.
+/// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
 fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
     let occurrence = &one.listed.finding.sighting;
     let finding = open
@@ -164,7 +164,7 @@ fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Mark
     }
 }
 
-/// Renders the log lines around the time at which the finding occurred in the smallest trial.
+/// Renders the log lines around the time at which the finding occurred in the trial with the smallest plan.
 fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let occurrence = &one.listed.finding.sighting;
     let invariants = open

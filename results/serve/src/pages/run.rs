@@ -89,7 +89,7 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
                 }
                 @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_quote(run.id().as_ref())))) }
                 @if let Some(problem) = &run.problem { p { (problem) } }
-                @if !run.has_data { p.soft { "Its history and disks were removed or are missing." } }
+                @if !run.has_data { p.soft { "This run's history and node disks were removed or are missing." } }
             }
             nav aria-label="Files" {
                 @for (file, name) in files { a href=(file) { (name) } }

@@ -11,7 +11,7 @@ pub enum Workload {
     /// Reads, writes, swaps and compare-and-sets of single registers.
     Register,
     Append,
-    /// A workload on other kinds of objects, identified by its name.
+    /// A workload on objects other than registers and lists, such as counters or queues, identified by its name.
     Objects(&'static str),
 }
 
@@ -37,7 +37,7 @@ pub enum OpKind {
     TxnRead,
     TxnAppend,
     TxnMixed,
-    /// An operation of an object workload: the workload's name, and the function name in its history.
+    /// An operation of a [`Workload::Objects`] workload, as the workload's name and the operation's function name.
     OfObjects(&'static str, String),
 }
 
@@ -108,6 +108,5 @@ impl Default for KindStats {
 /// Returns a histogram of microseconds up to one hour. Longer latencies are recorded as one hour.
 pub(super) fn latency_histogram<C: Counter>(digits: u8) -> Histogram<C> {
     const HOUR_US: u64 = 3_600_000_000;
-    Histogram::new_with_bounds(1, HOUR_US, digits)
-        .expect("constant bounds that hdrhistogram accepts")
+    Histogram::new_with_bounds(1, HOUR_US, digits).expect("the constant histogram bounds are valid")
 }

@@ -69,11 +69,11 @@ pub struct Collected {
 }
 
 impl Collected {
-    /// Reads each history once: first the history of registers and lists, then the object histories.
+    /// Reads each history once: first the main history of registers and lists, then those of the other workloads.
     ///
-    /// Retains the `wanted` operations of findings for [`Self::operation`]. If `on_completion` is given, it is called
-    /// instead of collecting operation statistics, whose histograms are expensive. Totals, timelines, kinds and errors
-    /// then stay empty.
+    /// `wanted` lists the operations to keep for [`Self::operation`], each as a finding and an event index. If
+    /// `on_completion` is given, each completed operation is passed to it instead of being added to the latency
+    /// histograms, which are expensive. The totals, timelines, kinds and errors then stay empty.
     pub fn read<'a>(
         events: impl Iterator<Item = Event>,
         objects: &[ObjectHistory],
@@ -107,7 +107,8 @@ impl Collected {
         all
     }
 
-    /// Returns the finding's operation with this index, if it was among the `wanted` ones and exists in its history.
+    /// Returns the operation at this event index in the finding's history, if it exists and [`Self::read`] was asked to
+    /// keep it.
     pub fn operation(&self, finding: &Finding, index: u64) -> Option<&Involved> {
         self.involved.get(&self.operation_id(finding, index)?)
     }
@@ -131,7 +132,7 @@ impl Collected {
         self.events.faults.values()
     }
 
-    /// Returns the number of faults that were effective and were healed.
+    /// Returns the number of faults that were observed both to take effect and to be healed.
     pub fn proven_faults(&self) -> usize {
         self.faults().filter(|fault| fault.is_proven()).count()
     }

@@ -1,4 +1,4 @@
-//! Reads object histories and describes their operations in plain text.
+//! Reads the histories of object workloads, such as counters and queues, and describes their operations in plain text.
 
 use std::io;
 

@@ -62,7 +62,8 @@ fn row(view: &View, fault: &FaultInterval) -> Markup {
     }
 }
 
-/// Renders the observed and expected outcomes of an operator step. The verdict on the step is left to the checker.
+/// Renders the observed and expected outcomes of an operator step, without judging whether they match. That is the
+/// checker's job.
 fn outcome(event: &OutcomeEvent) -> Markup {
     html! {
         span.soft { (timestamp(event.time_ns)) } " " strong { (event.subject) } ": " (event.observed)

@@ -161,7 +161,8 @@ impl Axis {
             .map(|pair| pair[1] - pair[0])
             .collect();
         let least = gaps.iter().copied().min().unwrap_or(1).max(1);
-        // A gap is one unit wide, plus one unit for each factor of ten by which it exceeds the smallest gap.
+        // Use a logarithmic scale. The shortest gap between two events is one unit wide, and a gap grows by one unit
+        // for each factor of ten.
         let weight = |gap: u64| 1.0 + (gap as f64 / least as f64).log10();
         let all: f64 = gaps.iter().map(|gap| weight(*gap)).sum();
         // Leave space on the right for operations that never completed.

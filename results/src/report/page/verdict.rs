@@ -75,7 +75,7 @@ fn figures(view: &View) -> Markup {
             div { dt { "Indeterminate" } dd { (grouped(all.totals.info + all.incomplete())) small { "may have taken effect" } } }
             div {
                 dt { "Faults proven" }
-                dd { (all.proven_faults()) " of " (all.faults().len()) small { "effective and healed" } }
+                dd { (all.proven_faults()) " of " (all.faults().len()) small { "observed to take effect and heal" } }
             }
             div { dt { "Run time" } dd { (rounded_seconds(all.end_ns)) small { "started " (run_start(view)) } } }
         }

@@ -1,4 +1,5 @@
-//! Renders the Markdown summaries of multi-trial commands on a terminal. Supports headings, bold lines and tables.
+//! Renders the Markdown summaries of commands such as `campaign` and `gate` on a terminal. Supports headings, bold
+//! lines and tables.
 
 use super::{Screen, Tone, TonedText};
 

@@ -4,8 +4,8 @@ use textwrap::core::display_width;
 
 use super::{GAP, Screen, Tone, TonedText, lines_of};
 
-/// The maximum number of lines in a cell. If a column has longer cells, each of its cells is printed below its row
-/// instead.
+/// The maximum number of lines that a cell may wrap to. If any cell of a column needs more, the column is removed from
+/// the table and each of its cells is printed below its row.
 const MOST_LINES: usize = 4;
 /// The indent of cells that are moved below their row.
 const BELOW: usize = 2;
