@@ -42,7 +42,7 @@ pub fn check(reader: Reader, total: Option<i64>, level: Level) -> Result<Outcome
 pub(crate) struct CheckResult {
     pub outcome: Outcome,
     pub entries: u64,
-    /// The total, if it was given or is needed to certify a valid verdict.
+    /// The expected sum of all balances, if it was given or is needed to certify a valid verdict.
     pub total: Option<i64>,
     /// The total of each bank by key, if the history has several banks.
     pub totals: BTreeMap<String, i64>,

@@ -9,8 +9,8 @@ use crate::levels::Ruled;
 use crate::txn::{self, Decision, Proof};
 use crate::{linear, transactions};
 
-/// Returns whether a pattern is an anomaly regardless of the initial value, that is, whether it involves no value
-/// that could predate the history.
+/// Returns whether a proof with this pattern holds regardless of the object's initial state, so that operations missing
+/// from the start of the history cannot explain it.
 fn is_wrong_anyway(model: linear::ModelName, pattern: &str) -> bool {
     use linear::ModelName::{CasRegister, KvMap, Register};
     match pattern {

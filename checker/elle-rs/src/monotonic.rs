@@ -155,7 +155,8 @@ impl ReadOrder {
             let tick = |clock: u32| nodes + clock;
             edges.extend((0..store.clock).map(|clock| (tick(clock), tick(clock + 1))));
             for id in acknowledged() {
-                // Everything that completes in one tick precedes everything that starts in the next.
+                // A transaction that completes in one tick of the logical clock precedes all that start in a later
+                // tick.
                 edges.push((id, tick(store.ended[id as usize]) + 1));
                 edges.push((tick(store.begun[id as usize]), id));
             }

@@ -271,7 +271,7 @@ fn discount_unknown_writes(store: &Store, outcome: &mut Outcome) {
     if findings.is_empty() {
         outcome.decision = Decision::Undecided {
             reason: format!(
-                "a read returned a value that no known transaction wrote, but the history has {} with unknown \
+                "a read returned a value that no known transaction wrote, but the value may come from {} with unknown \
                  steps; record the steps of each transaction in its invocation",
                 counted(store.unsaid, "indeterminate transaction")
             ),
@@ -313,7 +313,8 @@ fn is_in_real_time(level: &str) -> bool {
     level == "strict-serializable" || (level.starts_with("strong-") && !sessions)
 }
 
-/// Returns the levels that the findings rule out. Only levels that were checked are listed as possibly holding.
+/// Returns the isolation levels that the findings rule out, and those that may still hold. A level is listed among the
+/// latter only if it was checked.
 fn ruled(decision: &Decision, is_checked: impl Fn(&str) -> bool) -> Ruled {
     match decision {
         Decision::Violated { findings } => {

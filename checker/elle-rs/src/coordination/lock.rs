@@ -256,7 +256,10 @@ impl Clients {
             .map(|&(holder, times)| match (model.shared, times) {
                 (true, times) => format!("{} held {times} of the permits", name(holder)),
                 (false, 1) => format!("{} held the lock", name(holder)),
-                (false, times) => format!("{} held the lock {times} times", name(holder)),
+                (false, times) => format!(
+                    "{} held the lock with a hold count of {times}",
+                    name(holder)
+                ),
             });
         let mut text = holds.collect::<Vec<_>>().join(" and ");
         if text.is_empty() {

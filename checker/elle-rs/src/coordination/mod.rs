@@ -211,7 +211,7 @@ impl Verdict for Report {
     fn without_beginning(mut self, reason: &str) -> Self {
         for part in self.parts.iter_mut().filter(|part| is_violated(part)) {
             part.outcome = Outcome::Undecided {
-                reason: format!("{reason}, and the state at that time is unknown"),
+                reason: format!("{reason}, so the initial state is unknown"),
             };
         }
         self

@@ -163,7 +163,7 @@ pub struct FaultEvent {
 /// The states of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FaultStep {
-    /// The fault is about to be applied, and its undo action has been recorded in the on-disk cleanup journal.
+    /// The fault is about to be applied, and the action that undoes it has been recorded in the heal journal on disk.
     Armed,
     /// The fault was observed to be in effect.
     Effective,
@@ -214,7 +214,8 @@ pub struct OutcomeEvent {
     pub invariant: String,
     /// A description of the step or node that the outcome belongs to.
     pub subject: String,
-    /// The node index if the outcome concerns a node's process, or `None` if it concerns a call.
+    /// The node index if this is the outcome of a node's process, such as a halt, or `None` if it is the outcome of an
+    /// operator's request.
     pub node: Option<u16>,
     /// The allowed outcomes.
     pub expected: Vec<String>,

@@ -24,8 +24,8 @@ struct Segment {
 
 impl Part {
     /// Returns the part with each drain split into dequeues. If `earliest` is set, each dequeue's start is delayed
-    /// until the enqueues of its own value and of the drain's earlier values have started. This excludes no
-    /// linearization that keeps each drain's dequeues in order.
+    /// until the enqueues of its own value and of the drain's earlier values have started. This rules out no valid
+    /// order, because a value cannot be dequeued before it is enqueued, and a drain dequeues its values in order.
     pub fn with_drains_split(&self, earliest: bool) -> Part {
         let mut segments: Vec<Segment> = Vec::with_capacity(self.entries.len());
         let mut put: FxHashMap<ValueId, Time> = FxHashMap::default();
@@ -93,8 +93,9 @@ impl Part {
                 let start = (from, number + 1, 2 * last + nth);
                 segments.push(drain.segment(start, None, op));
             }
-            // If this drain lists no values, its indeterminate dequeues can already remove any value that a later drain
-            // could have removed. Later drains then need no indeterminate dequeues of their own.
+            // An unfinished drain that lists no values may remove any value at any time after it started. That covers
+            // everything that later unfinished drains could remove, so they need no indeterminate dequeues of their
+            // own.
             if last == 0 {
                 (unseen, is_free) = (0, false);
             }

@@ -143,7 +143,7 @@ impl Describe<'_> {
             OpKind::Delete => "delete".to_owned(),
             OpKind::Acquire => "acquire".to_owned(),
             OpKind::Release => "release".to_owned(),
-            OpKind::Add if op.b != NIL && is_set => format!("first add of {a}"),
+            OpKind::Add if op.b != NIL && is_set => format!("add of new element {a}"),
             OpKind::Add if op.b != NIL => format!("add of {a} returning {}", self.value(op.b)),
             OpKind::Add => format!("add of {a}"),
             OpKind::Remove => format!("remove of {a}"),

@@ -3,8 +3,8 @@
 //!
 //! A value may itself be a pair, so a single value does not show whether it is wrapped. However, either all values of a
 //! history are wrapped or none are. Invocations of reads settle the question, because a plain read has the value `nil`
-//! and a wrapped read has `[key nil]`. So does any value that is not a pair. If the history has neither kind of
-//! evidence, both interpretations are checked.
+//! and a wrapped read has `[key nil]`. A value that is not a pair also shows that the values are plain. If the history
+//! has neither kind of evidence, both interpretations are checked.
 
 use super::ModelName;
 use super::ops::unknown;
@@ -62,7 +62,7 @@ impl Reading {
             Reading::Wrapped => unwrapped(call, model).and_then(|(key, call)| {
                 if key.is_nil() {
                     Err(Refused::Reading(
-                        "the key of this operation is nil".to_owned(),
+                        "this operation has the form [key value], but its key is nil".to_owned(),
                     ))
                 } else {
                     Ok((key, call))
@@ -106,7 +106,7 @@ pub(super) fn regrouped(call: &Call<'_>) -> Option<[Vec<Token>; 2]> {
     ])
 }
 
-/// Returns whether a request makes sense only if it contains a key.
+/// Returns whether the shape of a call's value shows that it includes a key, as in a read of `[key nil]`.
 fn implies_key(call: &Call<'_>, model: ModelName) -> bool {
     let named = !call.input.is_nil() && call.input.pair().is_none();
     match call.function {
@@ -189,7 +189,8 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
     Ok((key, call))
 }
 
-/// Returns whether `response` is a valid result on its own, which implies that the first element of the pair is a key.
+/// Returns whether `response`, the second element of a completion's pair, is a valid result of the call on its own. If
+/// so, the first element must be a key.
 fn is_response(call: &Call<'_>, response: Value<'_>, model: ModelName) -> bool {
     match call.function {
         Some(known::SWAP) => response.pair().is_some(),

@@ -14,7 +14,7 @@ const SEARCHES_MAX: usize = 64;
 const STEPS: u64 = 100_000;
 
 /// Returns a small set of conflicting operations, starting with the one whose result is impossible. `values_apart` is
-/// true if the values of this object are independent of each other.
+/// true if the operations on one value can be removed without affecting the results of the others.
 pub(super) fn conflict(
     model: &dyn Searchable,
     question: &Question<Op>,

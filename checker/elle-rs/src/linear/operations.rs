@@ -111,7 +111,8 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
         };
         let has_field = !call.key.tokens().is_empty() && !call.key.is_nil();
         if has_keys(model) && !has_field && call.function == Some(known::TXN) {
-            // If the other operations have a `:key` field, transactions belong to a different workload.
+            // Defer the error for a transaction. If the other operations have a `:key` field, the transaction belongs
+            // to a different workload and is skipped.
             let refused = ops.of_call(&call, model, &mut values).err();
             transaction = transaction.or(refused.map(not_of_model));
             continue;

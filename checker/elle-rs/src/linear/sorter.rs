@@ -1,4 +1,5 @@
-//! Groups the operations of a history by object, under one interpretation of its values.
+//! Groups the operations of a history by object. Each `Sorter` assumes one interpretation of the values, such as
+//! `[key value]` or `[version value]`.
 
 use rustc_hash::FxHashMap;
 
@@ -36,7 +37,7 @@ impl Sorter {
         }
     }
 
-    /// Creates a sorter for each possible interpretation of a model's values.
+    /// Creates a sorter for each possible interpretation of the values, such as with or without keys.
     pub fn for_each_reading(model: ModelName) -> Vec<Sorter> {
         if !has_keys(model) {
             return vec![Sorter::new(Reading::Plain, false)];

@@ -21,7 +21,7 @@ fn undecided(reports: &[PartReport], reason: String) -> PartReport {
     }
 }
 
-/// A summary of the responses for an object.
+/// What the responses for an object reveal, which determines whether a valid verdict proves anything.
 #[derive(Default)]
 struct ResponseSummary {
     /// Whether any operation was acknowledged.

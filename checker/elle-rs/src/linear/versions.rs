@@ -92,8 +92,9 @@ impl Versions {
             let is_twice = reported.changes && !created.insert(reported.version);
             if is_old || is_twice {
                 return Some(format!(
-                    "the values are linearizable, but their versions are not: version {} was either returned after \
-                     version {latest} or created twice",
+                    "the values are linearizable, but their versions are not: either an operation returned version {} \
+                     although version {latest} had been returned before it started, or two updates created the same \
+                     version",
                     reported.version
                 ));
             }

@@ -245,9 +245,9 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
             )
         }
         "lost-update" => {
-            "both read the same version and then wrote, so one missed the other's write".to_owned()
+            "both transactions read the same version and then wrote, so one missed the other's write".to_owned()
         }
-        "cyclic-versions" => "each overwrote a value that another of them had written".to_owned(),
+        "cyclic-versions" => "each of these transactions overwrote a value that another of them had written".to_owned(),
         "duplicate-elements" => format!("{first} appears in the list more than once"),
         "incompatible-order" if values.is_empty() => {
             "neither list is a prefix of the other".to_owned()
@@ -261,7 +261,8 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
         "future-read" => format!("a transaction read {first} before it wrote that value itself"),
         "long-fork" => {
             format!(
-                "one observed the write to key {first} but not to key {second}, and the other observed the reverse"
+                "one transaction observed the write to key {first} but not to key {second}, and the other observed the \
+                 reverse"
             )
         }
         "wrong-total" => "the totals differ".to_owned(),

@@ -301,7 +301,7 @@ fn why(proof: &Proof) -> Vec<String> {
             &["no combination of the additions produces the observed value"]
         }
         "crowded" => &[
-            "acquires and releases must alternate, but too few of the opposite kind can occur between these operations",
+            "acquires and releases must alternate, starting with an acquire, but real time allows no such order",
         ],
         "search" => &["no order of these operations allows the result of the red one"],
         _ => &["no order of these operations explains their results"],
@@ -323,7 +323,8 @@ fn colour(proof: Option<&Proof>, position: u64) -> &'static str {
     }
 }
 
-/// Returns the operations whose completions should be marked, each with the position of its completion.
+/// Returns the operations whose completion times matter to the proof, as the positions of their invocations and
+/// completions. The diagram marks each such completion with a vertical line.
 fn marks(proof: Option<&Proof>, scene: &Scene) -> Vec<(u64, u64)> {
     let Some(proof) = proof else {
         return Vec::new();

@@ -162,8 +162,8 @@ impl Builder {
         let mut store = self.store;
         store.completions_only = self.alone.is_some();
         if store.completions_only && store.processes.len() == 1 {
-            // If the history has only one process, the real clients are unknown, so give each transaction its own
-            // process.
+            // If the history has no invocations and only one process, the real clients are unknown, so give each
+            // transaction its own process.
             store.processes = vec![store.processes[0]; store.len()];
             store.process = store.ids().collect();
         }

@@ -20,8 +20,8 @@ pub(crate) fn orders(level: Level) -> Kinds {
 }
 
 /// Checks the graph of the transactions that took effect. `findings` holds the forbidden anomalies that were found
-/// without the graph. `order` searches for an order of the states that explains every read. If that search is
-/// incomplete (`may_miss`) and finds no order, the decision is left to [`conclude`].
+/// without the graph. `order` searches for an order of the transactions, or of their starts and commits, that explains
+/// every read. If that search is incomplete (`may_miss`) and finds no order, the decision is left to [`conclude`].
 pub(crate) fn check_graph(
     explanation: &impl Explain,
     graph: &Graph<'_>,
@@ -146,9 +146,9 @@ fn decide(check: &LevelCheck<'_>, doubt: Option<&str>, budget: u64) -> CheckResu
     CheckResult { decision, proof }
 }
 
-/// Builds a proof that lists the transactions in the order in which their states appear in `order`. If the level does
-/// not require a total order (of transactions, or of starts and commits), the listed order determines the version order
-/// but does not explain the reads.
+/// Builds a proof that lists the transactions, or their starts and commits, as they appear in `order`. If the level
+/// does not require a total order (of transactions, or of starts and commits), the listed order determines the version
+/// order but does not explain the reads.
 pub(crate) fn proof(store: &Store, view: View<'_>, order: &[u32], took_effect: &[bool]) -> Proof {
     let index = |node: u32| u64::from(store.invoke[node as usize]);
     let counts = |&state: &u32| {

@@ -41,7 +41,9 @@ pub enum Malformed {
         open: u64,
     },
     /// The history has more events or steps than the checkers support.
-    #[error("the history is too long (the limit was reached at {reached}); check only part of it")]
+    #[error(
+        "the history is too long (event or step number {reached} exceeds the limit); check only part of it"
+    )]
     TooLong {
         /// The index or number of steps at which the limit was reached.
         reached: u64,

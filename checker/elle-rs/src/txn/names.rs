@@ -9,7 +9,7 @@ use crate::history::stream::{Shape, Symbols, Token, Value};
 /// this limit is also assigned a new number, so that it cannot collide with one of them.
 const END: i64 = i64::MIN + (1 << 32);
 
-/// The decimal prefix shared by all numbers assigned to names.
+/// The leading characters of every assigned number in decimal, by which such numbers are recognized in text.
 const PREFIX: &str = "-922337";
 
 #[derive(Clone, Default)]

@@ -137,8 +137,8 @@ struct Feeder {
 
 impl Feeder {
     fn moments(&self) -> TimeUnit {
-        // No real history fits in one millisecond, so if all times are below this limit, they must be in a unit other
-        // than nanoseconds.
+        // A real test runs for longer than one millisecond, so if all times are below this limit, they must be in a
+        // unit other than nanoseconds.
         const SHORT_NS: u64 = 1_000_000;
         match self.lines {
             Some(true) if self.is_line_shared => TimeUnit::Entries,

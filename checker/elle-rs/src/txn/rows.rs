@@ -34,7 +34,7 @@ impl<T: Copy> Rows<T> {
         &self.items[self.range(key)]
     }
 
-    /// Returns the start of each row, for use as cursors.
+    /// Returns the offset of each row's first item, so that the caller can track its position in every row.
     pub fn starts(&self) -> Vec<u32> {
         self.at.clone()
     }

@@ -26,7 +26,7 @@ impl Table {
         slot
     }
 
-    /// Inserts an entry, and returns the previous entry or [`NONE`].
+    /// Maps `value` to `entry`. Returns the previous entry for that value, or [`NONE`] if there was none.
     pub fn insert(&mut self, value: u32, entry: u32) -> u32 {
         let slot = self.slot(value);
         std::mem::replace(&mut self.slots[slot], (value, entry)).1

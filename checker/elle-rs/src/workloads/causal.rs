@@ -118,8 +118,8 @@ fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadEr
     }
     if registers.nodes.len().saturating_mul(registers.sessions) > CLOCKS_MAX {
         verdict.undecided = Some(
-            "the history has too many operations and timeouts to be checked within the memory limit of this \
-             model; check a shorter history"
+            "the history has too many operations and timeouts to be checked within the memory limit of this model; \
+             check a shorter history"
                 .to_owned(),
         );
         return Ok(verdict);

@@ -60,13 +60,15 @@ pub(super) fn check_object(
     }
     if sets.has_unknown && verdict.has("unexpected") > 0 {
         verdict.undecided = Some(
-            "reads returned rows that no known write inserted, but the history has writes with unknown values"
+            "reads returned rows that no known write inserted, but the rows may come from writes whose values were not \
+             recorded"
                 .to_owned(),
         );
     }
     if !is_checked {
         verdict.silent = Some(
-            "no read returned a row that was written after another row was acknowledged".to_owned(),
+            "no read returned a row that was written after another row was acknowledged, so the order of writes was \
+             never tested".to_owned(),
         );
     }
     Ok(verdict)

@@ -35,7 +35,7 @@ struct Read<'o, 'a> {
     value: i128,
 }
 
-/// Running sums of the additions and of the subtractions, by time.
+/// The time of each change to a counter, with the running totals of the positive and of the negative amounts.
 struct Sums(Vec<(u64, [i128; 2])>);
 
 impl Sums {
@@ -49,7 +49,7 @@ impl Sums {
         Sums(changes.collect())
     }
 
-    /// Returns the sums before a time.
+    /// Returns the sum of the positive amounts and the sum of the negative amounts before `timestamp`.
     fn until(&self, timestamp: u64) -> [i128; 2] {
         let count = self.0.partition_point(|&(at, _)| at < timestamp);
         count.checked_sub(1).map_or([0, 0], |last| self.0[last].1)
@@ -130,8 +130,8 @@ pub(super) fn check_object(
         }
         verdict.undecided = if !wrong.is_empty() {
             Some(format!(
-                "any of {} overlapping reads could be the last, but only some of them ({}) are wrong; read the \
-                 counter again after all of them have completed",
+                "the last {} reads overlap, and only {} of them returned a wrong result, so the final value may be \
+                 correct; read the counter again after these reads have completed",
                 last.len(),
                 wrong.len()
             ))

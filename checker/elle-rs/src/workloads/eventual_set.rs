@@ -86,19 +86,19 @@ pub(super) fn check_object(
         Some("the set was never read".to_owned())
     } else if wrong > 0 {
         Some(format!(
-            "any of {} overlapping reads could be the last, but only some of them ({wrong}) are wrong; read the \
-             set again after all of them have completed",
+            "the last {} reads overlap, and only {wrong} of them returned a wrong result, so the final contents may be \
+             correct; read the set again after these reads have completed",
             last.len()
         ))
     } else if sets.has_unknown && last.iter().any(|read| has_unexplained(&sets, read)) {
         Some(
-            "the last read contains elements that no known add inserted, but the history has adds with unknown \
-             values"
+            "the last read contains elements that no known add inserted, but the elements may come from adds whose \
+             values were not recorded"
                 .to_owned(),
         )
     } else if never_read > 0 {
         Some(format!(
-            "the last read started before the store had acknowledged {}; read the set again at the end",
+            "the last read started before the store had acknowledged the addition of {}; read the set again at the end",
             counted::<usize>(never_read, "element")
         ))
     } else {

@@ -136,7 +136,8 @@ impl Recorded {
         Ok(recorded)
     }
 
-    /// Converts strings such as `"19"`, as returned by Redis and etcd, to numbers, unless clients send both forms.
+    /// Converts strings such as `"19"`, as returned by Redis and etcd, to numbers. Does nothing if the requests contain
+    /// both quoted and unquoted numbers, or no numbers at all.
     fn unquote_numbers(&mut self) {
         let symbols = &self.symbols;
         let quoted = |token: Token| match token {

@@ -20,7 +20,7 @@ pub struct Tally {
 /// A violation of the workload's definition.
 pub(super) struct Anomaly {
     pub name: &'static str,
-    /// The key, for models in which one object spans several keys.
+    /// The key on which the anomaly occurred, for models that check several keys together.
     pub key: Option<String>,
     /// The operations of the pattern, in the order that certificates require.
     pub ops: Vec<Option<u64>>,

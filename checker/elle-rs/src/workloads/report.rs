@@ -106,8 +106,8 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     if recorded.torn.is_some() {
         all.anomalies.retain(|anomaly| !anomaly.needs_end);
     }
-    // Counts and offsets are numbers whether or not they are quoted. For elements, the user must decide whether 61
-    // and "61" are the same.
+    // Counter values and log offsets are numbers whether or not they are quoted. For other values, such as set
+    // elements, the user must decide whether 61 and "61" are the same.
     let has_counts = matches!(
         options.model,
         Model::EventualCounter | Model::CounterBounds | Model::Kafka

@@ -58,7 +58,7 @@ pub(super) fn check_object(
             ("out-of-order", what)
         } else if written.get(&key).is_none_or(|&start| start > end) {
             let what = format!(
-                "contains {}, although no write had started yet",
+                "contains {}, although no write of that key had started yet",
                 object.spell(rows[first])
             );
             ("unexpected", what)
@@ -77,8 +77,10 @@ pub(super) fn check_object(
         }
     }
     if verdict.has("judged") == 0 {
-        verdict.silent =
-            Some("no read returned a row that was inserted after another row".to_owned());
+        verdict.silent = Some(
+            "no read returned a row that was inserted after another row, so the insertion order was never tested"
+                .to_owned(),
+        );
     }
     Ok(verdict)
 }

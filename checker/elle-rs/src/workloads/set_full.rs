@@ -85,8 +85,8 @@ pub(super) fn check_object(
         Some("the set was never read".to_owned())
     } else if verdict.has("never-read") > 0 {
         Some(format!(
-            "the history has {} that no read returned, but no read started after the add was acknowledged; read the \
-             set again at the end",
+            "the history has {} that no read returned, but every read started before the acknowledgement, so nothing \
+             is known to be lost; read the set again at the end",
             counted(verdict.has("never-read"), "acknowledged element")
         ))
     } else if verdict.has("disputed") > 0 {
@@ -96,7 +96,7 @@ pub(super) fn check_object(
         ))
     } else if unexpected > 0 {
         Some(format!(
-            "reads returned {} that no known add inserted, but the history has adds with unknown values",
+            "reads returned {} that no known add inserted, but that may be due to adds whose values were not recorded",
             counted(unexpected, "element")
         ))
     } else {

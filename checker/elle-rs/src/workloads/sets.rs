@@ -125,7 +125,7 @@ impl<'o, 'a> Sets<'o, 'a> {
         }
     }
 
-    /// Returns the reads with `:final?`. Each of them must contain every required element.
+    /// Returns the reads with `:final?`. Unlike other reads, they must not be stale.
     pub fn final_reads(&self) -> impl Iterator<Item = &Read<'o, 'a>> {
         self.reads.iter().filter(|read| read.operation.is_final)
     }

@@ -1,6 +1,7 @@
 //! Determines whether a subset of the indeterminate additions to a counter has a given sum.
 
-/// The maximum number of disjoint ranges of sums. Small amounts merge into a few ranges.
+/// The maximum number of disjoint ranges used to represent the possible sums. If the amounts are small, the sums are
+/// mostly consecutive and need only a few ranges.
 const RANGES_MAX: usize = 1 << 16;
 
 /// Returns whether a subset of `amounts` adds up to `sum`. Also returns true if there are too many distinct sums to

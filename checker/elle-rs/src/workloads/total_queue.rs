@@ -67,7 +67,8 @@ pub(super) fn check_object(
         } else if taken > acknowledged.len() {
             verdict.tally("recovered", spelled);
         }
-        // Assume that the dequeued copies are those that were acknowledged first.
+        // If the value was enqueued several times, assume that the dequeues removed the copies whose enqueues were
+        // acknowledged first.
         for enqueue in acknowledged.into_iter().skip(taken) {
             match queue.empty {
                 Some(empty) if enqueue.is_before(empty) => missing.push(enqueue),
@@ -105,7 +106,8 @@ pub(super) fn check_object(
         ))
     } else if unexplained > 0 {
         Some(format!(
-            "dequeues returned {} that no known enqueue inserted, but the history has enqueues with unknown values",
+            "dequeues returned {} that no known enqueue inserted, but that may be due to enqueues whose values were \
+             not recorded",
             counted::<usize>(unexplained, "value")
         ))
     } else {

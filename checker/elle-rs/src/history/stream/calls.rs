@@ -166,7 +166,8 @@ impl Calls {
         }))
     }
 
-    /// Processes the current entry. Returns `true` if it completes a call, which is then in `now`.
+    /// Processes the current entry. Returns `true` if it completes a call, in which case `self.now` holds the
+    /// invocation of that call.
     fn take(&mut self) -> Result<bool, ReadError> {
         let entry = self.reader.entry()?;
         let Some(process) = entry.client() else {

@@ -1,4 +1,4 @@
-//! Interprets recording conventions of clients that are independent of the model. Clients may record an error in
+//! Interprets the ways in which clients record results, regardless of the model. Clients may record an error in
 //! `:value`, respond with `false` for a rejection, or quote numbers. Both the checkers and the verifiers interpret
 //! these conventions through this module.
 

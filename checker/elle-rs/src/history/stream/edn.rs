@@ -94,7 +94,7 @@ impl<R: Read> Edn<R> {
                         self.window.pass(2);
                         self.form(symbols, &mut Vec::new(), depth + 1)?;
                     }
-                    // The brace opens a set, which is a form.
+                    // `#{` starts a set rather than a tag, so it must not be skipped.
                     Some(b'{') => return Ok(()),
                     // A tag only specifies the type of the following form, so skip it.
                     _ => {

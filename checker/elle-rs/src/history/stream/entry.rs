@@ -76,15 +76,16 @@ pub(super) struct Fields {
     pub key: (usize, usize),
     pub value: (usize, usize),
     pub error: (usize, usize),
-    /// For each essential field, the alternative name (as used by other tools) that appears in this entry, if any.
+    /// For each [`Role`], the name under which this entry has that field if it is a nonstandard name used by other
+    /// tools.
     like: [Option<Symbol>; Role::ALL.len()],
-    /// The non-empty fields seen in any entry so far that are not part of the operation format.
+    /// The unknown fields that have had a non-empty value in any entry so far.
     pub unlisted: Vec<Unlisted>,
     /// A bit set of the `unlisted` fields that this entry has.
     has_unlisted: u8,
 }
 
-/// A field that is not part of the operation format.
+/// An unknown field of an entry, and the kinds of entries in which it has appeared.
 pub(super) struct Unlisted {
     pub name: Symbol,
     /// Whether an invocation had the field.

@@ -33,7 +33,7 @@ impl<'e> KeyedCalls<'e> {
     pub fn next_call(&mut self) -> Option<(Key, Call<'_>)> {
         let (pair, op, key) = self.pairs.find_map(|pair| {
             let response = pair.complete.filter(|_| pair.outcome == Outcome::Ok);
-            // Prefer the response, because it also repeats the request.
+            // Use the `ok` completion if there is one, because it contains both the request and the result.
             match &self.events[response.unwrap_or(pair.invoke) as usize] {
                 Event::Op(op) => Some((pair, op, op.action.key()?)),
                 _ => None,

@@ -265,7 +265,7 @@ fn closes(value: &[u8]) -> bool {
         if open == 0 && !quoted && matches!(byte, b'"' | b']' | b')' | b'}') {
             return true;
         }
-        // A value without brackets is a single word, and anything after it is the error.
+        // A value without brackets is a single word, and anything after it is the operation's error message.
         if open == 0 && !quoted && byte.is_ascii_whitespace() {
             return true;
         }

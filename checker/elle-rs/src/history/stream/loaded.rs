@@ -29,8 +29,8 @@ struct LoadedEntry {
     client: Option<i64>,
 }
 
-/// One step of a replay, as (position of an entry, is synthetic). If the flag is set, the entry is a completion, and a
-/// synthetic invocation of its operation is yielded instead.
+/// One step of a replay, as the position of an entry and a flag. If the flag is set, the entry is a completion, and the
+/// step yields a synthetic invocation of that operation instead of the entry itself.
 type Turn = (usize, bool);
 
 impl Loaded {
@@ -54,7 +54,8 @@ impl Loaded {
         })
     }
 
-    /// Returns the positions sorted by a key. An entry without a key stays after its predecessor in the file.
+    /// Returns the positions of the entries, sorted by `key`. An entry without a key stays after its predecessor in the
+    /// file.
     fn by<K: Ord + Copy>(&self, key: impl Fn(&Fields) -> Option<K>) -> Vec<usize> {
         let mut last = None;
         let keys = self.entries.iter().map(|entry| {

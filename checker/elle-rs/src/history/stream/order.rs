@@ -173,7 +173,7 @@ fn check_by_index<T, E: From<ReadError>>(
             suspect.begun_before = started_before;
             (check(Reader::replay(replay)), Some(suspect))
         }
-        // If the check had already failed, report its error rather than this later one.
+        // If the first pass over the history also failed, report its error rather than the error from rereading.
         Err(error) => (verdict.and(Err(error.into())), None),
     }
 }

@@ -113,7 +113,8 @@ impl Reader {
         self
     }
 
-    /// Moves errors out of `:value`, and reads `false` as a rejection. `is_set` is true if `add` inserts an element.
+    /// Makes the reader move error descriptions out of `:value`, and treat the response `false` as a rejected request.
+    /// `is_set` is true if the object is a set, where `false` means that the added element was already present.
     pub(crate) fn with_conventions(mut self, is_set: bool) -> Reader {
         self.conventions = Some(Conventions::new(is_set));
         self
@@ -292,8 +293,7 @@ impl Reader {
             .map_err(|syntax_error| self.form_error(self.fields.line, syntax_error))
     }
 
-    /// Returns the quoted names of the non-empty fields that are not part of the operation format, or `None` if there
-    /// are none.
+    /// Returns the quoted names of the unknown fields that have had a non-empty value, or `None` if there are none.
     pub(crate) fn unlisted(&self) -> Option<String> {
         self.fields_that(|_| true)
     }
@@ -379,10 +379,10 @@ impl Reader {
         Ok(false)
     }
 
-    /// Saves the summary of whether the entries are in order, for later readers of the same history.
+    /// Records whether the entries were in index and time order, for later readers of the same history.
     fn keep_watch(&self) {
         if let Some(origin) = &self.origin {
-            // If another reader has already saved a summary, it is identical.
+            // If another reader has already recorded this, it reached the same result.
             let _ = origin.watch.set(self.watch);
         }
     }

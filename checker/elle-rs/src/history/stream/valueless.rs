@@ -16,8 +16,9 @@ pub(crate) struct Valueless {
 }
 
 impl Valueless {
-    /// Records a call. `add_needs_value` is true for sets and counters. `is_chosen` returns whether the store chose the
-    /// value of a write, in which case only the response contains the value.
+    /// Records whether a call has an argument or a result in `:value`. `add_needs_value` is true for sets and counters.
+    /// `is_chosen` returns whether the store chose the value of a write, in which case only the response contains the
+    /// value.
     #[inline]
     pub fn learn(
         &mut self,

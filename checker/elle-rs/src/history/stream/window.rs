@@ -132,7 +132,7 @@ impl<R: Read> Window<R> {
     /// most common values in a history. Signs, fractions and very long numbers are left to the general parser.
     #[inline]
     pub fn pass_number(&mut self, ends: impl Fn(u8) -> bool) -> Option<i64> {
-        // This many digits always fit in 64 bits.
+        // A number with at most this many digits cannot overflow an `i64`.
         const DIGITS_MAX: usize = 17;
         let mut number = 0;
         let unread = &self.bytes[self.at..self.end];

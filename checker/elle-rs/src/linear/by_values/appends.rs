@@ -6,12 +6,12 @@
 //! value that is never read. This is correct because no read can have observed the string between that append and the
 //! next put.
 //!
-//! If several operations put or append the same piece, an occurrence of it cannot be attributed to one of them.
-//! However, a piece with a single writer makes the string that precedes it unique. That string existed during a single
-//! interval, as if it had been written by an indeterminate update invoked at the start of the history. The ambiguous
-//! operations are omitted. Any linearization of the full history also linearizes the remaining operations, so if those
-//! are not linearizable, neither is the history. The converse does not hold: linearizing the remaining operations
-//! proves nothing.
+//! If several operations put or append the same piece, a read does not show which of them it observed. However, once a
+//! string contains a piece with a single writer, the key can have held that string during only one interval. An
+//! ambiguous append to such a string is therefore represented by a synthetic indeterminate update that was invoked at
+//! the start of the history. The ambiguous operations themselves are omitted. Any linearization of the full history
+//! also linearizes the remaining operations, so if those are not linearizable, neither is the history. The converse
+//! does not hold: linearizing the remaining operations proves nothing.
 
 use rustc_hash::FxHashMap;
 
@@ -43,8 +43,8 @@ enum Prefix {
     Unclear,
 }
 
-/// Returns the register value for a string that ends with the text that this operation put or appended. The result
-/// cannot collide with a value from the history.
+/// Returns the register value that represents the key's string directly after operation `id` put or appended its piece.
+/// The result cannot collide with a value from the history.
 pub(super) fn value(id: u32) -> u64 {
     (1 << 32) + u64::from(id)
 }

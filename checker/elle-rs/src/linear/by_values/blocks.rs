@@ -1,4 +1,5 @@
-//! Groups operations into clusters and blocks, whose members must be adjacent because of their values alone.
+//! Groups the operations on a register into clusters and blocks. The values that the operations wrote and read force
+//! the members of each group to be adjacent in any linearization.
 //!
 //! A *cluster* consists of the single write of a value and all reads of that value. An update that observed `a` and
 //! wrote `b` links the cluster of `b` directly after the cluster of `a`. The resulting chains are *blocks*, and the
@@ -270,7 +271,8 @@ fn block(
 }
 
 impl Block {
-    /// Appends a group of operations, given the member that finishes first and the member that starts last.
+    /// Extends the block with a group of operations, of which `first` finishes first and `last` starts last. Fails if
+    /// `first` finished before an operation already in the block started.
     fn follow(&mut self, operations: &[Operation], first: Id, last: Id) -> Result<(), Cause> {
         if first == NONE {
             return Ok(());

@@ -99,7 +99,8 @@ fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, boo
                 finish: entry.finish,
                 effect,
             },
-            // Represent an omitted operation as an indeterminate write of a value that is never read.
+            // The translation omits ambiguous puts and appends. Represent each as an indeterminate write of a value
+            // that is never read.
             None => Operation {
                 start: entry.start,
                 finish: NEVER,

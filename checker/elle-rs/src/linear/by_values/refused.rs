@@ -39,8 +39,8 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
             .max(after.gap_before(operation.start));
         let mut gap = gaps.without(expected, earliest);
         if gap > gaps.latest(operation.finish) {
-            // Real time allows some gaps, but none of them has a suitable value, so `repair` must search for another
-            // order.
+            // The register holds the expected value in every gap that real time allows, so `repair` must search for
+            // another order.
             gap = earliest;
             misplaced.insert(id);
         }

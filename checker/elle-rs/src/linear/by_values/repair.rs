@@ -27,7 +27,8 @@ struct Repair<'a> {
     unused: Vec<Id>,
 }
 
-/// Returns an order that accommodates all operations in `misplaced`, if reordering the windows around them finds one.
+/// Reorders the operations around each failed compare-and-set in `misplaced` until it has a valid position. Returns the
+/// new order, or `None` if that fails.
 pub(super) fn repair(
     operations: &[Operation],
     order: Vec<Id>,
@@ -55,7 +56,8 @@ pub(super) fn repair(
     let mut at = 0;
     while at < repair.order.len() {
         if misplaced.contains(&repair.order[at]) {
-            // The reordered window accommodates all of its failed compare-and-sets, so continue after it.
+            // Every failed compare-and-set in the reordered window now has a valid position, so continue after the
+            // window.
             at = repair.around(at)?;
         } else {
             at += 1;

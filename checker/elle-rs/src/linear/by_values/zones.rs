@@ -53,8 +53,8 @@ pub(super) fn order(
 }
 
 /// Selects the four operations that demonstrate a conflict between two blocks. If several operations of one block
-/// started after an operation of the other had finished, picks the first of them in the block's order, because the rest
-/// merely follow it.
+/// started after an operation of the other had finished, picks the first of them in the block's order, because the
+/// later ones conflict only as a consequence.
 fn crossed(operations: &[Operation], clusters: &Clusters, a: &Block, b: &Block) -> Cause {
     let first_after = |block: &Block, timestamp: Time| {
         let mut at = block.head;

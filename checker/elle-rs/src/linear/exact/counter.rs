@@ -37,7 +37,8 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     let odd = |entry: &Entry| seen(entry).is_some_and(|seen| seen % amount != 0);
     if let Some((id, _)) = (0..).zip(&part.entries).find(|(_, entry)| odd(entry)) {
         let explanation = format!(
-            "{}, but every `add` operation has a delta of {amount}",
+            "{} is impossible, because every `add` operation has a delta of {amount} and the result is not a multiple \
+             of it",
             describe.operation(id)
         );
         return broken("no-multiple", "nonlinearizable", [id], explanation);
@@ -90,7 +91,8 @@ fn out_of_bounds(
             return None;
         }
         let explanation = format!(
-            "{}, but the earlier and concurrent additions only allow values between {least} and {most}",
+            "{} is impossible: given the earlier and concurrent additions, the counter must have been between {least} \
+             and {most}",
             describe.operation(id)
         );
         Some(broken(
@@ -116,8 +118,8 @@ struct Counter<'a> {
 }
 
 impl<'a> Counter<'a> {
-    /// Assigns a role to each operation. `count` returns the number of additions that a response reveals. Fails if
-    /// two additions have the same position.
+    /// Assigns a [`Role`] to each operation. `count` returns the number of additions that an operation's result
+    /// includes. Fails if two additions returned the same value.
     fn new(
         part: &'a Part,
         count: impl Fn(&Entry) -> Option<u32>,
@@ -141,7 +143,8 @@ impl<'a> Counter<'a> {
         Ok(counter)
     }
 
-    /// Records that an addition has a known position, and returns its kind.
+    /// Records an addition's position in the order of additions, and returns the unique kind assigned to it (see
+    /// `kinds`).
     fn numbered(&mut self, id: u32, number: u32) -> Result<u32, Decision> {
         let at = number as usize;
         if self.kinds.len() < at {
@@ -187,8 +190,8 @@ impl<'a> Counter<'a> {
             (_, Some(next)) => self.too_late(self.numbered[next as usize].0),
             (_, None) => {
                 let explanation = format!(
-                    "{}, but at most {} could have preceded that operation, because every other addition that had \
-                     started by then returned a higher value",
+                    "{} has a result that is too high: at most {} could have preceded that operation, because every \
+                     other addition that had started by then returned a higher value",
                     self.describe.operation(id),
                     counted(reached, "addition")
                 );
@@ -219,8 +222,8 @@ impl<'a> Counter<'a> {
         let mut numbers: Vec<u32> = self.numbered.iter().map(|&(_, number)| number).collect();
         numbers.sort_unstable();
         let up_to = |number: u32| numbers.partition_point(|&other| other <= number);
-        // Counts the additions that definitely happened after `timestamp`, by which time `with` additions had taken
-        // effect.
+        // Counts the additions that definitely took effect between `timestamp` and the stale operation. `with` is the
+        // number of additions known to have taken effect by `timestamp`.
         let between = |timestamp: Time, with: u32| {
             let unnumbered = adds.len() - adds.partition_point(|&start| start < timestamp);
             unnumbered + up_to(before).saturating_sub(up_to(with))
@@ -242,7 +245,7 @@ impl<'a> Counter<'a> {
         let completed_adds = between(0, 0);
         if completed_adds > before as usize {
             let explanation = format!(
-                "{}, but {} preceded it",
+                "{} has a stale result, because {} preceded that operation",
                 self.describe.operation(id),
                 counted(completed_adds, "addition")
             );

@@ -16,7 +16,7 @@ pub(super) struct Cover {
 impl Cover {
     /// Adds the open interval between two times.
     pub fn add(&mut self, start: Time, end: Time) {
-        // No event can occur between consecutive times.
+        // Times are integers, so the open interval between consecutive times is empty.
         if end.saturating_sub(start) < 2 {
             return;
         }

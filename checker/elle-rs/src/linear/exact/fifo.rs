@@ -158,8 +158,8 @@ fn in_order(items: &[Item]) -> Option<Vec<u32>> {
     Some(order)
 }
 
-/// Linearizes each operation at the earliest time that the order of the values allows. Values that follow an empty
-/// dequeue are enqueued after it.
+/// Linearizes each operation at the earliest time that the order of the values allows. A value that is ordered after a
+/// dequeue that found the queue empty is also enqueued after that dequeue.
 fn witness(part: &Part, items: &Items, order: &[u32], timestamps: &[(Time, u32)]) -> Vec<u32> {
     const PUT: u8 = 0;
     const TAKE: u8 = 1;
@@ -180,8 +180,8 @@ fn witness(part: &Part, items: &Items, order: &[u32], timestamps: &[(Time, u32)]
         }
     }
     for (position, &(timestamp, id)) in (0..).zip(timestamps) {
-        // An empty dequeue is placed after all values that could have left the queue by its time, so count only the
-        // empty dequeues at strictly earlier times.
+        // A dequeue that found the queue empty must sort after all values that could have left the queue by the time it
+        // takes effect. Its sort key therefore counts only the empty dequeues at strictly earlier times.
         let preceding = timestamps.partition_point(|&(other, _)| other < timestamp);
         placements.push(((timestamp, preceding as u32, EMPTY, position), id));
     }

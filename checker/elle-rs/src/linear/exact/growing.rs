@@ -1,5 +1,6 @@
-//! Checks grow-only objects, such as counters and sets. A response reveals the number of additions that preceded the
-//! operation, and other responses may reveal the kind of the addition at a given position.
+//! Checks grow-only objects, such as counters and sets. Some responses reveal how many additions preceded the
+//! operation. Others constrain which addition comes at a given position in the order. Additions that no response
+//! distinguishes from each other have the same *kind*.
 //!
 //! The algorithm applies additions as late as possible. Among additions of the same kind, it picks the one that
 //! completes first. Swapping two additions of the same kind into completion order keeps a linearization valid, so the
@@ -35,8 +36,8 @@ pub(super) struct Blocked {
     pub reached: u32,
 }
 
-/// Finds a linearization. `kinds` specifies which kind of addition must go at each of the first positions. All later
-/// positions take kind 0.
+/// Finds a linearization. `kinds[n]` is the required kind of the nth addition to take effect. Additions beyond the end
+/// of `kinds` must have kind 0.
 pub(super) fn order(part: &Part, roles: &[Role], kinds: &[u32]) -> Result<Vec<u32>, Blocked> {
     let count = kinds.iter().max().map_or(1, |&last| last as usize + 1);
     let mut walk = Walk {

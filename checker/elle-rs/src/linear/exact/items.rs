@@ -130,10 +130,10 @@ impl Items {
         left
     }
 
-    /// Assigns the remaining values to indeterminate dequeues, taking both lists in chronological order. This is safe
-    /// because, of two values, the one enqueued first is definitely present for longer, and in a queue it constrains
-    /// other values at least as much. Swapping two assignments into chronological order therefore keeps a linearization
-    /// valid.
+    /// Guesses which value each indeterminate dequeue removed. Of the values that no dequeue returned, the oldest goes
+    /// to the first indeterminate dequeue, the second oldest to the second, and so on. For a FIFO queue, no other
+    /// assignment needs to be tried: an older value is ahead of a newer one, so if a linearization removes the two in
+    /// the opposite order, it stays valid when they are swapped.
     pub fn give_unseen(&mut self, part: &Part) {
         for (at, &unseen) in self.left().into_iter().zip(&self.unseen) {
             let item = &mut self.items[at];

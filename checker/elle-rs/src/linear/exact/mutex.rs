@@ -1,5 +1,5 @@
-//! Checks locks in O(n log n). Acquires are interchangeable, and so are releases, so it is always optimal to apply as
-//! few as necessary, in completion order.
+//! Checks locks in O(n log n). Acquires are interchangeable, and so are releases, so the algorithm never needs to
+//! backtrack. It applies operations only when a completion requires it, choosing those that complete first.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -48,9 +48,9 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     Decision::Order(order)
 }
 
-/// Finds a time window that ends when the culprit completes and contains too few operations of the opposite kind
-/// (releases for an acquire, and vice versa). Any two acquires need a release between them, and any two releases need
-/// an acquire.
+/// Explains why `culprit` cannot be linearized, by finding a time window that ends at its completion and contains too
+/// few operations of the opposite kind (releases for an acquire, and vice versa). Any two acquires need a release
+/// between them, and any two releases need an acquire.
 fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
     let entry = |id: u32| -> &Entry { &part.entries[id as usize] };
     let end = entry(culprit).finish;

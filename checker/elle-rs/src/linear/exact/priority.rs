@@ -66,8 +66,8 @@ struct Queue<'a> {
     left_until: Time,
 }
 
-/// The order of operations that take effect at the same time. Enqueues of values that can leave by then come first,
-/// followed by dequeues (greatest value first), empty dequeues, and enqueues of other values.
+/// Tie-breakers for operations that take effect at the same time. Enqueues of values that can be dequeued by that time
+/// come first, followed by dequeues (greatest value first), empty dequeues, and enqueues of other values.
 const PUT: u8 = 0;
 const TAKE: u8 = 1;
 const EMPTY: u8 = 2;

@@ -102,7 +102,7 @@ fn narrowed(
                 continue;
             }
             let explanation = format!(
-                "{}, but that element was never added",
+                "{} is impossible, because that element was never added",
                 describe.operation(id)
             );
             return Err(broken("thin-air", "thin-air", [id], explanation));
@@ -120,7 +120,7 @@ fn narrowed(
     Ok(Some(narrowed))
 }
 
-/// Returns the role of each operation, with the same kind for all additions.
+/// Returns the [`Role`] of each operation, treating all additions as interchangeable.
 fn roles(part: &Part, set: &SetModel, adds: &Adds) -> Vec<Role> {
     let role = |entry: &Entry| match entry.op.verb {
         OpKind::Add => Role::Adds(0),

@@ -18,8 +18,8 @@ pub(super) struct Sizes<'a> {
     /// For each element that some read observed, in the order of addition: the number of the first read that observed
     /// it, counting from 1.
     pub kinds: &'a [u32],
-    /// Groups of operations in their required order. They alternate between the additions that a read was the first to
-    /// observe, and the reads that returned that same result.
+    /// Groups of operations in their required order. They come in pairs, one for each distinct read result: first the
+    /// additions that are new in that result, then the reads that returned it.
     pub groups: &'a [Vec<u32>],
     pub describe: &'a Describe<'a>,
 }
@@ -79,8 +79,8 @@ impl Sizes<'_> {
 
     fn too_small(&self, id: u32, size: u32) -> Option<Decision> {
         let start = self.entry(id).start;
-        // Collect the start times of the additions that completed before the size query started, and count how many of
-        // them each read was the first to observe.
+        // Collect the start times of the additions that completed before the size query started, and count these
+        // additions by the first read that observed them.
         let mut starts: Vec<Time> = Vec::new();
         let mut by_read: Vec<usize> = vec![0; self.groups.len() / 2 + 1];
         let mut reads: Vec<(Time, u32, u32)> = Vec::new();

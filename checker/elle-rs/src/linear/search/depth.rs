@@ -27,8 +27,8 @@ enum Change {
     TookPending(u32, u32),
 }
 
-/// The choice of what takes effect next. Values below `PENDING` identify an operation, and the others identify a class
-/// of pending operations.
+/// An operation that the search may apply next. A value below `PENDING` is the index of an acknowledged operation. Any
+/// other value is `PENDING` plus the index of a class of equal pending operations.
 #[derive(Clone, Copy)]
 struct Choice(u32);
 const PENDING: u32 = 1 << 31;

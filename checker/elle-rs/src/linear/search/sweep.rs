@@ -11,8 +11,8 @@ use crate::linear::model::Operation;
 /// The maximum number of concurrent acknowledged operations. Each needs one bit.
 const SLOTS: usize = u128::BITS as usize;
 
-/// The maximum number of configurations that a new one is compared with. Comparing it with all of them would take
-/// quadratic time, and is not needed for correctness.
+/// The maximum number of configurations that a new one is compared with to detect that it is redundant. Comparing it
+/// with all of them would take quadratic time, and is not needed for correctness.
 const COMPARED: usize = 64;
 
 /// A configuration of the search, which consists of the object's state and the operations that have taken effect.
@@ -66,7 +66,7 @@ impl PendingUses {
             .map_or(0, |at| list[at].1)
     }
 
-    /// Returns the list with one more operation of this class.
+    /// Returns the ID of the list in which the count for `class` is one higher.
     fn plus(&mut self, used: u32, class: u32) -> u32 {
         if let Some(&more) = self.plus.get(&(used, class)) {
             return more;
@@ -176,7 +176,8 @@ struct Sweep<'s, 'a> {
 const PENDING: u32 = 1 << 31;
 const NO_WAY: u32 = u32::MAX;
 
-/// The number of operations scanned per budget step. Most of them cannot be applied, which is cheap to detect.
+/// The number of candidate operations that can be examined for one step of the search budget. Examining one is cheap,
+/// because most cannot be applied.
 const SCANNED_PER_STEP: usize = 64;
 
 enum Stop {
@@ -302,7 +303,8 @@ impl Sweep<'_, '_> {
     }
 
     /// Extends the configurations until the operation in slot `bit` has taken effect. Configurations that use fewer
-    /// pending operations are expanded first, so that dominated ones are detected immediately.
+    /// pending operations are expanded first, so that a configuration that differs only by using more of them is
+    /// discarded immediately.
     fn close(
         &mut self,
         from: Vec<Reached>,
@@ -310,7 +312,7 @@ impl Sweep<'_, '_> {
         steps: &mut u64,
     ) -> Result<Vec<Reached>, Stop> {
         let mut kept = Vec::new();
-        // Reuse the tables, because there is one layer per completion and most layers are small.
+        // Reuse the hash tables, because this function runs for every completion and usually visits few configurations.
         let mut seen = std::mem::take(&mut self.seen);
         let mut there = std::mem::take(&mut self.there);
         seen.forget();

@@ -1,11 +1,12 @@
 //! A heuristic search for an order of transactions that explains every read. The search is needed when blind writes, or
 //! writes that were never read, keep the graph from determining such an order.
 //!
-//! The search schedules the states of the graph (transactions, or their starts and commits) in topological order. It
-//! schedules a write only after all reads of the version that the write replaces, and prefers the write that completed
-//! first. If no state can be scheduled, the most recent blocking write must have been scheduled too early. That write
-//! is undone along with everything after it, and is placed after the state that it blocked. If this does not help,
-//! increasingly long stretches of the order are redone in different ways (`retry`).
+//! A *state* is a node of the graph: a transaction or, if starts and commits are separate, one start or commit. The
+//! search schedules the states in topological order. It schedules a write only after all reads of the version that the
+//! write replaces, and prefers the write that completed first. If no state can be scheduled, the most recent blocking
+//! write must have been scheduled too early. That write is undone along with everything after it, and is placed after
+//! the state that it blocked. If this does not help, increasingly long stretches of the order are redone in different
+//! ways (`retry`).
 //!
 //! Any order that the search finds explains the history. Failing to find one proves nothing, so the decision is then
 //! left to [`complete`].
@@ -39,8 +40,8 @@ pub(crate) const INITIAL: u32 = u32::MAX;
 const UNDONE_MIN: usize = 20_000;
 const UNDONE_PER_STATE: usize = 12;
 
-/// Searches for an order of a view's states. `uses` has one row per transaction, and `versions` is the total number
-/// of versions.
+/// Searches for an order of the states in `view` that explains every read. `uses` lists the versions that each
+/// transaction reads and writes, and `versions` is the total number of versions.
 pub(crate) fn schedule(
     store: &Store,
     uses: Rows<Use>,
@@ -318,8 +319,8 @@ impl Scheduler<'_> {
                 };
                 let is_open = |state: u32| self.place[state as usize] == NONE;
                 let is_sure = self.leads_to(last, None, is_open, is_reader);
-                // The transaction that has locked the key may be correctly placed. The state that was scheduled too
-                // early is then the writer of the version that it read.
+                // If the waiting state precedes a reader of the key's current version, that version was written too
+                // early. Undo its writer, because the transaction that has locked the key may be correctly placed.
                 if is_sure && by != NONE {
                     early = by - u32::from(self.view.apart);
                 }
@@ -362,8 +363,9 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns whether one state precedes another, either by data dependencies alone or, if `until` is set, also by
-    /// guesses and by real time up to that tick. The search visits a bounded number of states.
+    /// Returns whether one state precedes another, either by data dependencies alone or, if `until` is set, also by the
+    /// edges that backtracking added and by real-time edges up to the time `until`. The search visits a bounded number
+    /// of states.
     fn leads_to(
         &self,
         from: u32,

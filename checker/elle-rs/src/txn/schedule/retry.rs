@@ -1,5 +1,6 @@
-//! The fallback for when no state can be scheduled and none was clearly scheduled too early. It undoes a stretch of the
-//! order, discards the guessed edges for that stretch, and schedules it again differently.
+//! The scheduler's fallback when it is stuck and cannot identify a transaction that it scheduled too early. It undoes a
+//! stretch at the end of the order, discards the edges that backtracking added speculatively for that stretch, and
+//! schedules the stretch again differently.
 //!
 //! The mistake is usually recent, because a waiting transaction overlaps with the one that blocks it. The stretch
 //! therefore starts short and grows, and the priorities of the next states are perturbed slightly. The perturbation
@@ -27,7 +28,7 @@ pub(super) struct RetryState {
 }
 
 impl RetryState {
-    /// Returns the perturbed priority of a state. `end_tick` is the last tick of its transaction.
+    /// Returns the perturbed priority of a state. `end_tick` is the logical time at which its transaction completed.
     pub fn moved(&self, end_tick: u32, state: u32) -> u32 {
         if self.salt == 0 {
             return end_tick;
@@ -48,7 +49,7 @@ fn mixed(number: u64) -> u64 {
 impl Scheduler<'_> {
     /// Undoes a stretch of the order. Returns `false` if the search should give up.
     pub(super) fn retry(&mut self) -> bool {
-        // On the first retry, check whether any order can exist at all.
+        // On the first retry, check that the graph is acyclic, because otherwise no order exists.
         if self.retries.farthest == 0 && sort(self.view).is_none() {
             return false;
         }
@@ -89,7 +90,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Removes the guessed edges that involve states that are no longer scheduled.
+    /// Removes the speculative edges that involve states that are no longer scheduled.
     fn forget_guesses(&mut self) {
         let guesses = std::mem::take(&mut self.guesses);
         for (waits, early) in guesses {

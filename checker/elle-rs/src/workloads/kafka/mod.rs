@@ -231,7 +231,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
                 let offsets: Vec<String> = offsets_by_message.keys().map(i64::to_string).collect();
                 self.add("duplicate", message, &by, |value, names| {
                     format!(
-                        "{value} appears at offsets {}, but the number of times it was sent is only {sends}; see {}",
+                        "{value} appears at offsets {}, which is more often than it was sent (sends: {sends}); see {}",
                         offsets.join(", "),
                         names[0]
                     )

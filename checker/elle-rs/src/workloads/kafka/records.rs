@@ -71,7 +71,8 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Fills in the offset of an acknowledged send from the polls of its message, if they are unambiguous.
+    /// Fills in the offset of an acknowledged send from the polls that returned its message, if they determine a single
+    /// offset.
     fn infer_offsets(&mut self, object: &Object<'a>) {
         let mut offsets: FxHashMap<Message<'a>, Option<i64>> = FxHashMap::default();
         for polled in self
@@ -214,7 +215,7 @@ fn steps(value: Value<'_>) -> Option<Vec<Value<'_>>> {
     }
 }
 
-/// Returns `Some(None)` for `nil`, and `None` for an offset that cannot be ordered.
+/// Parses an offset. Returns `Some(None)` for `nil`, and `None` for any other value that is not an integer.
 fn read_offset(value: Value<'_>, symbols: &Symbols) -> Option<Option<i64>> {
     let offset = integer(value, symbols);
     (offset.is_some() || value.is_nil()).then_some(offset)

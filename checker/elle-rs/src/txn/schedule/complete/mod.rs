@@ -1,5 +1,6 @@
-//! The exhaustive search, which runs if neither a cycle nor an order was found. Groups of transactions that share no
-//! keys are checked separately, each by [`search`] and within a step budget.
+//! The exhaustive search for an order of transactions. It runs if the check of the dependency graph found neither an
+//! anomaly nor an order that explains every read. Groups of transactions that share no keys are checked separately,
+//! each by [`search`] and within a step budget.
 //!
 //! This split is sound if only data dependencies order the transactions. It is also sound with real-time order, by the
 //! same argument as for linearizability (Herlihy and Wing 1990): the order of each part assigns times to the part's
@@ -95,7 +96,7 @@ impl LevelCheck<'_> {
         if let Some((count, size)) = open {
             return SearchOutcome::Undecided(format!(
                 "found neither an anomaly nor an order that explains all reads: the search gave up after {budget} \
-                 steps, leaving {} of transactions unresolved (smallest: {}). A larger --budget may help",
+                 steps, leaving {} of transactions unresolved (the smallest has {}). A larger --budget may help",
                 counted(count, "independent group"),
                 counted(size, "transaction")
             ));
@@ -125,8 +126,8 @@ impl LevelCheck<'_> {
                     groups.join(last, id);
                 }
             }
-            // Keep the transactions of a process in one part, unless real-time order already implies their order. It
-            // doesn't if the earlier transaction is indeterminate.
+            // Keep the transactions of a process in one part, unless real-time order is enforced and already orders
+            // them. Real time orders two such transactions only if the earlier one was acknowledged.
             let last = last_of_process[store.process[id as usize] as usize].replace(id);
             let joins = |last: &Id| {
                 order.has(Kinds::PROCESS) && !(order.has(Kinds::REALTIME) && store.is_ok(*last))
@@ -149,7 +150,8 @@ impl LevelCheck<'_> {
         parts
     }
 
-    /// Assigns times to the events of a part's order, so that the parts can be merged.
+    /// Assigns a time to each start and commit in the order found for a part, so that the orders of all parts can be
+    /// merged by time.
     fn in_time(&self, ids: &[Id], order: &[(u32, bool)], kinds: Kinds) -> Vec<(u32, Id, bool)> {
         let mut has_ended = vec![false; ids.len()];
         for &(at, ends) in order {

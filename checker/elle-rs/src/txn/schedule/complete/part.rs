@@ -1,4 +1,5 @@
-//! The transactions of one part, each with the key states that it requires and produces.
+//! A group of transactions for the exhaustive search. Each is described by the states in which it must find the keys
+//! that it reads, and the changes that it makes to the keys that it writes.
 //!
 //! Any subset can be tested on its own, because a valid order of all transactions induces a valid order of the subset.
 //! Reads of values written outside the subset are dropped, so if a subset has no valid order, neither does the full
@@ -30,7 +31,7 @@ pub(super) struct Part<'a> {
     members: Vec<Member>,
     /// The longest read of each list.
     lists: Vec<&'a [u32]>,
-    /// The members that may have written each value of a key.
+    /// For each key and value, the transactions that may have written it, as indexes into `members`.
     writers: FxHashMap<(usize, u32), Vec<usize>>,
 }
 
@@ -40,7 +41,7 @@ pub(super) struct Transaction {
     pub process: u32,
     pub begun: u32,
     pub ended: u32,
-    /// The key states that the transaction requires when it starts.
+    /// The state that each key must have when the transaction starts, in order to explain the transaction's reads.
     pub needs: Vec<(usize, u32)>,
     /// The changes that the transaction makes to keys.
     pub puts: Vec<(usize, Put)>,
@@ -65,7 +66,7 @@ pub(super) struct Key {
     pub unread: u32,
 }
 
-/// The input of a search, built from the chosen transactions.
+/// The input of a search, built from a subset of a part's transactions.
 pub(super) struct Question {
     pub grows: bool,
     pub states: usize,
@@ -142,7 +143,7 @@ impl<'a> Part<'a> {
         chosen.iter().map(|&at| self.members[at].id).collect()
     }
 
-    /// Returns the key that the chosen members access, if there is only one.
+    /// Returns the key that the given transactions access, if they access only one.
     pub fn only_key(&self, chosen: &[usize]) -> Option<u32> {
         let steps = chosen
             .iter()
@@ -152,11 +153,11 @@ impl<'a> Part<'a> {
         keys.all(|key| key == first).then_some(first)
     }
 
-    /// Builds the search input for the chosen members.
+    /// Builds the search input for the transactions in `chosen`, which are indexes into `members`.
     pub fn question(&self, chosen: &[usize]) -> Question {
         let within: FxHashSet<usize> = chosen.iter().copied().collect();
         let writers = |key: usize, value: u32| self.writers.get(&(key, value));
-        // Keep a read only if its value was written by a chosen member or has no writer.
+        // Keep a read only if all possible writers of its value are in `chosen`, or the value has no writer.
         let is_unambiguous = |key: usize, value: u32| {
             value == NIL
                 || writers(key, value).is_none_or(|all| all.iter().all(|at| within.contains(at)))

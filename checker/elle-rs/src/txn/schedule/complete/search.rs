@@ -40,9 +40,9 @@ enum Phase {
 }
 
 struct Frame {
-    /// The length of the order before the choice.
+    /// The length of the order before this frame added a transaction to it.
     taken: usize,
-    /// The start of this frame's choices, and the next choice to try.
+    /// The index of this frame's first candidate transaction, and the index of the next candidate to try.
     from: usize,
     next: usize,
 }
@@ -54,11 +54,11 @@ struct Search<'a> {
     now: Vec<u32>,
     /// For each key, whether a running transaction will write it.
     held: Vec<bool>,
-    /// For each state, the number of unstarted transactions that need it, and the number of uncommitted transactions
-    /// that produce it.
+    /// For each state of a key, the number of unstarted transactions that must read it, and the number of uncommitted
+    /// transactions that write it.
     needed: Vec<u32>,
     coming: Vec<u32>,
-    /// For each key, the number of unstarted transactions that need any of its states.
+    /// For each key, the number of unstarted transactions that read it.
     readers: Vec<u32>,
     /// The uncommitted transactions in order, as a circular doubly linked list. The last index is the sentinel.
     next: Vec<u32>,
@@ -80,7 +80,7 @@ pub(super) fn search(question: &Question, rules: Rules, steps: &mut u64) -> Foun
     found
 }
 
-/// Hashes one fact about a configuration, using the SplitMix64 finalizer twice.
+/// Hashes one component of a configuration, such as the state of a key, using the SplitMix64 finalizer twice.
 fn mark(item: u64) -> u128 {
     let half = |seed: u64| {
         let mut z = (item ^ seed).wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -391,8 +391,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Records that a transaction has started, which means that it no longer needs any states and has locked the keys
-    /// that it will write. If `starts` is false, reverses this change.
+    /// Records that a transaction has started, which means that it has performed its reads and has locked the keys that
+    /// it will write. If `starts` is false, reverses this change.
     fn start(&mut self, txn: &Transaction, starts: bool) {
         for &(key, state) in &txn.needs {
             let slot = self.question.keys[key].first + state as usize;
@@ -414,7 +414,7 @@ impl<'a> Search<'a> {
         self.now[key] = state;
     }
 
-    /// Updates the count of the transactions that have yet to produce a state.
+    /// Increments or decrements the number of uncommitted transactions that write this state to a register.
     fn count(&mut self, key: usize, put: &Put, increment: bool) {
         if let Put::State(state) = put {
             let count = &mut self.coming[self.question.keys[key].first + *state as usize];
