@@ -2,9 +2,9 @@
 //!
 //! Recovery is checked at the start of the run, and whenever the last active fault is healed. The next fault or the end
 //! of the history may cut a fault-free period short. Such a period is skipped if no operation has succeeded and the
-//! bound has not expired yet. Availability is not checked during an expected outage, in which a majority of the nodes
-//! must not apply committed entries. The verdict mentions such outages. For a workload that starts late, the bound is
-//! measured from the workload's start.
+//! bound has not expired yet. Availability is not checked during an expected outage, that is, while the plan is
+//! expected to stop a majority of the nodes from applying committed entries. The verdict mentions such outages. For a
+//! workload that starts late, the bound is measured from the workload's start.
 //!
 //! After it has recovered, the store must keep serving ([`crate::service`]). A finding names the likely cause of the
 //! outage ([`crate::cause`]), which may have occurred long before the outage was detected.
@@ -75,7 +75,7 @@ impl Checker for Availability<'_> {
     }
 }
 
-/// Returns the periods in which host load may explain why the store was slow.
+/// Returns the periods in which the store's processes were short of CPU, which may explain slow responses.
 fn busy_times(expectations: &Expectations) -> &[StarvedTime] {
     match &expectations.busy[..] {
         [] => &expectations.starved,
@@ -192,7 +192,7 @@ impl<'a> ObservedService<'a> {
             return Some(verdict);
         }
         let periods = counted(fault_free.len(), "fault-free period");
-        // An outage is not also reported as a stall or slowdown.
+        // Report stalls and slowdowns only if there was no outage, to avoid reporting the same problem twice.
         let is_served = findings.is_empty();
         let stalls = interruptions.stalls.filter(|_| is_served);
         let slowdown = interruptions.slowdown.filter(|_| is_served);
@@ -206,7 +206,7 @@ impl<'a> ObservedService<'a> {
             } else if !findings.is_empty() {
                 let reason = format!(
                     "A workload or node did not recover within {bound} ({failed} of {} failed)",
-                    counted(checked, "check")
+                    counted(checked, "recovery check")
                 );
                 violated(ID, reason, findings)
             } else if let Some(slowdown) = slowdown {
@@ -261,7 +261,8 @@ fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     )
 }
 
-/// Returns a violation if an intact majority did not serve some operations during faults.
+/// Returns a violation if some type of operation kept failing during faults, although a majority of the nodes was
+/// healthy.
 fn not_served_under_faults(
     run: &Run<'_>,
     stops: &[ServiceStop],
@@ -270,14 +271,15 @@ fn not_served_under_faults(
     let bound_ns = expectations.recovery_bound_ns;
     let findings = unserved_majority::findings(run, stops, bound_ns);
     let reason = format!(
-        "A healthy majority did not serve {} for more than {} during faults",
+        "{} kept failing for more than {} during faults, although a majority of the nodes was healthy",
         counted(findings.len(), "operation type"),
         seconds(bound_ns)
     );
     (!findings.is_empty()).then(|| violated(ID, reason, findings))
 }
 
-/// Returns a violation if an object history shows an outage of some type of operation, such as writes on one node.
+/// Returns a violation if some type of operation, such as writes on one node, kept failing in a workload that records
+/// its own history.
 pub(crate) fn not_served_in_objects(
     run: &Run<'_>,
     stops: &[ServiceStop],
@@ -286,7 +288,7 @@ pub(crate) fn not_served_in_objects(
     if stops.iter().any(|stop| !stop.majority.is_empty()) {
         return not_served_under_faults(run, stops, expectations);
     }
-    // A cluster-wide outage is not also reported for each node.
+    // Skip the outage of a single node if the same operations failed across the whole cluster.
     let is_covered = |kind: ServiceKind, stop: &ServiceStop| {
         let anywhere = Scope::Kind(ServiceKind { node: None, ..kind });
         let reported = (anywhere, &stop.command);
@@ -322,7 +324,7 @@ fn is_rejected_by_design(stop: &ServiceStop, expectations: &Expectations) -> boo
 }
 
 /// Returns whether an operator step explains the outage of a node. This is the case if the last step to affect the node
-/// during the outage had an outcome other than `serves`, for example because it removed or halted the node.
+/// during the outage did not leave the node serving requests, for example because the step removed or halted the node.
 fn is_down_by_a_step(run: &Run<'_>, kind: ServiceKind, stop: &ServiceStop) -> bool {
     let Some(node) = kind.node else { return false };
     let steps = |step: u32| {
@@ -357,7 +359,7 @@ fn by_design(events: &[Event]) -> String {
     match (reasons.next(), reasons.count()) {
         (None, _) => String::new(),
         (Some(first), others) => format!(
-            "; not checked during {} that the plan is expected to cause (first at {}: {})",
+            "; availability was not checked during {} that the plan is expected to cause (first at {}: {})",
             counted(1 + others, "outage"),
             seconds(first.time_ns),
             first.reason

@@ -10,8 +10,9 @@ use keyquake_record::{counted, grouped};
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 
-/// Returns the verdict for a linearizability report. It is violated if any part of the history is violated, and
-/// otherwise inconclusive if any part is undecided.
+/// Returns the verdict for a linearizability report. The report splits the history into independent parts, such as one
+/// per key. The verdict is violated if any part is not linearizable, and otherwise inconclusive if any part is
+/// undecided.
 pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     let mut findings = Vec::new();
     let mut undecided: Vec<(u64, &str)> = Vec::new();
@@ -49,7 +50,9 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
         ),
         (0, None, Some(torn)) => (
             Verdict::Inconclusive,
-            format!("Incomplete history: {torn}; the rest is linearizable: {summary}"),
+            format!(
+                "Incomplete history: {torn}; the recorded operations are linearizable: {summary}"
+            ),
         ),
         (0, None, None) => (Verdict::Valid, format!("Linearizable: {summary}")),
     };
@@ -71,8 +74,14 @@ fn describe_search(report: &linear::Report) -> String {
         searched().find_map(|part| part.note.as_ref()),
     ) {
         (0, _) => String::new(),
-        (parts, Some(note)) => format!(", {} searched ({note})", counted(parts, "part")),
-        (parts, None) => format!(", {} searched", counted(parts, "part")),
+        (parts, Some(note)) => format!(
+            ", {} needed a search for a linearization ({note})",
+            counted(parts, "part")
+        ),
+        (parts, None) => format!(
+            ", {} needed a search for a linearization",
+            counted(parts, "part")
+        ),
     }
 }
 
@@ -123,7 +132,7 @@ pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
         ),
         (Decision::Undecided { reason }, _) => (
             Verdict::Inconclusive,
-            format!("Undecided at {level}: {reason}; checked {summary}"),
+            format!("Undecided whether the history satisfies {level}: {reason}; checked {summary}"),
             Vec::new(),
         ),
         (Decision::Violated { findings }, _) => (

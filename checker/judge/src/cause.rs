@@ -1,4 +1,4 @@
-//! Finds the likely cause of an outage, from what happened to the cluster around the last success.
+//! Finds the likely cause of an outage, from what happened to the cluster around the last successful operation.
 
 use std::ops::RangeInclusive;
 
@@ -8,22 +8,22 @@ use keyquake_rollout::Outcome;
 
 use crate::run::{Run, seconds};
 
-/// How far before the last success to look for exits. An exit may be recorded shortly before the last responses
-/// arrive.
+/// How far before the last successful operation to look for node exits. An exit may be recorded shortly before the last
+/// responses arrive.
 const EXIT_LOOKBACK_NS: u64 = 2_000_000_000;
-/// How far before the last success to look for the start of a fault.
+/// How far before the last successful operation to look for the start of a fault.
 const FAULT_LOOKBACK_NS: u64 = 60_000_000_000;
 
 /// The most likely cause of an outage.
 pub(crate) struct Cause {
     /// The fault or step that caused the outage, if known.
     pub fault: Option<u32>,
-    /// Describes the event, as a clause that can follow "when".
+    /// Describes the cause in a clause that completes the sentence "The outage started when …".
     pub description: String,
 }
 
-/// Returns the likely cause of an outage that lasted from the success at `last_ns` until at least `until_ns`. An
-/// observed exit or halt takes precedence over a fault or step.
+/// Returns the likely cause of an outage that lasted from the successful operation at `last_ns` until at least
+/// `until_ns`. An observed exit or halt takes precedence over a fault or step.
 pub(crate) fn between(run: &Run<'_>, last_ns: u64, until_ns: u64) -> Option<Cause> {
     let from_ns = last_ns.saturating_sub(FAULT_LOOKBACK_NS);
     let from = run
@@ -84,8 +84,8 @@ fn shorten(evidence: &str) -> String {
     }
 }
 
-/// Returns the most recent fault or step that was active at the time of the last success. If there is none, returns the
-/// first one that started after that success.
+/// Returns the most recent fault or step that was active at `last_ns`, the time of the last successful operation. If
+/// there is none, returns the first one that started later.
 fn active_fault<'a>(events: impl Iterator<Item = &'a Event>, last_ns: u64) -> Option<Cause> {
     let mut active = None;
     for event in events {

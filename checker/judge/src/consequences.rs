@@ -197,11 +197,12 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
         let (Some(node), Some(observed)) = (event.node, observed) else {
             continue;
         };
-        // An outcome that describes the node's files or keys implies nothing about the state of its process.
+        // `Changed` and `Unchanged` describe the node's files or keys, so they don't show whether the node is running.
         if matches!(observed, Outcome::Changed | Outcome::Unchanged) {
             continue;
         }
-        // Any other outcome clears the node's previous halt, because the node has either restarted or halted again.
+        // Any other outcome ends the period in which the node was halted, because the node has either restarted or
+        // halted again.
         for halt in halts.iter_mut().filter(|halt| halt.node == node) {
             halt.until_ns.get_or_insert(event.time_ns);
         }

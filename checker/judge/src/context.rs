@@ -51,7 +51,7 @@ impl CheckContext {
         })
     }
 
-    /// Returns a view of a subset of the history's events.
+    /// Returns a [`Run`] that combines these events with the statistics and timeline of the whole history.
     pub fn run<'a>(&'a self, events: &'a [Event]) -> Run<'a> {
         Run::new(events, &self.stats, &self.timeline)
     }

@@ -19,7 +19,8 @@ const ID: Invariant = Invariant::Err;
 pub(crate) struct ErrorCheck {
     /// The number of failed writes.
     failed_writes: usize,
-    /// The findings, each with the index of the operation that observed the value, and the key.
+    /// The findings, each with its sort key: the index of the operation that observed the failed write, and the key
+    /// that was written.
     findings: Vec<((u64, Key), Finding)>,
     /// The invocation indices of the failed operations that took effect. One operation may cause several findings, if
     /// it wrote several values.
@@ -73,7 +74,7 @@ impl Checker for ErrorCheck {
         if findings.is_empty() {
             let reason = format!(
                 "No failed operation was seen to take effect: checked {}, including {}",
-                counted(failed, "failure"),
+                counted(failed, "failed operation"),
                 counted(self.failed_writes, "write")
             );
             return Some(valid(ID, reason));
@@ -88,8 +89,8 @@ impl Checker for ErrorCheck {
     }
 }
 
-/// Returns whether an operation is a failed write. If a run is checked in parts, a transaction is counted only in the
-/// part that contains the first key it writes.
+/// Returns whether an operation is a failed write. A large history is checked in batches of keys. To count each
+/// transaction once, this returns true only in the batch that contains the first key that the transaction writes.
 fn is_failed_write(run: &Run<'_>, operation: &Operation<'_>) -> bool {
     let mut first = None;
     each_put(operation, |put| {

@@ -206,14 +206,14 @@ impl DeletedKey {
             };
             if let Some(element) = thin_air {
                 let text = format!(
-                    "line {} read element {element}, which was never added",
+                    "the operation in line {} read element {element}, which was never added",
                     at + 1
                 );
                 wrong.push((Anomaly::ThinAir, vec![at], text));
             }
         }
-        // One wrong element would make every size wrong too, so sizes are only checked if the elements are
-        // consistent.
+        // A lost or unexpected element would also make the reported collection sizes wrong, so check sizes only if no
+        // such element was found.
         if wrong.is_empty() {
             wrong.extend(self.wrong_sizes(&presences));
         }
@@ -245,10 +245,10 @@ impl DeletedKey {
             let text = match operation.observation {
                 _ if surely <= most && least <= possibly => return None,
                 KeyObservation::Size(size) => format!(
-                    "line {line} counted {}, but the correct count is between {surely} and {possibly}",
+                    "the operation in line {line} counted {}, but the correct count is between {surely} and {possibly}",
                     counted(size, "element")
                 ),
-                _ => format!("line {line} reported that the key exists, but it was empty"),
+                _ => format!("the operation in line {line} reported that the key exists, but it had no elements"),
             };
             Some((Anomaly::WrongSize, vec![span.start], text))
         })
@@ -280,7 +280,7 @@ fn overlapping_values(
         return None;
     };
     let text = format!(
-        "line {} read element {one}, which had been overwritten by element {other} in line {}",
+        "the operation in line {} read element {one}, which had been overwritten by element {other} in line {}",
         last + 1,
         added + 1
     );
@@ -299,7 +299,7 @@ fn explain(
             Anomaly::ThinAir,
             vec![read.start, added],
             format!(
-                "line {} read element {element} before it was added in line {added_at}",
+                "the operation in line {} read element {element} before it was added in line {added_at}",
                 read.start + 1
             ),
         ),
@@ -307,7 +307,8 @@ fn explain(
             Anomaly::Lost,
             vec![added, read.start],
             format!(
-                "line {} did not find element {element}, which was added in line {added_at} and not deleted",
+                "the operation in line {} did not find element {element}, which was added in line {added_at} and not \
+                 deleted",
                 read.start + 1
             ),
         ),
@@ -315,8 +316,8 @@ fn explain(
             Anomaly::DeletedValue,
             vec![added, absence.start, read.start],
             format!(
-                "line {} read element {element} (added in line {added_at}), although line {} showed that it was \
-                 already gone",
+                "the operation in line {} read element {element} (added in line {added_at}), although the operation \
+                 in line {} showed that the element was already gone",
                 read.start + 1,
                 absence.start + 1
             ),

@@ -6,11 +6,11 @@ use crate::majority::MajorityTime;
 
 #[derive(Clone, Copy)]
 pub(crate) struct DueTimes<'a> {
-    /// The fault-free periods, in which every node must serve.
+    /// The fault-free periods, in which every node must serve requests.
     pub fault_free: &'a [FaultFreePeriod],
-    /// The periods in which an intact majority must serve despite a fault.
+    /// The periods in which a fault is active, but a majority of the nodes is healthy and must serve requests.
     pub majorities: &'a [MajorityTime],
-    /// The periods in which individual nodes are not required to serve.
+    /// The periods in which individual nodes are allowed to be down.
     pub halted: &'a HaltedTimes,
 }
 
@@ -20,7 +20,7 @@ pub(crate) struct DueTime<'a> {
     pub since_ns: u64,
     /// The time by which all nodes have retried their connections to each other.
     pub connected_ns: u64,
-    /// The intact majority, or `None` if no fault is active.
+    /// The healthy nodes that form a majority during the active fault, or `None` if no fault is active.
     majority: Option<&'a MajorityTime>,
     now_ns: u64,
     halted: &'a HaltedTimes,

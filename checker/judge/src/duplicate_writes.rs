@@ -22,7 +22,7 @@ pub struct WrittenTwice {
     pub op: Option<u64>,
     /// The times of the value's first and last commit, in milliseconds since the Unix epoch.
     pub times_ms: [u64; 2],
-    /// The value that finally overwrote this one, if any.
+    /// The value that overwrote the last copy of this value, if any.
     pub replaced_by: Option<Value>,
 }
 
@@ -117,8 +117,8 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
 }
 
 /// Returns whether the duplicate write explains a finding. At least one of the finding's operations must have observed
-/// the duplicated value. If a write finally replaced that value, the last such operation must have started before that
-/// write was acknowledged.
+/// the duplicated value. If another write overwrote the last copy of the value, the last of these observations must
+/// have started before that write was acknowledged.
 fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool {
     let named = finding.ops.iter().filter_map(|op| of_key.get(op));
     let saw = named.filter(|one| one.saw(write.value));

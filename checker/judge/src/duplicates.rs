@@ -56,7 +56,7 @@ impl Duplicates {
         self.found.into_values()
     }
 
-    /// Returns the history with the size queries on these collections marked as failed.
+    /// Returns a copy of the history in which size queries on collections with duplicates are marked as failed.
     pub fn without_lengths(&self, history: &Path) -> io::Result<Vec<u8>> {
         let keys: BTreeSet<Option<u64>> = self.found.keys().map(|(key, _)| *key).collect();
         let is_length =

@@ -169,7 +169,10 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
         .map(|(value, pair)| {
             let when = pair.complete.map_or(0, |at| run.time_at(at));
             let what = run.describe(pair);
-            format!("{value} by {what}, acknowledged at {}", seconds(when))
+            format!(
+                "{value}, written by {what}, acknowledged at {}",
+                seconds(when)
+            )
         })
         .collect();
     let more = lost.len().saturating_sub(SHOWN);

@@ -33,9 +33,9 @@ pub struct Expectations {
     pub busy: Vec<StarvedTime>,
     /// The number of faults in the plan, or `None` if the history has no plan.
     pub planned_faults: Option<u32>,
-    /// A message that describes any faults that were requested but that the plan does not inject.
+    /// A message that lists the faults that the user requested but the plan does not inject, if there are any.
     pub untried: Option<String>,
-    /// Whether some workloads record their operations in object histories ([`crate::check_objects`]).
+    /// Whether some workloads record their operations in separate history files ([`crate::check_objects`]).
     pub has_objects: bool,
     /// The name of each workload in the plan, and its start time in nanoseconds from the start of the main phase.
     pub workload_starts: Vec<(&'static str, u64)>,
@@ -122,7 +122,8 @@ pub struct MemberChange {
     pub votes: bool,
 }
 
-/// The names of the faults that terminate nodes. After such a fault is healed, its nodes must serve again.
+/// The names of the faults that terminate nodes. After such a fault is healed, the affected nodes must serve requests
+/// again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TerminatingFaults {
     /// The faults that always terminate their nodes.

@@ -70,8 +70,8 @@ pub(crate) fn without_skewed_expiry(
         return Ok(None);
     }
     let (mut operations, lifetimes) = read(history)?;
-    // An excluded removal may be the reason why concurrent operations did not find the element, so exclude those
-    // operations too.
+    // If a removal is excluded from the check, also exclude concurrent operations on its element. The removal may be
+    // the only explanation for why they did not find the element.
     let mut removed_from: HashMap<Element, u64> = HashMap::new();
     operations.sort_by_key(|operation| Reverse(operation.end_ns));
     operations.retain(|operation| {

@@ -20,14 +20,14 @@ pub(crate) struct FaultFreePeriod {
     pub fault: Option<u32>,
     /// The end of the period, which is when injection of the next fault began.
     pub until_ns: Option<u64>,
-    /// The time of each workload's last success before the period.
+    /// The time of each workload's last successful operation before the period.
     pub last_ns: [Option<u64>; Workload::ALL.len()],
-    /// Whether faults hit a majority of the nodes since the previous period. The nodes then need time to elect a
-    /// leader and reload their state.
+    /// Whether faults affected a majority of the nodes since the previous fault-free period. The nodes then need time
+    /// to elect a leader and reload their state.
     after_majority: bool,
     /// The time that nodes may need to reconnect to each other, in addition to the recovery bound.
     reconnect_ns: u64,
-    /// The time of the first success in the period.
+    /// The time of the first successful operation in the period.
     served_ns: Option<u64>,
 }
 
@@ -37,9 +37,9 @@ impl FaultFreePeriod {
         recovery_bound_ns.saturating_add(self.reconnect_ns)
     }
 
-    /// Returns how long the store has been required to serve in this period, as of `now_ns`. After a fault that hit a
-    /// majority, this is measured from the first success or from the expiry of the recovery bound, whichever comes
-    /// first.
+    /// Returns how long the store has been required to be available in this period, as of `now_ns`. After a fault that
+    /// affected a majority of the nodes, this is measured from the first successful operation or from the expiry of the
+    /// recovery bound, whichever comes first.
     pub fn service_due_ns(&self, now_ns: u64, recovery_bound_ns: u64) -> u64 {
         let until_ns = self.until_ns.map_or(now_ns, |until| until.min(now_ns));
         let recovered_ns = self.since_ns.saturating_add(recovery_bound_ns);
@@ -69,7 +69,7 @@ pub(crate) struct FaultFreePeriods {
     active: BTreeSet<Disturbance>,
     last_ns: [Option<u64>; Workload::ALL.len()],
     nodes: BTreeSet<u16>,
-    /// The nodes that faults have hit since the last fault-free period.
+    /// The nodes that faults have affected since the last fault-free period.
     hit: BTreeSet<u16>,
     /// See [`Expectations::damaged_nodes`].
     damaged_nodes: BTreeMap<u16, u64>,
@@ -136,7 +136,7 @@ impl FaultFreePeriods {
                     }
                 }
             },
-            // The main history may have no operations, if all workloads use object histories.
+            // `history.kqh` has no operations if every workload records its own history file.
             Event::Phase(phase) if phase.phase == Phase::Main => {
                 if self.found.is_empty() && self.active.is_empty() {
                     self.start_disruption(event, "the workloads started".to_owned(), None);
@@ -157,7 +157,7 @@ impl FaultFreePeriods {
             }
             self.starved.pop_front();
             if self.active.remove(&Disturbance::Starved) && self.active.is_empty() {
-                // Any node may have lost its leader in the meantime.
+                // Treat all nodes as affected, because CPU starvation may have caused a leader election.
                 self.hit.extend(&self.nodes);
                 let start_event = "the CPU starvation ended".to_owned();
                 self.start_disruption(event, start_event, None);

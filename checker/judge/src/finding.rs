@@ -98,13 +98,13 @@ impl Location {
         Location { key_id, ..self }
     }
 
-    /// Returns this location with the log index of an entry or row added.
+    /// Sets the Raft log index of the entry or row at this location.
     pub fn index(self, index: u64) -> Location {
         let log_index = Some(index);
         Location { log_index, ..self }
     }
 
-    /// Returns the location of a node, given its number in the history.
+    /// Returns a location that identifies only a node. `node` is the node's number in the history.
     pub(crate) fn of_node(node: u16) -> Location {
         Location {
             node: Some(words::node(node).to_string()),

@@ -13,7 +13,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, valid};
 
-/// The anomalies that snapshot isolation forbids even though every transaction is observed atomically.
+/// The anomalies that violate snapshot isolation but not atomicity: no read observes only part of a transaction.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
 /// The indeterminate transactions that write to several groups. Such a transaction may have taken effect in only some

@@ -62,7 +62,8 @@ impl Reads {
 
     /// Returns two of a transaction's appends as evidence that it was partially applied. The first is present in the
     /// final read of its key. The second belongs to a Raft group that is missing all of the transaction's appends. An
-    /// append is missing if no read returned it, not even a read made after the first append became visible.
+    /// append is considered missing if no read returned it, although its key was read after the transaction's other
+    /// append had become visible.
     fn halves(&self, appends: &[(Key, Value)], groups: &KeyGroups) -> Option<[(Key, Value); 2]> {
         let has_stayed = |(key, value): &&(Key, Value)| {
             let last = self.last.get(key);

@@ -159,7 +159,7 @@ fn verdict(outcome: &Outcome) -> InvariantVerdict {
         return inconclusive(ID, "No transaction was acknowledged".to_owned());
     }
     let summary = format!(
-        "{} on {} ({}; {}, {} never read), {} indeterminate ({} observed)",
+        "{} on {} ({}; {}, {} of them never read), {} indeterminate ({} known to have committed)",
         counted(counts.committed, "transaction"),
         counted(counts.keys, "key"),
         counted(counts.reads, "read"),

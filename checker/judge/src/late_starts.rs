@@ -7,9 +7,9 @@ use crate::run::Workload;
 /// Converts the planned delays of the workloads into start times within the run. A workload without a delay starts at
 /// time 0.
 pub(crate) struct LateStarts {
-    /// The shortest delay of each kind of workload in the main history.
+    /// For each kind of workload in `history.kqh`, the shortest start delay in the plan.
     delays_ns: [u64; Workload::ALL.len()],
-    /// The longest delay of any workload, including those with object histories.
+    /// The longest start delay of any workload, including workloads that record their own history files.
     longest_ns: u64,
     /// The start of the main phase.
     main_ns: u64,

@@ -5,7 +5,7 @@
 //! the run.
 //!
 //! A busy host only causes temporary slowdowns, whereas a degraded store is slow all the time. The check therefore
-//! represents a suspected slow period by its fastest time window.
+//! reports a period as slow only if even its fastest time window is slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -27,8 +27,9 @@ const RESPONSES_MIN: u64 = 10;
 /// Limits on the number of time windows in a comparison. The first is the minimum that each compared period must have.
 /// The second is the maximum that is taken from the start or the end of the run.
 const COMPARED: (usize, usize) = (4, 10);
-/// The numbers of initial windows that the end of the run is compared with. The long baseline is robust against a slow
-/// start. The short one is needed if the slowdown begins so early that it dominates the long one.
+/// The lengths of the two baselines, in time windows from the start of the run. Latency at the end of the run is
+/// compared with both. The long baseline tolerates a slow startup. The short one detects a slowdown that begins so
+/// early that it affects most of the long baseline.
 const BASELINES: [usize; 2] = [COMPARED.1, COMPARED.0];
 /// A slowdown is reported as a violation if the latency has grown both by a factor of `TIMES` and by at least
 /// `LONGER_NS`. A busy host can cause smaller differences.
@@ -87,7 +88,8 @@ pub(crate) struct Slowdown {
     when: Compared,
     before: Speed,
     after: Speed,
-    /// Whether the latency increase can be explained neither by host load nor by a running operator step.
+    /// Whether the store is certainly at fault, because neither host load nor a running operator step can explain the
+    /// increase in latency.
     pub is_certain: bool,
 }
 
@@ -118,7 +120,8 @@ impl LatencyTracker {
         }
     }
 
-    /// Stops collecting after the main phase. Final reads are sent as fast as possible, so they are not comparable.
+    /// Stops collecting latencies after the main phase. The final reads are sent as fast as possible, so their
+    /// latencies are not comparable with earlier ones.
     pub fn phase(&mut self, phase: Phase) {
         self.is_over |= phase != Phase::Main;
     }
@@ -178,8 +181,8 @@ impl LatencyTracker {
             let last = |windows: &[(u64, Responses)]| {
                 windows[windows.len().saturating_sub(COMPARED.1)..].to_vec()
             };
-            // Only report a slowdown that lasts until the end of the run. If the rest of the run is long, sample only
-            // its first and last windows.
+            // Only report a slowdown that lasts until the end of the run. If the run continues for long after the fault
+            // or step, sample only the first and last windows of that period.
             let mut after = later[..later.len().min(COMPARED.1)].to_vec();
             after.extend(last(&later[after.len()..]));
             (Compared::Change, last(before), after)
@@ -206,8 +209,9 @@ impl LatencyTracker {
             .min_by_key(|slowdown| !slowdown.is_certain)
     }
 
-    /// Returns a tenfold slowdown between the start and the end of a run whose latencies include operator steps. It is
-    /// never certain, because a step may slow down a correct store while it runs.
+    /// Returns a slowdown if latency grew at least tenfold between the start and the end of the run, including
+    /// latencies measured during operator steps. Such a slowdown only makes the run inconclusive, because a step may
+    /// slow down a correct store while it runs.
     pub fn slowdown_during_steps(&self) -> Option<Slowdown> {
         let all = enough(&self.all);
         BASELINES
@@ -223,7 +227,7 @@ impl LatencyTracker {
             })
     }
 
-    /// Compares each node at the end of the run with the first `baseline` windows of the run.
+    /// Compares each node's latency at the end of the run with the latency in the first `baseline` time windows.
     fn node_slowdowns(&self, baseline: usize) -> Vec<Slowdown> {
         let nodes: Vec<_> = self
             .nodes
@@ -259,7 +263,8 @@ fn enough(windows: &Windows) -> Timed {
     enough
 }
 
-/// Returns the first windows, at most `baseline` of them, and the last windows. Returns `None` if there are too few.
+/// Returns the time windows to compare: up to `baseline` from the start of the run, and those from its end. Returns
+/// `None` if the run has too few windows.
 fn ends(enough: &Timed, baseline: usize) -> Option<(Timed, Timed)> {
     let (min, max) = COMPARED;
     let compared = (enough.len() / 3).min(max);
@@ -306,11 +311,12 @@ fn slower(
 }
 
 impl Slowdown {
-    /// Returns the reason for the inconclusive verdict that an uncertain slowdown causes.
+    /// Returns the reason for an inconclusive verdict, for a slowdown that may not be the store's fault.
     pub fn doubt(&self) -> String {
         let advice = match self.when {
             Compared::EndsWithSteps => {
-                "The steps may explain this; increase the plan's `time` so that the workloads continue after the last step"
+                "Operator steps may explain the slowdown; increase the plan's `time` so that the workloads continue \
+                 after the last step"
             }
             _ => {
                 "Other users of the host's disk can cause this too; repeat the run on an idle host"

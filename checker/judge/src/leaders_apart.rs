@@ -46,7 +46,7 @@ pub(crate) fn merge_outages(
             anomaly: Anomaly::LeadersApart.into(),
             explanation: format!(
                 "the store rejected operations while different nodes led the Raft groups ({rejection}). This caused \
-                 {}, starting with: {}",
+                 {}. First outage: {}",
                 counted(outages.len(), "outage"),
                 first.explanation
             ),

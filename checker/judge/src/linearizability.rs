@@ -29,14 +29,14 @@ pub(crate) struct Registers {
     /// The stale reads among the violations, by key.
     stale_reads: BTreeMap<Key, StaleRead>,
     undecided: Vec<(Key, String)>,
-    /// The certified part of each register.
+    /// Each register's contribution to the certificate.
     certified: BTreeMap<Key, CertifiedPart>,
 }
 
 impl Checker for Registers {
     fn check_keys(&mut self, run: &Run<'_>) {
         let known = self.violations.len();
-        // SELF-HISTORY reports a history whose events can't be paired.
+        // Ignore the error if invocations and completions can't be paired, because SELF-HISTORY reports it.
         for register in check_run(run.events, Options::BUDGET).unwrap_or_default() {
             let (key, part) = (register.key, register.part);
             self.keys += 1;

@@ -2,8 +2,8 @@
 //! down.
 //!
 //! The effect of a fault follows from its kind and from the recorded list of links that it cuts. Only the availability
-//! probe records when an operator step takes a process down. The checks of the workloads lack this information, so they
-//! do not require availability while a step is in progress.
+//! probe records when an operator step takes a process down. The checks that use the workloads' histories lack this
+//! information, so they do not require availability while a step is in progress.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -67,7 +67,7 @@ enum Disturbance {
     Cut(Vec<(u16, u16)>),
     /// Any node may be affected.
     Anywhere,
-    /// Clocks are skewed, but every node must still serve.
+    /// Clocks are skewed, but every node must still serve requests.
     WrongClocks,
     /// An operator step. If it adds or removes a node, that node is treated as an unavailable voter.
     Step(Option<u16>),
@@ -78,7 +78,7 @@ enum Disturbance {
 enum Transition {
     Down(u16),
     Up(u16),
-    /// The nodes affected by this fault have recovered from their stall.
+    /// The nodes that this fault paused, slowed or gave a wrong clock can take part in a failover again.
     Recovered(u32),
 }
 
@@ -109,14 +109,14 @@ pub(crate) struct Majorities {
     active: BTreeMap<u32, Disturbance>,
     is_out_by_design: bool,
     is_over: bool,
-    /// The nodes that exited unexpectedly, and have not served since.
+    /// The nodes that exited unexpectedly, and have not served a request since.
     exited: BTreeSet<u16>,
     /// The nodes that a step has halted, or that refused to start.
     halted: BTreeSet<u16>,
     /// See [`Expectations::damaged_nodes`].
     damaged_nodes: BTreeMap<u16, u64>,
     outages: NodeOutages,
-    /// The members that must serve as of the last event, in the form of [`MajorityTime::members`].
+    /// The members that must be available as of the last event. See [`MajorityTime::members`] for the values.
     now: BTreeMap<u16, u64>,
 }
 
@@ -309,7 +309,7 @@ impl Majorities {
         }
     }
 
-    /// Recomputes the members that must serve from `now_ns` on, and starts a new period if anything has changed.
+    /// Recomputes the members that must be available from `now_ns` on, and starts a new period if anything has changed.
     fn update(&mut self, now_ns: u64) {
         let majority = self.majority(now_ns);
         let stays = |leader: &u16| {
@@ -333,7 +333,7 @@ impl Majorities {
             has_fault: !self.active.values().all(is_step),
             has_step: self.active.values().any(is_step),
         };
-        // The workload checks track fault-free periods separately.
+        // Only the probe needs fault-free periods here. For the workloads, `fault_free` tracks them.
         let is_due = !next.members.is_empty() && (next.has_fault || self.is_for_probe);
         if let Some(last) = self
             .found

@@ -44,7 +44,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> InvariantVerd
     valid(ID, parts.join("; "))
 }
 
-/// Returns an inconclusive verdict if a workload with an object history had too few operations.
+/// Returns an inconclusive verdict if a workload that records its own history file had too few operations.
 pub(crate) fn too_few(
     workloads: &BTreeMap<String, WorkloadStats>,
     expectations: &Expectations,
@@ -100,7 +100,7 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
     let (effective, lost) = (FaultStep::Effective, FaultStep::Ineffective);
     let not_effective = |taken: &[FaultStep]| !taken.contains(&effective);
     blame(&not_effective, "had no observable effect");
-    // The fault took effect, but was later found to be ineffective.
+    // The fault took effect, but the effect ended earlier than scheduled.
     let was_lost = |taken: &[FaultStep]| taken.contains(&effective) && taken.contains(&lost);
     blame(&was_lost, "did not stay in effect long enough");
     blame(&|taken| !taken.contains(&FaultStep::Healed), "did not heal");
@@ -112,7 +112,7 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
             .collect();
         if !missing.is_empty() {
             problems.push(format!(
-                "the run ended before planned {} {}; let the run finish",
+                "the run ended before planned {} {} could be injected; let the run finish",
                 if missing.len() == 1 {
                     "fault"
                 } else {

@@ -53,8 +53,8 @@ impl Finding {
     pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
         let is_named = |one: &ObjectHistory| match &self.history {
             Some(name) => *name == one.name,
-            // Older verdicts have no `history` field. They identify the history by file name, or name its workload in
-            // the explanation.
+            // Findings from older versions of keyquake have no `history` field. They identify the history by file name,
+            // or name its workload in the explanation.
             None => {
                 self.location.file.as_ref() == Some(&one.name)
                     || legacy::names_workload(&self.explanation, one.workload)
@@ -141,7 +141,8 @@ impl ObjectHistory {
         }
     }
 
-    /// Prefixes an explanation with the workload, and adds the file name after the first line number.
+    /// Prefixes an explanation with the workload's name, and inserts the history's file name after the first line
+    /// number that the explanation mentions.
     fn explain(&self, explanation: &str) -> String {
         let (workload, file) = (self.workload, &self.name);
         let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();

@@ -1,10 +1,10 @@
-//! The kinds of location on a node's disk.
+//! Classifies where on a node data was found, such as in its tables, its Raft log or a snapshot.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-/// A kind of location on a disk.
+/// The part of a node's storage or output in which data was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     /// The state machine's tables. This includes their write-ahead journals if tables and journals are read together.
@@ -26,8 +26,8 @@ pub enum Place {
 }
 
 impl Place {
-    /// The kinds of location that can appear in the file where a campaign records the encryption nonces that it has
-    /// seen.
+    /// The variants that can appear in the nonce registry, the file in which a campaign records the encryption nonces
+    /// that it has seen.
     pub const ALL: [Place; 7] = [
         Place::Tables,
         Place::Log,

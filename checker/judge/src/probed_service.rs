@@ -1,5 +1,5 @@
-//! AVAIL, as measured by the probe client, which writes and reads a dedicated key on every node: an intact majority
-//! serves writes and reads within the recovery bound.
+//! AVAIL, as measured by the probe client, which writes and reads a dedicated key on every node: while a majority of
+//! the nodes is healthy, writes and reads succeed within the recovery bound.
 //!
 //! The [`Majorities`] model uses the recorded faults, steps and downtimes to determine when the store must be
 //! available. The bound is measured from the last success, or from the last disruption of the leader or the majority,
@@ -35,7 +35,8 @@ pub(crate) fn check(
     let run = context.run(&context.survey.frame);
     let mut majorities = Majorities::for_probe(expectations, log, &run);
     run.events.iter().for_each(|event| majorities.event(event));
-    // A store may reject requests while its Raft groups have different leaders. The workload checks report that case.
+    // A store may reject requests while its Raft groups have different leaders. Skip those periods here, because the
+    // availability checks of the workloads report such rejections.
     let apart = expectations.leaders_apart.iter().map(|time| StarvedTime {
         from_ns: time.from_ns,
         until_ns: time.until_ns,
@@ -57,7 +58,7 @@ struct Outage<'a> {
     node: Option<u16>,
     operation: ProbeOperation,
     time: Range<u64>,
-    /// The last period that the outage spans.
+    /// The last period with a healthy majority that the outage overlaps.
     period: &'a MajorityTime,
 }
 
@@ -101,7 +102,7 @@ fn verdict(
         }
     }
     let unchecked = format!(
-        "{} of downtime not checked",
+        "{} of downtime not checked (availability was not required)",
         seconds(unchecked_ns(log, due))
     );
     if reported.is_empty() {

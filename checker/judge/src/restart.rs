@@ -38,7 +38,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
                 && outcome.event.node.is_some()
                 && outcome.is_halt_or_rejection()
         };
-        // The same applies to a node with damaged files, which may stay down after the fault is healed.
+        // Don't count a restart for a node with damaged files either, because it may stay down after the fault is
+        // healed.
         let is_damaged = |node: &u16| {
             let since_ns = expectations.damaged_nodes.get(node);
             since_ns.is_some_and(|since_ns| *since_ns <= fault.start_ns())
@@ -77,7 +78,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             format!(
                 "{} failed after an operator step with an unknown outcome, so keyquake cannot determine whether the \
                  failure was expected",
-                counted(unchecked, "start")
+                counted(unchecked, "node start")
             ),
         ),
         0 if lost > 0 => inconclusive(
@@ -123,8 +124,8 @@ fn unchecked_failures(timeline: &Timeline) -> usize {
         .count()
 }
 
-/// Returns whether a member failed while an operator step was removing or replacing it. Such a failure is mistaken for
-/// the exit that the step requested.
+/// Returns whether a member exited with an error while an operator step was removing or replacing it. The history does
+/// not report such an exit as unexpected, because the step stops the node anyway.
 fn is_hidden_by_step(
     process: &FailedProcess,
     timeline: &Timeline,

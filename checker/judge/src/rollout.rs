@@ -1,7 +1,7 @@
 //! ROL-*: each operator step has one of its allowed outcomes (`docs/encryption.md`).
 //!
-//! The history records the allowed outcomes and the observed outcome of each step. This module repeats the comparison
-//! between them.
+//! The history records the allowed outcomes and the observed outcome of each step. This module checks that the observed
+//! outcome is among the allowed ones.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, StepOutcome, counted, fault_number};
@@ -42,7 +42,7 @@ fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
     }
 }
 
-/// The outcomes that belong to one invariant.
+/// The counts and findings for the step outcomes that test one invariant.
 #[derive(Default)]
 pub(crate) struct Tally {
     pub allowed: usize,

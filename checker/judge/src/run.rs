@@ -11,7 +11,7 @@ use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::{InvariantVerdict, Stats, Verdict};
 
-/// The two kinds of workload.
+/// The workloads whose operations are recorded in `history.kqh`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Workload {
     Register,

@@ -23,14 +23,14 @@ use crate::step_latency::StepLatency;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
 
-/// The operations that were attempted since the last success.
+/// The operations that were attempted since the last successful one.
 #[derive(Default)]
 struct FailedAttempts {
     /// The time of the last success, or of the node's exit. `None` if there was neither.
     since_ns: Option<u64>,
-    /// The time of the first failure since `since_ns`. The bound is measured from this time. Measuring from the last
-    /// success would mistake a pause of the whole host for an outage, because many requests fail together after such a
-    /// pause even though the next ones succeed.
+    /// The time of the first failure since `since_ns`. The recovery bound is measured from this time. Measuring from
+    /// the last success would mistake a pause of the whole host for an outage, because many requests fail together
+    /// after such a pause even though the next ones succeed.
     failed_ns: Option<u64>,
     tried: Tried,
     is_reported: bool,
@@ -76,10 +76,10 @@ impl FailedAttempts {
 
 /// The availability problems of a run.
 pub(crate) struct Interruptions {
-    /// The outages, in the order in which their bounds expired. Outages that are summed over several fault-free periods
-    /// come last.
+    /// The outages, in the order in which they exceeded the recovery bound. Outages that are summed over several
+    /// fault-free periods come last.
     pub stops: Vec<ServiceStop>,
-    /// The outages of an intact majority during faults.
+    /// The outages that occurred during faults, although a majority of the nodes was healthy.
     pub under_faults: Vec<ServiceStop>,
     /// Repeated stalls of the store or of a node.
     pub stalls: Option<Finding>,
@@ -126,7 +126,7 @@ impl<'a> Service<'a> {
     pub fn event(&mut self, event: &Event, all_started_ns: u64) {
         if let Some(next) = self.fault_free.next_if(|next| next.from <= event.index()) {
             self.period = Some(next);
-            // Whether a workload recovers at all is checked separately for each period, in `availability`.
+            // The `availability` module checks whether a workload recovers at the start of each fault-free period.
             self.workloads = Default::default();
             self.exited.values_mut().for_each(FailedAttempts::restart);
         }
@@ -137,7 +137,7 @@ impl<'a> Service<'a> {
                 self.exited
                     .insert(exit.node, FailedAttempts::due(exit.time_ns));
             }
-            // From here on, any downtime of the node is attributed to the fault or step.
+            // Stop tracking an earlier exit of these nodes, because this fault or step now explains any downtime.
             Event::Fault(fault) => self.exited.retain(|node, _| !fault.nodes.contains(node)),
             Event::Outcome(outcome) => self.exited.retain(|node, _| outcome.node != Some(*node)),
             Event::Phase(phase) => {

@@ -1,4 +1,4 @@
-//! The description of an outage: its time, its scope and the failed attempts.
+//! Types that describe an outage: when it occurred, which operations and nodes it affected, and which requests failed.
 
 use std::fmt;
 

@@ -71,8 +71,8 @@ pub(crate) fn find(
     found.collect()
 }
 
-/// Returns whether a swap or compare-and-set also observed a finding's stale value. Updates go through the log, so
-/// replica lag can't explain such a result.
+/// Returns whether a swap or compare-and-set also observed a finding's stale value. These operations go through the
+/// Raft log, so replica lag can't explain such a result.
 fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     let named = operations
         .iter()
@@ -140,7 +140,7 @@ impl StaleRead {
             .max_by_key(|one| one.invocation.time_ns)?;
         let stale = held(read.action());
         let responded = |one: &Operation<'_>| one.response.map(|response| response.time_ns);
-        // The stale value had been written by this time, so any write that started later is newer.
+        // The stale value was written no later than this time, so any write that started afterwards is newer.
         let known_ns = match stale? {
             None => Some(0),
             Some(_) => {

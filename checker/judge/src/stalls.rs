@@ -23,7 +23,8 @@ const STALLS_MIN: usize = 4;
 const WITHIN_NS: u64 = 40_000_000_000;
 /// How much time to skip after a fault, while the requests that it delayed are still completing.
 const SETTLED_NS: u64 = 1_000_000_000;
-/// The clients are considered paused if all requests have failed and no new one is sent for longer than this.
+/// If all requests have failed and no new one is sent for longer than this, the clients are considered idle, and the
+/// gap is not a stall.
 const PAUSE_NS: u64 = 250_000_000;
 /// The maximum number of stalls that are kept.
 const KEPT_MAX: usize = 1_000;
@@ -48,8 +49,8 @@ struct StallTracker {
     failed_ns: Option<u64>,
     /// The start of the current period in which the store must be available.
     due_since_ns: Option<u64>,
-    /// The most recent period in which the store had to be available and an operation succeeded. Holds the start of
-    /// that period and the time of its first success.
+    /// The start of the most recent period of required availability in which an operation succeeded, and the time of
+    /// the first such operation.
     served: Option<(u64, u64)>,
 }
 

@@ -11,9 +11,9 @@ use keyquake_record::{Facts, StarvedTime};
 use crate::expectations::{Expectations, FaultEffect};
 use crate::latency::{LatencyTracker, Slowdown};
 
-/// Collects the latencies of all periods in which nothing but operator steps is active.
+/// Collects operation latencies while no fault is active, including while operator steps run.
 pub(crate) struct StepLatency {
-    /// The names of the entries that are operator steps rather than faults.
+    /// The names of operator steps, used to distinguish them from faults in the history.
     steps: BTreeSet<&'static str>,
     facts: Facts,
     active_faults: BTreeSet<u32>,

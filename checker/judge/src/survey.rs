@@ -22,9 +22,9 @@ pub(crate) struct Survey {
     pub fault_free: FaultFreePeriods,
     /// The fault-free periods, with any time in which the store was starved of CPU cut out.
     pub without_starved_times: FaultFreePeriods,
-    /// The periods in which a majority is intact despite a fault.
+    /// The periods in which a majority of the nodes is healthy despite a fault.
     pub majorities: Majorities,
-    /// The checks that the history itself is well-formed.
+    /// The state of the SELF-HISTORY check, which verifies that the history is well-formed.
     pub checks: Checks,
     /// Whether an operation that may have taken effect was recorded as failed.
     pub is_reopened: bool,
@@ -59,7 +59,7 @@ impl Survey {
         }
     }
 
-    /// Processes the next event, as it was recorded.
+    /// Processes the next event. It must be the original event, before any failure was reclassified as indeterminate.
     pub fn event(&mut self, recorded: &Event) {
         self.checks.event(recorded);
         let event = reopened(recorded);

@@ -1,8 +1,8 @@
 //! AVAIL, across fault-free periods: each node serves each type of operation.
 //!
 //! Faults may follow each other so closely that no fault-free period is as long as the recovery bound. This module
-//! therefore sums the fault-free time without a success, separately for the reads and writes of each workload, and
-//! for each node.
+//! therefore sums the fault-free time in which no operation succeeded, separately for the reads and writes of each
+//! workload, and for each node.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ struct Attempts {
     is_reported: bool,
 }
 
-/// Sums the fault-free time without a success, one event at a time.
+/// Sums the fault-free time in which no operation succeeded, one event at a time.
 pub(crate) struct UnservedTime<'a> {
     pub stops: Vec<ServiceStop>,
     fault_free: &'a [FaultFreePeriod],
@@ -141,12 +141,13 @@ impl<'a> UnservedTime<'a> {
 }
 
 impl Attempts {
-    /// Excludes the time since the last failure, because the node was expected to be down.
+    /// Excludes the time since the last failed operation from the outage, because the node was expected to be down.
     fn skip(&mut self, fault_free_ns: u64) {
         self.failed_at = self.failed_at.map(|_| fault_free_ns);
     }
 
-    /// Processes an entry, and returns how much fault-free time has passed without a success.
+    /// Processes an invocation or completion, and returns how much fault-free time has passed without a successful
+    /// operation.
     fn take(&mut self, entry: &ServiceEntry, fault_free_ns: u64) -> u64 {
         match entry.kind {
             Kind::Ok => {

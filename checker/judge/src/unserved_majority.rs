@@ -1,4 +1,4 @@
-//! AVAIL, during faults: an intact majority serves each type of operation.
+//! AVAIL, during faults: while a majority of the nodes is healthy, it serves each type of operation.
 //!
 //! A fault may end before the recovery bound expires. The time without a successful operation is therefore summed over
 //! several faults. Only a success during a fault resets the sum.
@@ -16,7 +16,7 @@ use crate::run::{Run, seconds};
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 use crate::unserved::{GAP_MAX_NS, ServiceEntry};
 
-/// The failed operations since the last success during a fault.
+/// The operations that have failed since an operation last succeeded while a fault was active.
 #[derive(Default)]
 struct Attempts {
     /// The time of the last success, whether or not a fault was active.
@@ -24,17 +24,17 @@ struct Attempts {
     unserved_ns: u64,
     /// The time of the first failure.
     since_ns: Option<u64>,
-    /// The period number and the time of the last failure.
+    /// The index of the period in which the last operation failed, and the time of that failure.
     failed: Option<(usize, u64)>,
     tried: Tried,
     is_reported: bool,
 }
 
-/// Sums the time without a success during faults, one event at a time.
+/// Sums the time during faults in which no operation succeeded, one event at a time.
 pub(crate) struct UnservedMajority<'a> {
     pub stops: Vec<ServiceStop>,
     times: &'a [MajorityTime],
-    /// The number of periods with an intact majority that have started.
+    /// How many of the periods with a healthy majority have started so far.
     started: usize,
     attempts: BTreeMap<ServiceKind, Attempts>,
     bound_ns: u64,
@@ -101,8 +101,8 @@ impl<'a> UnservedMajority<'a> {
 }
 
 impl Attempts {
-    /// Processes an entry during a fault. `due_in` is the index of the current period with an intact majority, or
-    /// `None` if the cluster may still be recovering.
+    /// Processes an invocation or completion during a fault. `due_in` is the index of the current period with a healthy
+    /// majority, or `None` if the cluster may still be recovering.
     fn take(&mut self, entry: &ServiceEntry, due_in: Option<usize>) {
         match entry.kind {
             Kind::Ok => {

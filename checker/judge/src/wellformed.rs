@@ -21,8 +21,8 @@ const FINDINGS_MAX: usize = 10;
 impl Checks {
     /// Returns the verdict. Call it after all events have been processed.
     pub fn conclude(mut self, run: &Run<'_>) -> InvariantVerdict {
-        // Pairing invocations with completions can fail for one more reason: a response that does not match its
-        // request.
+        // The per-event checks don't detect a response that does not match its request. That error only shows when
+        // invocations are paired with completions.
         if let Err(error) = &run.pairs
             && self.findings.is_empty()
         {

@@ -168,8 +168,8 @@ impl<'a> QueueCheck<'a> {
         for (at, (position, id)) in message.deliveries.iter().enumerate() {
             let earlier = message.deliveries[..at].iter().rev();
             let second = self.receive(*position);
-            // Two receives of a message conflict if its visibility timeout can't have expired between them, in either
-            // order.
+            // Two deliveries of a message are a violation if, whichever came first, its visibility timeout can't have
+            // expired before the other.
             let first = earlier
                 .filter(|(_, other)| other == id)
                 .map(|(other, _)| self.receive(*other))
@@ -225,7 +225,8 @@ impl<'a> QueueCheck<'a> {
     }
 
     fn in_order(&mut self) {
-        /// A message in a message group. It is certainly in the queue from the end of `send` until `leaves_ns`.
+        /// A message in a FIFO message group. It is known to be in the queue from the completion of `send` until
+        /// `leaves_ns`.
         struct Occupant {
             number: u64,
             send: QueueOperation,

@@ -19,7 +19,7 @@ struct Revision {
 /// The requests that attempted the same change. Some workloads, such as counters, write the same value repeatedly.
 #[derive(Default)]
 struct Attempts {
-    /// The number of requests that have not been matched to a revision.
+    /// The number of these requests for which no revision has been reported yet.
     unused: u64,
     last: Option<(u64, Origin)>,
 }
@@ -89,7 +89,7 @@ impl Changes {
         self.revision(stream, revision).acknowledged = Some(origin);
     }
 
-    /// Adds a change that a node attributes to a revision.
+    /// Records that a node reported this change as part of this revision, and checks it against earlier reports.
     pub fn observe(
         &mut self,
         (stream, revision): (&str, u64),

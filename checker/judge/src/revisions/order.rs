@@ -31,7 +31,8 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// Checks a response that must reflect everything that completed before its request was sent.
+    /// Checks that a response's revisions are not older than any that a client had received before the request was
+    /// sent.
     pub fn check(&self, response: &RevisionResponse, origin: Origin, found: &mut Violations) {
         let name = |revision| revision_name(&response.stream, revision);
         let before =

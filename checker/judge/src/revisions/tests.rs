@@ -167,7 +167,8 @@ fn events(revisions: &[u64]) -> WatchMessage {
     WatchMessage::Events(events)
 }
 
-/// Returns the verdict on a watch. The writes are acknowledged after its messages.
+/// Returns the verdict on a watch that receives these messages. The log records the messages before the
+/// acknowledgements of the writes.
 fn watched(start: u64, messages: &[WatchMessage]) -> InvariantVerdict {
     let prefix = "w".to_owned();
     let opened = [WatchMessage::Opened { prefix, start }];

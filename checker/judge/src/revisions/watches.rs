@@ -87,7 +87,7 @@ impl<'a> Watch<'a> {
                 )),
                 None => Ok(()),
             },
-            // Compacting at a revision retains that revision.
+            // A compaction only discards the events before its revision, so this watch has not lost any.
             WatchMessage::Compacted(revision) if *revision <= self.next => Err((
                 Anomaly::FalseCompaction,
                 format!(
@@ -113,7 +113,7 @@ impl<'a> Watch<'a> {
                 return violation(Anomaly::RepeatedEvent, " a second time");
             }
             if *revision < lowest {
-                let why = format!(", although it had reached revision {lowest}");
+                let why = format!(", although it had already advanced to revision {lowest}");
                 return violation(Anomaly::EventOutOfOrder, &why);
             }
             if !self.changes.was_attempted(change) {

@@ -1,4 +1,4 @@
-//! AVAIL. The recovery bound of these tests is 100 ms.
+//! Tests of AVAIL (availability). The recovery bound of these tests is 100 ms.
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use elle_rs::history::{Event, Kind, Phase};
@@ -510,7 +510,7 @@ fn detects_a_slow_leader() {
         explanation.contains("while n2 was the leader"),
         "{explanation}"
     );
-    // A host that was busy at that time explains the slowdown.
+    // The slowdown is not a violation if the host was busy during it.
     let busy = StarvedTime {
         from_ns: 3_900 * MILLISECOND,
         until_ns: 8_100 * MILLISECOND,
@@ -533,7 +533,7 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
         starved: vec![StarvedTime { from_ns, until_ns }],
         ..small_expectations()
     };
-    // Starvation before the outage does not explain it.
+    // CPU starvation that precedes the outage does not explain it.
     let before = check_availability(&history, &starved(1, healed_ns));
     assert_eq!(before.verdict, Verdict::Violated, "{before}");
     let during = check_availability(&history, &starved(healed_ns, over_ns));
@@ -542,11 +542,11 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
         during.reason.contains("the host was overloaded"),
         "{during}"
     );
-    // Failures that continue after the starvation are a violation.
+    // Failures that continue after the CPU starvation has ended are a violation.
     run_failing_on(&mut history, 10, 40, &[0, 1, 2]);
     let after = check_availability(&history, &starved(healed_ns, over_ns));
     assert_eq!(after.verdict, Verdict::Violated, "{after}");
-    // Starvation does not affect a valid verdict.
+    // CPU starvation does not affect a valid verdict.
     let mut fine = with_fault();
     fine.ok(read(1, Some(10))).wait(200).ok(read(1, Some(10)));
     let fine = check_availability(&fine, &starved(healed_ns, over_ns));

@@ -98,7 +98,8 @@ fn a_rejected_cutover_has_no_barrier() {
     assert_eq!(anomalies[0].anomaly, "unexpected-outcome");
 }
 
-/// Checks a history with appends before and after the barrier. The later appends have the outcome `after`.
+/// Checks a history with appends before and after Raft log encryption is enabled. The later appends have the outcome
+/// `after`.
 fn appends(after: Kind) -> keyquake_judge::Judgement {
     let mut history = History::new();
     history.ok(append(1, 10)).ok(list(1, &[10]));
@@ -127,7 +128,7 @@ fn halted(node: u16, started_anew: bool) -> keyquake_judge::Judgement {
     history.ok(write(1, 10));
     history.outcome(HALT, &["halts"], "halts ErrKEKNotConfigured");
     about(&mut history, "n3, because of it", Some(2));
-    // The member is still considered halted after an outcome that only describes its files.
+    // A step outcome that only describes the member's files must not end the period in which the member is halted.
     history.outcome(HALT, &["unchanged"], "unchanged");
     about(&mut history, "files of n3", Some(2));
     history.ok(write(1, 11));

@@ -1,4 +1,4 @@
-//! LIN, SSER and ERR.
+//! Tests of LIN (linearizability), SSER (strict serializability) and ERR (failed operations have no effect).
 
 use elle_rs::history::FaultStep::{Armed, Healed};
 use elle_rs::history::{Action, Event, Kind, Step};
@@ -110,9 +110,9 @@ fn err_holds() {
     let result = history.check();
     assert_valid(&result, "ERR");
     assert!(
-        on(&result, "ERR")
-            .reason
-            .starts_with("No failed operation was seen to take effect: checked 2 failures")
+        on(&result, "ERR").reason.starts_with(
+            "No failed operation was seen to take effect: checked 2 failed operations"
+        )
     );
 }
 
@@ -149,7 +149,7 @@ fn err_counts_operations_instead_of_values() {
     let reason = |history: &mut History| on(&history.check(), "ERR").reason.clone();
     assert_eq!(
         reason(&mut history),
-        "No failed operation was seen to take effect: checked 3 failures, including 2 writes"
+        "No failed operation was seen to take effect: checked 3 failed operations, including 2 writes"
     );
     history.events = holds;
     history.ok(list(1, &[10])).ok(list(2, &[10]));
@@ -183,7 +183,7 @@ fn a_stale_read_reports_the_node_and_its_lag() {
         let checked = check_events(&history.events, None, &expectations);
         on(&checked.judgement, "LIN").findings[0].clone()
     };
-    // Without recorded leaders, the finding has no additional details.
+    // If the run recorded no leaders, the finding does not describe the node that served the stale read.
     let before = explain(&[]);
     assert_eq!(before.location.node, None);
     for (leaders, role) in [

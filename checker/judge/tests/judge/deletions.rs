@@ -1,4 +1,4 @@
-//! Keys that are deleted and reused.
+//! Tests of the model for keys that are deleted and reused.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Stores in which a former leader may serve stale reads until it learns of the new leader.
+//! Tests for stores in which a former leader may serve stale reads until it learns of the new leader.
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use keyquake_judge::{Expectations, Judgement};

@@ -1,4 +1,4 @@
-//! Histories of objects that are neither registers nor lists.
+//! Tests of OBJ, which checks objects other than registers and lists.
 
 use std::fs;
 use std::path::Path;
@@ -94,7 +94,7 @@ fn each_model_detects_violations_and_names_the_file() {
             assert!(finding.explanation.starts_with("numbers: "));
             assert_eq!(finding.location.file.as_deref(), Some("histories/2.jsonl"));
             assert_eq!(finding.history.as_deref(), Some("histories/2.jsonl"));
-            // Operations are identified by their invocations, which have even indices.
+            // A finding identifies each operation by the index of its invocation. Invocations have even indices here.
             assert!(finding.ops.iter().all(|op| op % 2 == 0), "{finding:?}");
             let (at_line, in_file) = ("(line ", " of histories/2.jsonl");
             let explanation = &finding.explanation;
@@ -110,7 +110,7 @@ fn a_duplicate_element_explains_only_the_wrong_sizes() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("2.jsonl");
     let add = |element| ("add", element, "ok", r#""value":null"#);
-    // The first note uses the format written by older versions of keyquake.
+    // `twice` reports the duplicate in the format that older versions of keyquake wrote.
     let twice = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 2 times""#;
     let more = r#""value":[1,2],"error":"duplicate-elements 2: any message""#;
     let length = ("size", "null", "ok", r#""value":3"#);

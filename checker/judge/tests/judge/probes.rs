@@ -1,4 +1,5 @@
-//! AVAIL according to the probe. The recovery bound of these tests is 100 ms, and n1 is the leader.
+//! Tests of AVAIL (availability) as measured by the probe client. The recovery bound of these tests is 100 ms, and n1
+//! is the leader.
 
 use std::ops::Range;
 
@@ -132,7 +133,7 @@ fn states_how_long_an_outage_was_not_checked() {
         assert_valid(&result, "AVAIL");
         let reason = &on(&result, "AVAIL").reason;
         assert!(
-            reason.ends_with(", 1 s of downtime not checked"),
+            reason.ends_with(", 1 s of downtime not checked (availability was not required)"),
             "{reason}"
         );
     }
@@ -184,7 +185,7 @@ fn each_node_must_serve_writes_unless_only_the_leader_accepts_them() {
         ..at_followers
     };
     assert_valid(&check(&[], &at_leader_only), "AVAIL");
-    // Successes on the former leader are ignored, so the check detects that no failover happened.
+    // Successful writes on the killed leader are ignored, so the check detects that no other node took over.
     let result = check(&[("kill", &[0], 500..1_500)], &at_leader_only);
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
 }

@@ -29,7 +29,7 @@ enum Defect {
 
 struct StoredMessage {
     number: u64,
-    /// Changes with each delivery.
+    /// The receipt handle, which changes with each delivery.
     receipt: u64,
     id: u64,
     visible_ms: u64,

@@ -1,4 +1,4 @@
-//! ROL-RESTART.
+//! Tests of ROL-RESTART: nodes do not exit unexpectedly, and they recover after a restart.
 
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
@@ -171,7 +171,7 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
         history.check_with(&expectations)
     };
     assert_violated(&run_check(0), "ROL-RESTART", &["exit"]);
-    // The step itself started this process, so the step reports the outcome.
+    // This process was started by the step, so its exit is reported as the step's outcome rather than here.
     assert_valid(&run_check(during_ns - 1), "ROL-RESTART");
 }
 

@@ -1,4 +1,4 @@
-//! SELF-HISTORY and SELF-NONEMPTY.
+//! Tests of SELF-HISTORY (the history is well-formed) and SELF-NONEMPTY (the run exercised the store enough).
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed, Ineffective};
 use elle_rs::history::file::TornTail;

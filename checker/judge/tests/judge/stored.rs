@@ -1,4 +1,4 @@
-//! Checking a history in parts gives the same result as checking it in memory.
+//! Tests that checking a history file in batches of keys gives the same result as checking the whole history in memory.
 
 use elle_rs::history::{Action, Key, Kind, Phase, Step, Value};
 use rand::rngs::StdRng;

@@ -1,4 +1,5 @@
-//! AVAIL during faults that leave a majority intact. The recovery bound of these tests is 100 ms.
+//! Tests of AVAIL (availability) during faults that leave a majority of the nodes healthy. The recovery bound of these
+//! tests is 100 ms.
 
 use std::collections::BTreeMap;
 
@@ -180,7 +181,7 @@ fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
     assert_valid(&cut(chain, &[1]).judged(&planned()), "AVAIL");
     let result = cut(chain, &[2]).judged(&planned());
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
-    // If the evidence lists no links, it is unknown which nodes the partition isolates.
+    // If the fault's recorded details list no cut links, it is unknown which nodes the partition isolates.
     assert_valid(&cut("a matrix", &ALL).judged(&planned()), "AVAIL");
 }
 
