@@ -47,7 +47,7 @@ pub(super) fn assign(
 }
 
 pub(super) fn of(node: &NodeSpec, service: &str) -> SocketAddr {
-    // Specs built here always have every service. The fallback, port 0, makes any connection fail.
+    // Node specs from this crate have a port for every service. If one is missing, port 0 makes connecting fail.
     let port = node.addresses.ports.get(service).copied().unwrap_or(0);
     SocketAddr::new(node.addresses.ip, port)
 }
@@ -72,7 +72,7 @@ fn on_loopback(
     if let Some(first) = first_port {
         return block(services, nodes, first);
     }
-    // Start concurrent runs at different offsets, whether they are in one process or several.
+    // Start each search at a different offset, so that concurrent runs in this or another process try different ports.
     static SEARCHES: AtomicU32 = AtomicU32::new(0);
     let search = std::process::id().wrapping_add(SEARCHES.fetch_add(1, Ordering::Relaxed));
     let blocks = (SEARCH.end - SEARCH.start) / count;

@@ -12,7 +12,7 @@ const IN_IMAGE: &str = "/app";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Programs {
     pub by_release: BTreeMap<String, PathBuf>,
-    /// The binary for all other releases.
+    /// The binary for releases that have no binary of their own.
     pub other: Option<PathBuf>,
     /// Whether the nodes are containers whose images contain the binaries. If so, no path is checked on the host.
     pub images: bool,

@@ -4,7 +4,7 @@ use elle_rs::history::{Key, Value};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{CORRUPT_VALUE, Completion, EMPTY_VALUE, pad_value};
 
-// The disk audit must use the same constant.
+// The workloads and the disk audit must represent the empty value with the same number.
 const _: () = assert!(EMPTY_VALUE == keyquake_formats::canary::EMPTY_VALUE);
 
 const SHOWN_MAX: usize = 64;
@@ -57,7 +57,7 @@ impl<'a> ValueReader<'a> {
         value.unwrap_or_else(|| self.corrupt(bytes))
     }
 
-    /// Checks bytes that must be the encoding of `expected`.
+    /// Records the bytes as corrupt unless they are the encoding of `expected`.
     pub(super) fn expect(&mut self, key: Key, expected: Value, bytes: &[u8]) {
         if value_of(self.canary, key, bytes) != Some(expected) {
             self.corrupt(bytes);

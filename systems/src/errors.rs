@@ -89,7 +89,7 @@ const fn definite(text: &'static str, class: &'static str) -> ErrorRow {
 
 /// The known errors. The first matching row wins, and indeterminate rows come first.
 pub const TABLE: &[ErrorRow] = &[
-    // An entry was proposed, and its outcome is unknown.
+    // The write was proposed to Raft, and it is unknown whether it was committed.
     open("leadership lost", "leadership-lost"),
     open("leadership transfer in progress", "leadership-transfer"),
     open("raft engine is closed", "engine-closed"),
@@ -220,7 +220,7 @@ pub(super) fn status_kind(status: &Status, class: Option<&'static str>) -> Clien
         Code::Unavailable => "unavailable",
         _ => "unknown",
     });
-    // A status that was received from the server has no source.
+    // Only transport errors have a `source`. A status that the server sent has none.
     match status.source() {
         Some(_) => Transport(class),
         None => Rejected(class),

@@ -2,7 +2,8 @@
 
 use elle_rs::history::Key;
 
-/// The number of slots. A key's slot is the key modulo this number.
+/// The number of slots, which are the units in which keys are assigned to Raft groups. A key's slot is the key modulo
+/// this number.
 pub const SLOTS: usize = 4;
 /// The maximum number of Raft groups in a cluster, which is one per slot.
 pub const GROUPS_MAX: u16 = SLOTS as u16;

@@ -42,7 +42,7 @@ pub struct SystemOptions {
     pub first_port: Option<u16>,
     /// The number of log entries between snapshots. Defaults to the store's own setting.
     pub snapshot_every: Option<u64>,
-    /// The Raft groups and their keys, for elastickv and the reference store.
+    /// How keys are assigned to Raft groups. Applies only to elastickv and the reference store.
     pub sharding: Sharding,
     pub env: Vec<(String, String)>,
 }
@@ -145,8 +145,8 @@ pub enum SystemError {
     #[error("cannot start a cluster of {0} nodes: use 1 to 9")]
     NodeCount(u16),
     #[error(
-        "port {address} ({service} of {node}) is in use: stop the process that uses it, or choose another first \
-         port ({reason})"
+        "port {address} ({service} of {node}) is in use: stop the process that uses it, or set `first-port` to \
+         use other ports ({reason})"
     )]
     PortTaken {
         address: SocketAddr,
@@ -172,7 +172,7 @@ pub enum SystemError {
     NoLeader(String),
     #[error("failed to {what}: {source}")]
     Io {
-        /// The action that failed.
+        /// The action that failed, as a phrase that can follow "failed to".
         what: String,
         source: std::io::Error,
     },
@@ -204,8 +204,8 @@ pub trait System: Send + Sync {
     /// index.
     async fn serving(&self, nodes: &[NodeSpec], deadline: Instant) -> Result<u16, SystemError>;
 
-    /// Returns the current leader as the nodes report it, with the highest term winning. This is fast, because nodes
-    /// that don't respond promptly are skipped.
+    /// Returns the current leader as the nodes report it. If they disagree, the report with the highest term is used.
+    /// This is fast, because nodes that don't respond promptly are skipped.
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16>;
 
     /// Returns a connector for these nodes. Its clients write each value with its canary and connect on their first
@@ -272,8 +272,8 @@ pub trait System: Send + Sync {
         Release::DEFAULT
     }
 
-    /// Returns true if an older release refuses to start on a disk where a kind of encryption is enabled that the
-    /// release does not support.
+    /// Returns true if a node refuses to start after a downgrade to a release that does not support the encryption
+    /// already enabled on its disk.
     fn refuses_downgrades(&self) -> bool {
         false
     }

@@ -39,7 +39,7 @@ async fn readiness_error(store: &str, ports: Ports) -> SystemError {
         "adapted" => file.to_str().unwrap(),
         name => name,
     };
-    // With images, no binary has to be installed.
+    // Pretend that the nodes run from container images, so that no store binary has to be installed.
     let binaries = Programs {
         images: true,
         ..Programs::NONE

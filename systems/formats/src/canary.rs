@@ -153,7 +153,8 @@ mod tests {
             let count = char_counts[usize::from(*ch)];
             (least.min(count), most.max(count))
         });
-        // Each character should occur about 8192 times. Five standard deviations is about 450.
+        // Each character should occur about 8192 times. The tolerance of about 500 is slightly more than five standard
+        // deviations.
         assert!(least > 7_700 && most < 8_700, "{least} to {most}");
         assert_eq!(
             char_counts.iter().sum::<u32>(),

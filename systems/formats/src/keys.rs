@@ -268,7 +268,7 @@ impl TryFrom<&[u8]> for WrappedDek {
 mod tests {
     use super::*;
 
-    /// KEK 00..1f, nonce f0..fb and key 80..9f, encrypted with Python's `cryptography` 48.
+    /// A test vector from Python's `cryptography` 48: the key 80..9f, wrapped with the KEK 00..1f and the nonce f0..fb.
     const KNOWN: &str = "f0f1f2f3f4f5f6f7f8f9fafbe987c183f8bf54f3177e7d1102c7ec39\
                          8070cb51ac92d90fcecfa93bc5ae4c98a40a7f2fffe45da680f273f2dd450bd3";
 

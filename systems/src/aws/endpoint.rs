@@ -1,4 +1,4 @@
-//! Signed requests to one service of one node, and their errors.
+//! Sends signed requests to one AWS service on one node, and classifies their errors.
 
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -92,7 +92,7 @@ impl RequestError {
         }
         let parsed = serde_json::from_slice(body).or_else(|_| quick_xml::de::from_reader(body));
         let ErrorBody { code, message } = parsed.unwrap_or_default();
-        // AWS prefixes the code with a namespace.
+        // AWS prefixes the error code with a namespace.
         let code = code.rsplit('#').next().unwrap_or_default().to_owned();
         Self::Refused {
             status,

@@ -18,7 +18,8 @@ use super::unsupported;
 use crate::encoding::{self, ValueReader};
 use crate::errors::Effect;
 
-/// The number of buckets. Keys are spread over several because two writes to the same bucket conflict in elastickv.
+/// The number of buckets. Keys are spread over several buckets because two writes to the same bucket conflict in
+/// elastickv.
 pub(crate) const BUCKETS: Key = 8;
 /// The minimum size of every part except the last. Longer values use a multipart upload.
 const PART_BYTES: usize = 5 << 20;
@@ -129,7 +130,8 @@ impl S3Client {
     ) -> Result<Completion<ObjectAction>, RequestError> {
         let mut reader = ValueReader::new(&self.canary);
         let mut completed = action.clone();
-        // An element's name ends with its value, so that a listing reveals elements that were never written.
+        // The name of an element's object ends with the element's value, so that listing the names is enough to detect
+        // an element that was never written.
         let name = |key, element| prefix(key) + &self.canary.text(key, element);
         match &mut completed {
             ObjectAction::Add {

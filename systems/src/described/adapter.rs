@@ -244,7 +244,7 @@ async fn read(
         match serde_json::from_str::<AdapterResponse>(&line) {
             Ok(response) => {
                 let waiting = process.waiting().response_senders.remove(&response.id);
-                // The client may have timed out.
+                // The receiver is gone if the client has already timed out.
                 waiting.map(|sender| sender.send(response));
             }
             Err(error) => note(
@@ -337,7 +337,7 @@ impl Drop for AdapterClient {
     fn drop(&mut self) {
         if let Some(process) = &self.used {
             let farewell = json!({"client": self.number, "do": "close"});
-            // An adapter that has exited has no clients to close.
+            // If the adapter has exited, there is no need to notify it that this client is closing.
             let _ = process.lines.send(farewell.to_string());
         }
     }
@@ -364,7 +364,7 @@ impl Client for AdapterClient {
         }
     }
 
-    /// Sends a late read (one that may return a stale value) to the adapter as an ordinary read.
+    /// Sends an eventually consistent read to the adapter as an ordinary read.
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
         let plain = match *action {
             ObjectAction::Write { key, value } => Action::Write { key, value },

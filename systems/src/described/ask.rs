@@ -33,7 +33,8 @@ pub(super) async fn ask(
     ask_notifying(query, file, first_port, node, names, within, None).await
 }
 
-/// Like [`ask`], but drops `sending` once the request has been written to the connection or has failed.
+/// Like [`ask`], but notifies the caller by dropping `sending` once the request has been written to the connection or
+/// has failed.
 pub(super) async fn ask_notifying(
     query: &NodeQuery,
     file: &StoreFile,
@@ -142,7 +143,7 @@ fn json(reply: &BytesFrame) -> Result<Json, ClientError> {
     })
 }
 
-/// Returns true if all equality conditions in a store file's table hold for the response.
+/// Returns true if the response satisfies all of these equality conditions from the store file.
 pub(super) fn all_same(pairs: &Pairs, response: &Json, names: &Names) -> bool {
     let mut pairs = pairs.iter();
     pairs.all(|(left, right)| {

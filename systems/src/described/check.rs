@@ -22,7 +22,7 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
         let mut overridden = variant.values.keys();
         if let Some(value) = overridden.find(|value| !file.values.contains_key(*value)) {
             return Err(in_variant(format!(
-                "`{value}` has no default; add it to [values]"
+                "`{value}` has no default for the variant to override; add it to [values]"
             )));
         }
         check_configuration(&file.with_variant(variant), text).map_err(in_variant)?;
@@ -55,7 +55,7 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     let is_command = |argv: &Vec<String>| argv.first().is_some_and(|first| !first.is_empty());
     ensure(
         is_command(&file.start.command) && file.start.beside.iter().all(is_command),
-        "[start] has an empty command; start it with \"{binary}\"",
+        "[start] has an empty command; its first element must be a program, such as \"{binary}\"",
     )?;
     let is_file = |name: &String| !name.is_empty() && !name.contains('/') && name != "..";
     ensure(
@@ -89,7 +89,7 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
         )?;
         ensure(
             port.is_none_or(|port| file.ports.contains(port)),
-            &format!("{location} names a port that is not in `ports`"),
+            &format!("{location} refers to a port that is not in `ports`"),
         )?;
     }
     let is_wrong = |(_, task): &(String, &Task)| task.ask.is_some() == task.command.is_some();
@@ -146,7 +146,7 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
         .as_ref()
         .is_some_and(|port| !file.ports.contains(port))
     {
-        return Err("[clients] names a port that is not in `ports`".to_owned());
+        return Err("[clients] refers to a port that is not in `ports`".to_owned());
     }
     match (&clients.speaks, &clients.command) {
         (Some(_), None) if clients.can.is_empty() => Ok(()),

@@ -103,7 +103,7 @@ pub struct StoreVariant {
     pub promises: VariantPromises,
 }
 
-/// The guarantees that differ under a variant.
+/// The guarantees that a variant overrides.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct VariantPromises {
@@ -150,7 +150,7 @@ pub struct Start {
 pub struct Joined {
     pub each: String,
     pub between: String,
-    /// Whether to expand the template for every node except the first.
+    /// Whether to skip the first node when the template is expanded for each node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub others: bool,
 }
@@ -204,8 +204,8 @@ pub struct Ready {
 }
 
 impl Ready {
-    /// Returns true if any pair refers to the current leader through `{leader.id}`, `{leader.ip}` or one of its
-    /// ports.
+    /// Returns true if any readiness condition refers to the current leader through `{leader.id}`, `{leader.ip}` or one
+    /// of its ports.
     pub(super) fn names_leader(&self) -> bool {
         let mut texts = self.any.iter().flatten();
         texts.any(|(left, right)| [left, right].iter().any(|text| text.contains("{leader.")))
@@ -216,14 +216,15 @@ impl Ready {
 #[serde(deny_unknown_fields)]
 pub struct LeaderQuery {
     pub ask: NodeQuery,
-    /// The queried node is the leader if all pairs are equal.
+    /// The equality conditions under which the queried node is itself the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itself: Option<Pairs>,
-    /// The conditions for a response that identifies the leader. The leader is the node for which all pairs are equal
-    /// once its placeholders are filled in.
+    /// The equality conditions for a response that identifies the leader. They are evaluated with each node's
+    /// placeholder values, and the node for which all of them hold is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Pairs>,
-    /// A JSON pointer to a number that increases with each election. The highest number wins.
+    /// A JSON pointer to a number that increases with each election. If nodes report different leaders, the report with
+    /// the highest number is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<String>,
 }
@@ -342,7 +343,7 @@ pub struct Task {
 #[serde(deny_unknown_fields)]
 pub struct Lookup {
     pub ask: NodeQuery,
-    /// The JSON pointer into the response for each placeholder.
+    /// Maps each placeholder to a JSON pointer that selects its value in the response.
     pub names: BTreeMap<String, String>,
 }
 

@@ -8,8 +8,8 @@ use super::file::StoreFile;
 use super::names::{NodeText, names};
 use super::text::fill;
 
-/// Builds the launch configuration for the node at index `index` and the given key number. On failure, returns the
-/// unknown placeholder.
+/// Builds the launch configuration for the node at index `index`. `key` is the number of the encryption key that the
+/// node starts with. On failure, returns the unknown placeholder.
 pub(super) fn launch(
     file: &StoreFile,
     nodes: &[NodeText],

@@ -23,7 +23,7 @@ const RESPONSE_CHARS_MAX: usize = 200;
 
 pub(super) struct FileMaintenance {
     pub file: &'static StoreFile,
-    /// All nodes as of the start of the run.
+    /// The template values of all nodes, as of the start of the run.
     pub nodes: Vec<NodeText>,
 }
 
@@ -38,7 +38,7 @@ impl FileMaintenance {
         names(self.file, &self.nodes, self.node_index(node)?, None).map_err(unknown)
     }
 
-    /// Returns the number of the key that a node was started with, or `None` without encryption.
+    /// Returns the sequence number of the encryption key that a node was started with, or `None` without encryption.
     pub fn key_of(&self, node: &NodeSpec) -> Option<u32> {
         self.file.encryption.as_ref()?;
         let launch = &node.launch;
@@ -55,7 +55,8 @@ impl FileMaintenance {
         (first..KEYS_MAX).take_while(has).last()
     }
 
-    /// Returns the node's spec for a cluster of `members`, given as node indexes, and the given key number.
+    /// Returns the node's spec with its arguments and files regenerated for a cluster of `members` (node indexes) and
+    /// for the encryption key with the number `key`.
     pub fn launched(
         &self,
         node: &NodeSpec,

@@ -16,13 +16,14 @@ impl FileMaintenance {
         members.ok_or_else(|| "the store file has no [members] section".to_owned())
     }
 
-    /// Returns the request for a change.
+    /// Returns the request that the store file defines for a membership change.
     fn request_for(&self, change: MemberChange) -> Option<&'static Task> {
         let mut requests = self.file.members.as_ref()?.requests();
         requests.find_map(|(known, task)| (known == change).then_some(task))
     }
 
-    /// Returns the placeholders for a request to the leader about a node.
+    /// Returns the placeholders for a membership request: those of `node`, plus those of `leader` with the prefix
+    /// `leader.`.
     fn names_about(&self, node: &NodeSpec, leader: &NodeSpec) -> Result<Names, String> {
         let mut names = self.names(node)?;
         names.extend(NodeText::of(leader).names_as("leader"));

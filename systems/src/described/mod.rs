@@ -61,7 +61,7 @@ pub(crate) struct DescribedSystem {
     adapter: OnceLock<Arc<Adapter>>,
     /// All nodes of the run, which any node's templates may refer to.
     nodes: Mutex<Vec<NodeSpec>>,
-    /// The number of initial members, which are the first nodes.
+    /// The number of initial cluster members. They come first in `nodes`, followed by the spares.
     members: AtomicU16,
 }
 
@@ -111,7 +111,8 @@ impl DescribedSystem {
         nodes.iter().map(text).collect()
     }
 
-    /// Returns the placeholders for a query to this node. They were validated when the store file was read.
+    /// Returns the placeholder values for a query to this node. The store file's templates were validated when the file
+    /// was read.
     fn names(&self, node: &NodeSpec) -> Names {
         let nodes = self.all_nodes();
         let texts = self.texts(&nodes);
@@ -152,7 +153,8 @@ impl DescribedSystem {
         let mut client = connect.connect(Protocol::Resp, index);
         errors::within(PROBE_TIMEOUT, async {
             let completion = if self.capabilities(Protocol::Resp).queues {
-                // A queue store has no registers. Each new client creates its queue, which serves as the test write.
+                // A queue store has no register to write. A new client creates its queue first, which tests that writes
+                // work.
                 client
                     .invoke_object(&ObjectAction::peek(PROBED))
                     .await
@@ -347,8 +349,8 @@ impl System for DescribedSystem {
     }
 
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
-        // In a single-node cluster, the node is the leader if it is serving, regardless of the cluster state that it
-        // reports.
+        // In a single-node cluster, the node is the leader if it serves requests, regardless of the cluster state that
+        // it reports.
         let leader = self.file().leader.as_ref();
         let Some(leader) = leader.filter(|_| nodes.len() > 1) else {
             // With a single node or without a `[leader]` section, return the first node that serves a read.

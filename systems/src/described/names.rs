@@ -53,7 +53,8 @@ impl NodeText {
         }
     }
 
-    /// Returns the placeholders that other nodes may refer to, with `prefix` added to their names, as in `{n1.ip}`.
+    /// Returns this node's placeholders for use in other nodes' templates, with `prefix` added to their names, as in
+    /// `{n1.ip}`.
     pub fn names_as(&self, prefix: &str) -> Names {
         let names = self.public().into_iter();
         names
@@ -61,7 +62,7 @@ impl NodeText {
             .collect()
     }
 
-    /// Returns the placeholders that other nodes may refer to: the ID, number, IP address and ports.
+    /// Returns this node's placeholders that other nodes' templates may use: the ID, number, IP address and ports.
     fn public(&self) -> Names {
         let ports = self
             .addresses
@@ -134,7 +135,8 @@ pub(super) fn names(
     Ok(names)
 }
 
-/// Returns the key with this number as 64 hex digits. All runs use the same keys, because they protect nothing.
+/// Returns the encryption key with this number as 64 hex digits. All runs use the same keys, because they only encrypt
+/// test data.
 pub(super) fn key_text(number: u32) -> String {
     let digest = Sha256::digest(format!("key {number} of a test"));
     digest.iter().map(|byte| format!("{byte:02x}")).collect()

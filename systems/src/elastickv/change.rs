@@ -22,7 +22,7 @@ const RELEASE: &str = "--release=";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the release flag and the encryption flags, limited to those that the node's binary accepts. If the release
-/// is not a known rollout stage, nothing is known about the binary, so it gets all flags.
+/// is not part of the encryption rollout, its supported flags are unknown, so all flags are returned.
 pub(super) fn flags(
     name: SystemName,
     id: &str,
@@ -96,8 +96,8 @@ pub(super) fn changed(
     Ok(node)
 }
 
-/// Rejects a node that is given `--kekUri` although the flag's name is not in its binary. Scripts and the binaries in
-/// container images are not checked.
+/// Fails if a node is given `--kekUri` but its binary does not contain the flag's name, and so cannot support it.
+/// Scripts and the binaries in container images are not checked.
 pub(super) fn check_kek_uri(node: &NodeSpec) -> Result<(), SystemError> {
     let path = &node.launch.program;
     let is_given = node
@@ -182,9 +182,10 @@ fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     }
 }
 
-/// Checks that a node's report matches the change. The reference store includes its release in its build name. It is an
-/// error if a fully configured node does not report the encryption capability. The steps that enable encryption detect
-/// the opposite error, in which a node reports the capability although it lacks a flag.
+/// Checks that the status that a node reports matches the requested release and flags. The release can only be checked
+/// for the reference store, which includes it in its build name. A node with all encryption flags must report that it
+/// is encryption-capable. A node that wrongly reports this despite a missing flag is detected later, by the steps that
+/// enable encryption.
 fn check_report(
     name: SystemName,
     report: &NodeReport,
@@ -212,10 +213,12 @@ fn check_report(
         ..Setup::full(setup.release)
     };
     // Releases that cannot enable encryption yet need not report the encryption capability. In later releases, a node
-    // with all three flags must report it.
+    // with `--encryption-enabled`, a KEK and a sidecar path must report it.
     let missing_capability = *setup == full && setup.release >= Release::R6D && !capable;
     if other_release || other_path || missing_capability {
-        Err(format!("the node reports {shown}"))
+        Err(format!(
+            "the node's status does not match the requested release and flags: {shown}"
+        ))
     } else {
         Ok(shown)
     }

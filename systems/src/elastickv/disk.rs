@@ -28,7 +28,8 @@ const BEFORE: &str = "before";
 /// The two subdirectories of every copy.
 const DATA: &str = "data";
 const KEYS: &str = "keys";
-/// The file that summarizes the state of the log right after tampering. It is stored next to the data copy in `before`.
+/// The file that holds a summary of the Raft log right after tampering. It is stored in the `before` directory, next to
+/// the copy of the data.
 const LOG: &str = "log";
 /// The second highest 16-bit epoch. Each start increments the epoch, so a node with this epoch can start exactly once
 /// more.
@@ -95,7 +96,7 @@ impl NodeFiles {
         Ok(())
     }
 
-    /// Records the state of the log after the data was tampered with.
+    /// Records a summary of the Raft log after tampering, so that `undo` can detect entries that were written later.
     fn note_log(&self) -> Result<(), String> {
         let file = self.copy(&self.id, BEFORE).join(LOG);
         let log = RaftFiles::of(&self.data)?.summary();
@@ -197,7 +198,7 @@ impl NodeFiles {
                 )?;
                 sidecar[field] = lower.into();
                 Ok(format!(
-                    "lowered the raft cutover index from {index} to {lower}"
+                    "lowered the sidecar's Raft log cutover index from {index} to {lower}"
                 ))
             })?,
             Tamper::DataOlder => {
@@ -206,7 +207,7 @@ impl NodeFiles {
             }
             Tamper::DataCloned => {
                 let from =
-                    from.ok_or("no other node was saved; add a `save` step for the node to clone")?;
+                    from.ok_or("no saved node to clone; add a `save` step for the source node")?;
                 self.put_back(&self.copy(from, KEPT))?;
                 format!("replaced the data and sidecar of {id} with the saved copy of {from}")
             }
@@ -242,7 +243,8 @@ impl NodeFiles {
         let mut sidecar: Value =
             serde_json::from_slice(&text).map_err(|error| format!("{file}: {error}"))?;
         let done = change(&mut sidecar).map_err(|error| format!("{file}: {error}"))?;
-        // The reference store would otherwise reject the file as corrupt, before it reaches the guard under test.
+        // Remove the checksum. Otherwise, the reference store would reject the edited file as corrupt before it reaches
+        // the startup check that is being tested.
         if let Some(fields) = sidecar.as_object_mut() {
             fields.remove("crc32c");
         }

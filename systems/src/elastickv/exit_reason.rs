@@ -26,7 +26,7 @@ const SENTENCES: [(&str, &str); 17] = [
         "does not support durable directory sync",
         "ErrUnsupportedFilesystem",
     ),
-    // The store's check for fsync support logs this instead if it cannot create its test file.
+    // The store logs this message if its check for fsync support cannot create its test file.
     ("for fsync support", "ErrUnsupportedFilesystem"),
     (
         "requested index is unavailable due to compaction",

@@ -194,7 +194,7 @@ mod tests {
             error,
             "cannot replace n4: elastickv release 6d does not have the flag --raftJoinMembers"
         );
-        // An existing member reads the other members from its disk.
+        // An existing member reads the member list from its disk.
         let joined = joined(&n4);
         let names_others = |arg: &String| arg.starts_with("--raft") && arg.contains("Members");
         assert!(!joined.launch.args.iter().any(names_others));

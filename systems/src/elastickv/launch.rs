@@ -99,7 +99,7 @@ fn raft_ids(names: &[String], members: u16, collide: bool) -> Vec<String> {
     ids
 }
 
-/// The shared inputs for the flags of all nodes.
+/// The cluster-wide settings from which each node's flags are built.
 struct CommonFlags<'a> {
     name: SystemName,
     ids: &'a [String],

@@ -88,7 +88,7 @@ impl System for Elastickv {
     fn recovery_bound(&self) -> Duration {
         Duration::from_secs(match self.name {
             SystemName::Reference => 5,
-            // An elastickv election takes 2 to 4 s, and a 1.7 s lease must expire first.
+            // An elastickv election takes 2 to 4 s, and the old leader's 1.7 s lease must expire first.
             _ => 15,
         })
     }

@@ -28,7 +28,8 @@ pub(super) fn read(log: &Path, from: u64) -> io::Result<String> {
     Ok(text[of_last..].to_owned())
 }
 
-/// Returns the log index of the state that the process started with. Later entries are reapplied.
+/// Returns the Raft log index of the state that the process restored at startup. The process reapplies all later
+/// entries.
 pub(super) fn resumed_at(text: &str) -> Option<u64> {
     let line = text.lines().find(|line| line.contains(STARTUP_MESSAGE))?;
     let (_, after) = line.split_once(STARTUP_MESSAGE)?.1.split_once(APPLIED)?;

@@ -80,7 +80,7 @@ impl EncryptionFlag {
     }
 }
 
-/// Returns the flags of a setup for the node `id`.
+/// Returns the command-line flags that give the node `id` this encryption configuration.
 pub(super) fn flags(id: &str, setup: &Setup, files: &KeyFiles) -> Vec<String> {
     let argument = |flag: EncryptionFlag| flag.argument(id, setup, files);
     let given = EncryptionFlag::ALL.into_iter();
@@ -90,7 +90,7 @@ pub(super) fn flags(id: &str, setup: &Setup, files: &KeyFiles) -> Vec<String> {
         .collect()
 }
 
-/// Returns the rollout stage of a release name, or `None` for an unknown binary.
+/// Parses a release name such as `6b`. Returns `None` if the release is not part of the encryption rollout.
 pub(super) fn stage_of(release: &str) -> Option<Release> {
     release.to_ascii_lowercase().parse().ok()
 }
@@ -103,8 +103,8 @@ pub(super) fn is_flag(arg: &str) -> bool {
             .any(|flag| arg.starts_with(flag))
 }
 
-/// Parses the setup from a node's command line. The node's release must be a rollout stage, and its flags must refer
-/// to files of the run.
+/// Parses the setup from a node's command line. The node's release must be part of the encryption rollout, and its
+/// flags must refer to this run's key files.
 pub(super) fn of(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     let release = stage_of(&node.release);
     let release = release.ok_or_else(|| {
@@ -117,7 +117,7 @@ pub(super) fn of(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     })
 }
 
-/// Like [`of`], but accepts any release. A release that is not a rollout stage is treated as the newest.
+/// Like [`of`], but accepts any release. A release that is not part of the encryption rollout is treated as `6f`.
 pub(super) fn given(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     let mut setup = Setup::bare(stage_of(&node.release).unwrap_or(Release::R6F));
     let unknown_path = |path: &str, flag: EncryptionFlag| {

@@ -221,8 +221,8 @@ fn read_elements(reader: &mut ValueReader<'_>, of: Collection, pairs: &[KeyValue
         if pair.key == key(of, element) {
             element
         } else {
-            // The value belongs to another element. To record this as corruption, make `reader` decode the etcd key
-            // instead, which is never a valid value.
+            // The value belongs to another element. Pass the etcd key to `reader`, which records it as corrupt because
+            // a key is never a valid value.
             reader.value(of.key, &pair.key)
         }
     };

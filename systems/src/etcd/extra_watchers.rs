@@ -40,8 +40,8 @@ pub(super) struct ExtraWatchers {
     /// The watchers that serve the workload's reads, indexed by node.
     nodes: Vec<Arc<Watcher>>,
     log: RevisionLog,
-    /// Signals each write of the workload, so that the extra watchers' keys change at the workload's rate and stop
-    /// changing when it pauses.
+    /// Notified on each write of the `watch` workload. This paces the writes to the extra watchers' keys, which
+    /// therefore stop when the workload pauses.
     writes: Arc<Notify>,
     rng: Mutex<ChaCha8Rng>,
     /// The revision of the writer's last transaction.
@@ -85,7 +85,7 @@ impl ExtraWatchers {
         self.below(count) == 0
     }
 
-    /// Returns a random distance of fewer than 2,048 revisions. Each order of magnitude is about equally likely.
+    /// Returns a random offset from the latest revision, below 2,048. Each order of magnitude is about equally likely.
     fn distance(&self) -> i64 {
         let bound = 1 << self.below(12);
         self.below(bound) as i64
@@ -154,7 +154,7 @@ impl ExtraWatchers {
             let latest = connection.revision();
             self.latest.store(latest, Ordering::Relaxed);
             if self.one_in(COMPACTION_EVERY) {
-                // Give the workload's watchers time to get past this revision.
+                // Give the workload's watchers time to receive this revision before it is compacted.
                 sleep(PAUSE).await;
                 let compacted = connection.compact(self.compaction_revision(latest));
                 timeout(REQUEST_TIMEOUT, compacted).await.ok()?.ok()?;

@@ -1,4 +1,5 @@
-//! Inserts of new keys, each in a transaction that compares a hundred other keys.
+//! Inserts new keys. Each insert is a transaction whose condition checks a hundred other keys, which makes it slow to
+//! apply.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -45,7 +46,7 @@ pub(super) async fn insert(
     Ok(match connection.transaction(compare, steps).await? {
         Some(_) => Completion::Ok(()),
         None => Completion::Fail(Aborted("missing-keys").with(format!(
-            "the {OTHERS} keys that were written earlier are missing; nothing was written"
+            "the insert requires {OTHERS} keys that were written earlier, but they are missing; nothing was written"
         ))),
     })
 }

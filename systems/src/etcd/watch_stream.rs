@@ -100,7 +100,7 @@ fn request_stream() -> (
     (sender, requests)
 }
 
-/// Converts a response for the log, and advances `next` past it.
+/// Converts a watch response into an entry for the revision log, and advances `next` past the revisions that it covers.
 fn message(response: &WatchResponse, next: &mut i64) -> Option<WatchMessage> {
     if response.compact_revision > 0 {
         *next = response.compact_revision;

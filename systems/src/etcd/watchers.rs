@@ -95,14 +95,14 @@ pub(super) async fn perform(
     let puts: Vec<_> = puts.collect();
     if !puts.is_empty() {
         if puts.len() < steps.len() {
-            let text = "a watcher cannot read inside a transaction; nothing was sent";
+            let text = "a `watch` operation cannot mix reads and writes; nothing was sent";
             return Ok(Completion::Fail(Unsupported.with(text)));
         }
         connection.transaction(Vec::new(), puts).await?;
         let steps = steps.to_vec();
         return Ok(Completion::Ok(ObjectAction::Watched { steps }));
     }
-    // Wait until the watcher has caught up with a direct read of the keys.
+    // Read the keys directly, and wait until the watcher has received their latest revision.
     let names = steps.iter().map(|step| match step {
         Step::Append { key, .. } | Step::Read { key, .. } => name(*key),
     });
@@ -142,7 +142,7 @@ pub(super) async fn perform(
     Ok(reader.completion(ObjectAction::Watched { steps: done }))
 }
 
-/// Watches a node until no client is left, reconnecting as needed.
+/// Keeps a watch open on a node, reconnecting as needed, until all clients have been dropped.
 async fn watch_on(address: SocketAddr, known_changes: watch::Sender<KnownChanges>) {
     loop {
         tokio::select! {

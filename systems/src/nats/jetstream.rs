@@ -365,10 +365,10 @@ mod refusal_tests {
         };
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(7)));
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(0)));
-        // A last sequence number below the expected one may come from a former leader.
+        // A rejection that reports a lower sequence number than expected may come from a former leader.
         assert!(!is_definite(10_071, "wrong last sequence: 6", Some(7)));
         assert!(!is_definite(10_071, "wrong last sequence: 0", Some(7)));
-        // Another message is in flight and may never be stored.
+        // The conflicting message is still in flight and may never be stored, so this rejection is indeterminate.
         assert!(!is_definite(10_164, "wrong last sequence", Some(7)));
         assert!(!is_definite(10_077, "no space left on device", None));
         assert!(!is_definite(10_023, "insufficient resources: 8", Some(7)));

@@ -116,7 +116,7 @@ impl<'a> Operations<'a> {
     ) -> Result<bool, Failure> {
         let subject = register(key);
         let last = self.last(&subject).await;
-        // Nothing has been written yet, so an error here is definite.
+        // Nothing has been written yet, so if this read fails, the operation definitely had no effect.
         let Some(last) = last.map_err(Failure::without_effect)? else {
             return Ok(false);
         };

@@ -1,4 +1,5 @@
-//! The initial values of counters. Each is just below a number at which a store's encoding or arithmetic may change.
+//! The initial values of counters. Most are just below a boundary, such as a power of two, at which a store may switch
+//! encodings or overflow.
 
 use elle_rs::history::Key;
 use keyquake_formats::canary::Canary;

@@ -427,7 +427,7 @@ mod tests {
             outcome,
             Completion::Fail(Rejected("exec-abort").with("ERR unsupported command 'X'"))
         );
-        // The steps after a rejected MULTI ran individually.
+        // MULTI was rejected, so the following commands ran outside a transaction.
         let busy = error("ERR busy");
         info(
             exec_outcome(&[
@@ -444,7 +444,7 @@ mod tests {
             exec_outcome(&[ok(), refused, queued(), partly]),
             "malformed: ",
         );
-        // A missing result, an error instead of a result, and no results at all.
+        // EXEC's reply lacks a result, has an error instead of a result, or has no results at all.
         let short = BytesFrame::Array(vec![BytesFrame::Integer(1)]);
         info(
             exec_outcome(&[ok(), queued(), queued(), short]),
@@ -459,7 +459,7 @@ mod tests {
             exec_outcome(&[ok(), queued(), queued(), BytesFrame::Null]),
             "unexpected: ",
         );
-        // EXEC's own errors are classified by the error table.
+        // An error reply to EXEC itself is classified like any other server error.
         info(
             exec_outcome(&[
                 ok(),

@@ -41,7 +41,7 @@ pub(super) fn register_name(key: Key) -> String {
 /// The commands that check whether a string exists.
 pub(super) const STRING_READS: [&str; 5] = ["GET", "EXISTS", "TYPE", "PTTL", "TTL"];
 
-/// Returns true if the command counts existing strings instead of reading a TTL.
+/// Returns true if `way` selects `EXISTS` from [`STRING_READS`]. Its integer reply is a count rather than a TTL.
 pub(super) fn returns_count(way: u64) -> bool {
     STRING_READS[(way % 5) as usize] == "EXISTS"
 }

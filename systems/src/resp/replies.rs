@@ -18,7 +18,7 @@ use crate::errors::{self, Effect};
 pub(super) struct Replies<'a> {
     canary: &'a Canary,
     values: ValueReader<'a>,
-    /// A description of any other corruption in the replies.
+    /// Describes any corruption in the replies that `values` does not record, such as a wrong score.
     wrong: Option<String>,
 }
 
@@ -205,7 +205,7 @@ impl<'a> Replies<'a> {
         let start = counter_start(self.canary, key);
         if start != 0 && number < start {
             self.wrong = Some(format!(
-                "corrupt-value: a counter that started at {start} is at {number}"
+                "corrupt-value: a counter that started at {start} has decreased to {number}"
             ));
             return number;
         }
@@ -330,7 +330,9 @@ impl<'a> Replies<'a> {
         let text = String::from_utf8_lossy(raw);
         let number = text.strip_prefix('m').and_then(|text| text.parse().ok());
         number.unwrap_or_else(|| {
-            self.wrong = Some(format!("corrupt-value: {text:?} was never a member"));
+            self.wrong = Some(format!(
+                "corrupt-value: read back the element {text:?}, which was never added"
+            ));
             CORRUPT_VALUE
         })
     }
@@ -339,7 +341,7 @@ impl<'a> Replies<'a> {
         let found = self.values.value(key, bytes);
         if found != element && found != CORRUPT_VALUE {
             self.wrong = Some(format!(
-                "corrupt-value: element {element} has the value of {found}"
+                "corrupt-value: element {element} has the value of element {found}"
             ));
         }
     }
@@ -529,7 +531,7 @@ mod tests {
         for (outcome, note) in [
             (unsorted, "not sorted"),
             (twice, "duplicate-elements 5: element 5 appears 2 times"),
-            (swapped, "has the value of 6"),
+            (swapped, "has the value of element 6"),
         ] {
             match outcome {
                 Completion::Corrupt { note: text, .. } => assert!(text.contains(note), "{text}"),

@@ -245,7 +245,7 @@ async fn collections() {
             add(number, Some(true))
         );
     }
-    // An element of a collection with a similar name.
+    // Write an element to collection 10, whose name is similar. It must not appear in the collection under test.
     let elsewhere = ObjectAction::Renew {
         of: of(10),
         element: 1,

@@ -10,8 +10,9 @@ use serde_json::{Value as Json, json};
 use crate::encoding::{self, ValueReader};
 use crate::slots::{SLOTS, slot_of};
 
-/// The table of each key slot. No table name is a prefix of another. Otherwise, elastickv would delete writes to the
-/// table with the shorter name, which would mask all other findings.
+/// The table for each slot, where a key's slot is the key modulo the number of tables. No table name is a prefix of
+/// another. Otherwise, elastickv would delete writes to the table with the shorter name, which would mask all other
+/// findings.
 pub(crate) const TABLES: [&str; SLOTS] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
 /// The table for listings, which is the only one with a sort key.
 pub(super) const LISTINGS: &str = "keyquake-listings";

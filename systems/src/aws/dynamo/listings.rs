@@ -1,5 +1,5 @@
-//! The `listing` workload on DynamoDB. A listing consists of the items of one partition, and is read with a single-page
-//! query or scan.
+//! The `listing` workload on DynamoDB. A listing is a set of elements that is stored as the items of one partition, and
+//! is read with a single-page query or scan.
 
 use elle_rs::history::{Key, Value};
 use keyquake_workloads::{Completion, ObjectAction};

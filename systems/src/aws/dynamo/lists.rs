@@ -10,7 +10,7 @@ use crate::aws::endpoint::RequestError;
 use crate::aws::unsupported;
 use crate::encoding::{self, ValueReader};
 
-/// The attribute with the elements.
+/// The attribute that holds a list's elements.
 const LIST: &str = "l";
 
 pub(super) async fn perform(

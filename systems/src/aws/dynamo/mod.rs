@@ -107,7 +107,7 @@ impl DynamoClient {
         self.resources.notice_missing(result)
     }
 
-    /// Creates the table of a request if it does not exist.
+    /// Creates the table that a request accesses, unless it exists.
     async fn ensure_table(&self, request: &Json) -> Result<(), RequestError> {
         let table = request["TableName"].as_str().unwrap_or_default();
         let make = async {

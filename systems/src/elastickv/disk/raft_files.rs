@@ -16,7 +16,7 @@ const HEAD_BYTES: usize = 8;
 /// The size of an atomic disk write. A record that contains an all-zero sector is torn.
 const SECTOR_BYTES: usize = 512;
 
-/// The used length and the digest of each file.
+/// The length and digest of each Raft file. For a log segment, both cover only its complete records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftFiles {
     data: PathBuf,

@@ -143,7 +143,7 @@ fn clone_copies_another_nodes_disk() {
     let run = Run::new();
     let disk = run.disk("n1");
     let error = disk.tamper(&[Tamper::DataCloned], None).unwrap_err();
-    assert!(error.contains("no other node was saved"), "{error}");
+    assert!(error.contains("no saved node to clone"), "{error}");
     run.disk("n2").save().unwrap();
     disk.tamper(&[Tamper::DataCloned], Some("n2")).unwrap();
     assert_eq!(run.data("n1"), "one of n2");

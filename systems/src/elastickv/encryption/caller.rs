@@ -26,7 +26,7 @@ pub struct Caller {
     kek: Kek,
     /// If set, new keys are wrapped by this KMS instead of `kek`.
     kms: OnceLock<Arc<KmsKey>>,
-    /// All requests by call, oldest first.
+    /// The requests sent so far for each kind of admin call, oldest first.
     sent: Mutex<HashMap<Call, Vec<Request>>>,
 }
 
@@ -54,8 +54,8 @@ impl Caller {
         self.kms.get_or_init(|| key);
     }
 
-    /// Builds a request for a node. With a KMS, the request's new keys are replaced afterwards, so that building the
-    /// rest of it does not depend on where the KEK is.
+    /// Builds a request for a node. New keys are first wrapped with the local KEK. With a KMS, they are then replaced
+    /// by keys that the KMS has wrapped, so the code that builds requests needs no KMS support.
     async fn compose(&self, node: &Node, order: &CallRequest) -> Result<Request, String> {
         let mut request = node
             .compose(order, &self.kek)
@@ -112,7 +112,7 @@ impl Caller {
             Send::Late | Send::Older => match self.earlier(order.call, order.send) {
                 Some(request) => attempts.run(RequestSource::Earlier(&request)).await.0,
                 None if order.send == Send::Older => Answer::failed(format!(
-                    "cannot resend an older {} request, because fewer than two were sent",
+                    "cannot resend the second-to-last {} request, because fewer than two were sent",
                     order.call
                 )),
                 None => Answer::failed(format!("there is no earlier {} to resend", order.call)),
@@ -139,7 +139,8 @@ impl Caller {
     }
 
     /// Returns the log index up to which a node has applied key changes. If the release doesn't track this, returns the
-    /// node's applied index, which never advances to an entry that halts the node.
+    /// node's Raft applied index instead. That is safe, because the applied index never includes an entry that halted
+    /// the node.
     async fn applied_index(&self, node: u16) -> Option<u64> {
         let state = self.state(node).await?;
         if !keeps_no_index(&state) {
@@ -164,12 +165,13 @@ impl Caller {
     }
 }
 
-/// Detects elastickv's release 6B, which leaves the index in its sidecar at 0 even if it has keys.
+/// Returns true if a node has keys but its sidecar's applied index is 0. elastickv's release 6B never updates this
+/// index.
 fn keeps_no_index(state: &SidecarStateReport) -> bool {
     state.latest_applied_index == 0 && state.active_storage_id != 0
 }
 
-/// The attempts of one call.
+/// The state for sending and retrying one admin call.
 struct CallAttempts<'a> {
     caller: &'a Caller,
     order: &'a CallRequest,
@@ -245,7 +247,7 @@ impl CallAttempts<'_> {
 
     /// Returns true if the attempt definitely had no effect and a retry may succeed.
     fn is_retryable(&self, attempt: &Attempt, source: RequestSource<'_>) -> bool {
-        // Epoch errors are only worth retrying if the next request looks up the epoch again.
+        // A request that was rejected for its epoch is only worth retrying if the retry looks up the epoch again.
         let own_epoch = matches!(source, RequestSource::New) && self.order.epoch.is_none();
         let refusal = match attempt {
             Attempt::Unsent(_) => return true,

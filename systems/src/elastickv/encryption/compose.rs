@@ -1,4 +1,4 @@
-//! Builds requests from what the receiving node reports about itself.
+//! Builds admin requests, using the keys, epochs and members that the target node reports.
 
 use elastickv_wire::rotate_dek_request::Purpose as WirePurpose;
 use elastickv_wire::{
@@ -17,7 +17,7 @@ use super::{AdminClient, AdminError, Dek, Kek, KeyError, Purpose, full_node_id};
 /// The reason why a request could not be built.
 #[derive(Debug, Error)]
 pub enum ComposeError {
-    /// The node did not provide the required information.
+    /// A query for the node's keys or members failed.
     #[error(transparent)]
     NoResponse(#[from] AdminError),
     /// A key could not be generated, wrapped or unwrapped.

@@ -17,8 +17,8 @@ const KEK: &str = "kek";
 /// The environment variable that holds the KEK's URI in a node's launch configuration. It preserves the URI while the
 /// node runs without a KEK flag.
 pub(in crate::elastickv) const KEK_URI_VARIABLE: &str = "KEYQUAKE_KEK_URI";
-/// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first file in the list is never
-/// created.
+/// The file name for each kind of KEK file that `--kekFile` can refer to. All are in the run directory. The file for
+/// `KekFile::Missing` is never created.
 const KEKS: [(KekFile, &str); 5] = [
     (KekFile::Missing, "kek-missing"),
     (KekFile::Own, KEK),
@@ -108,7 +108,7 @@ impl KeyFiles {
                 .mode(0o600)
                 .open(path)?;
             file.write_all(bytes)?;
-            // Set the mode afterwards, because the umask would restrict it at creation.
+            // Set the permissions after creating the file, because the umask would restrict them at creation.
             file.set_permissions(Permissions::from_mode(mode))
         };
         written().map_err(|source| KeyError::Write {
@@ -121,7 +121,7 @@ impl KeyFiles {
         self.folder(node).join("sidecar.json")
     }
 
-    /// Makes a path relative to the run directory, so that notes stay valid if the run is moved.
+    /// Makes a path relative to the run directory, so that recorded paths stay valid if the directory is moved.
     pub fn relative<'a>(&self, path: &'a Path) -> &'a Path {
         path.strip_prefix(&self.run).unwrap_or(path)
     }

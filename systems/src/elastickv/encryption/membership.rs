@@ -52,8 +52,8 @@ impl Membership {
         request.await.is_ok_and(|result| result.is_ok())
     }
 
-    /// Requests the change from the leader and waits until a leader reports it. The request is retried for a bounded
-    /// time, as long as it definitely had no effect and a retry may succeed.
+    /// Sends a membership change to the leader, and waits until it appears in a leader's configuration. The request is
+    /// retried for a bounded time, as long as it definitely had no effect and a retry may succeed.
     pub async fn change(&self, change: MemberChange, node: u16) -> Answer {
         let Some(node) = self.nodes.get(usize::from(node)) else {
             return Answer::failed(format!("there is no node with index {node}"));

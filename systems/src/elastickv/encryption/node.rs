@@ -79,8 +79,8 @@ pub(super) async fn leading(nodes: &[Node]) -> Option<&Node> {
     nodes.get(leader)
 }
 
-/// Returns the node with the highest term. On a busy host all nodes may be slow, so the query is repeated until a
-/// leader is known. Late responses from earlier rounds are also accepted.
+/// Returns the node for which `query` reports the highest term as the leader. On a busy host all nodes may be slow, so
+/// the query is repeated until a leader is known. Late responses from earlier rounds are also accepted.
 async fn latest<A: Future<Output = Option<u64>>>(
     nodes: usize,
     query: impl Fn(usize) -> A,

@@ -1,7 +1,7 @@
 //! Classifies the error responses of admin calls by status code and message.
 //!
-//! A rejection is definite: either nothing was proposed or the proposal had no effect. If a response is not in the
-//! table, the change may have been committed.
+//! A rejection is definite: either nothing was proposed or the proposal had no effect. If a response matches no known
+//! error, the change may have been committed.
 
 use thiserror::Error;
 use tonic::{Code, Status};
@@ -22,7 +22,8 @@ macro_rules! refusals {
 }
 
 refusals! {
-    /// The node is missing the flag, the KEK or the sidecar path, or its release cannot propose.
+    /// The node has no `--encryption-enabled` flag, KEK or sidecar path, or its release cannot propose encryption
+    /// changes.
     ProposerNotConfigured = "proposer-not-configured",
     NotLeader = "not-leader",
     /// The node is the leader, but a majority did not confirm its leadership.
@@ -66,7 +67,7 @@ RewriteRunning = "rewrite-running",
 KmsUnavailable = "kms-unavailable",
     /// The writer has already registered a higher epoch.
     EpochBehindRegistry = "epoch-behind-registry",
-    /// The proposer is registered with a different epoch.
+    /// The request's epoch differs from the one that the proposing node has registered.
     EpochNotRegistered = "epoch-not-registered",
     /// The proposer has not registered for the key yet.
     WriterNotRegistered = "writer-not-registered",
@@ -75,9 +76,9 @@ KmsUnavailable = "kms-unavailable",
     NotAMember = "not-a-member",
     /// Two writers have the same 16-bit node ID, which is part of their nonces.
     NodeIdCollision = "node-id-collision",
-    /// The bootstrap does not list every member at epoch 0.
+    /// The bootstrap request does not register every member as a writer with epoch 0.
     WriterBatch = "writer-batch",
-    /// The startup rotation has not completed.
+    /// The key rotation that the node performs at startup has not completed.
     RotationPending = "rotation-pending",
     /// The membership has changed since the caller read it.
     ConfigurationChanged = "configuration-changed",
@@ -99,7 +100,7 @@ pub enum Class {
     Indeterminate,
 }
 
-/// A row of the table. It matches a response that has one of these codes and contains this text.
+/// An entry of [`ROWS`]. It matches a response that has one of these codes and contains this text.
 pub struct RefusalRow {
     pub codes: &'static [Code],
     pub text: &'static str,

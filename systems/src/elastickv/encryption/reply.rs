@@ -45,8 +45,8 @@ pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> An
     }
 }
 
-/// Combines the results of a step's two requests. If the outcomes differ, a halt takes precedence, then an acceptance,
-/// and then an indeterminate result.
+/// Combines the results of a step that sends two requests. If the outcomes differ, a halt takes precedence, then an
+/// acceptance, and then an indeterminate result.
 pub(super) fn combined_result(first: Answer, second: Answer) -> Answer {
     let evidence = format!("first: {}; second: {}", first.evidence, second.evidence);
     let is = |outcome: &Outcome| first.outcome == *outcome || second.outcome == *outcome;

@@ -1,4 +1,5 @@
-//! The key ranges that assign each slot to its Raft group, in the format of `--shardRanges`.
+//! The key ranges that assign each slot (a fixed subset of the keys) to its Raft group, in the format of
+//! `--shardRanges`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,7 +13,7 @@ const DEFAULT: u16 = 1;
 /// Returns `START:END=GROUP,…`. The ranges have no gaps, because a key in a gap would read as missing.
 pub(in crate::elastickv) fn shard_ranges(sharding: &Sharding) -> String {
     let mut starts = vec![(String::new(), DEFAULT)];
-    // DynamoDB is routed by table, and S3 by bucket and object. `~` sorts after all letters.
+    // The store routes DynamoDB requests by table, and S3 requests by bucket and object. `~` sorts after all letters.
     for (table, group) in TABLES.into_iter().zip(sharding.slots) {
         let route = format!("!ddb|route|table|{}", URL_SAFE_NO_PAD.encode(table));
         starts.extend([(route.clone(), group), (route + "~", DEFAULT)]);

@@ -26,7 +26,11 @@ pub(super) async fn split(nodes: &[NodeSpec], key: &str) -> Result<String, Strin
         match tried.unwrap_or_else(|_| Err(format!("no response within {SPLIT_ATTEMPT_TIMEOUT:?}")))
         {
             Ok(Some(shown)) if was_sent => return Ok(shown),
-            Ok(Some(shown)) => return Err(format!("there was nothing to split: {shown}")),
+            Ok(Some(shown)) => {
+                return Err(format!(
+                    "the key range is already split at this key: {shown}"
+                ));
+            }
             Ok(None) if Instant::now() < until => {}
             Ok(None) => {
                 return Err("the split was accepted, but the store's catalog of key ranges does not show it".to_owned());
@@ -61,7 +65,7 @@ async fn try_split(
         .ok_or_else(|| format!("none of the store's key ranges contains {key:?}"))?;
     if route.start == split_key {
         return Ok(Some(format!(
-            "catalog version {} on {} has {} ranges; a range of group {} starts at {key:?}",
+            "version {} of the key range catalog on {} has {} ranges; a range of Raft group {} starts at {key:?}",
             catalog.catalog_version,
             leader.id,
             catalog.routes.len(),

@@ -9,7 +9,7 @@ use crate::SystemName;
 use crate::elastickv::disk::{NodeFiles, RaftFiles};
 
 pub(super) fn of(system: SystemName, node: &NodeSpec) -> Result<Box<dyn DiskState>, String> {
-    // Let the clients and the faults on other nodes continue while the disk is read.
+    // `block_in_place` lets clients and faults on other nodes continue while this thread reads the disk.
     tokio::task::block_in_place(|| {
         let sidecar = NodeFiles::of(node).fingerprint()?;
         Ok(Box::new(StoreDiskState {

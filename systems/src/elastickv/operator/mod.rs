@@ -94,7 +94,7 @@ impl Operator for StoreOperator {
             ))
         } else {
             Err(format!(
-                "only {count} of {of} nodes have applied the key change [{names}]"
+                "the key change has not reached a majority: only {count} of {of} nodes have applied it [{names}]"
             ))
         }
     }
@@ -202,7 +202,7 @@ impl Operator for StoreOperator {
         let until = Instant::now() + LOG_FLUSH_TIMEOUT;
         let mut reason = read();
         while reason.as_ref().is_none_or(|reason| reason.name.is_none()) && Instant::now() < until {
-            // Let the clients and other faults continue in the meantime.
+            // `block_in_place` lets clients and other faults continue while this thread sleeps.
             tokio::task::block_in_place(|| std::thread::sleep(POLL_INTERVAL));
             reason = read();
         }
@@ -223,7 +223,7 @@ impl Operator for StoreOperator {
         let names = self.nodes.iter().map(|node| node.id.as_str());
         let kek = files.make(names).map_err(|error| error.to_string())?;
         let caller = self.caller.set(Caller::new(&self.nodes, kek));
-        caller.map_err(|_| "the run already has keys")?;
+        caller.map_err(|_| "the run's encryption keys were already created")?;
         Ok(KeyPaths {
             kek: files.kek(),
             of_nodes: self

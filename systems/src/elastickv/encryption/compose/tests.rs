@@ -47,7 +47,7 @@ fn falls_back_to_sidecar_epoch() {
     assert!(unknown.starts_with("n1 does not report its epoch for key 7"));
     std::fs::write(&path, sidecar(3)).unwrap();
     assert_eq!(at(state(&[])).unwrap(), 3);
-    // The registry's epoch for this key takes precedence.
+    // The epoch in the writer registry takes precedence over the one in the sidecar.
     assert_eq!(at(state(&[(KEY, 4)])).unwrap(), 4);
     assert_eq!(at(state(&[(KEY + 1, 4)])).unwrap(), 3);
     // Without keys, the epoch is always 0.

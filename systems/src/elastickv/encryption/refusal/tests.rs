@@ -1,4 +1,4 @@
-//! Tests with one complete store response for each row of the table.
+//! Tests the classification of admin errors, with one complete store response for each known error.
 
 use tonic::{Code, Status};
 
