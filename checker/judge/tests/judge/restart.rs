@@ -141,7 +141,7 @@ fn a_halt_that_the_model_could_not_check_is_inconclusive() {
     history
         .outcome("ROL-GATE", &["accepted"], "failed")
         .outcome("ROL-RESTART", &["any"], "halts");
-    assert_inconclusive(&history.check(), "ROL-RESTART", "1 start failed");
+    assert_inconclusive(&history.check(), "ROL-RESTART", "1 node start failed");
 }
 
 #[test]
