@@ -94,8 +94,8 @@ impl Available {
         }
     }
 
-    /// Returns the values for the `faults` key. The partition faults share one name, and so do the KMS faults, so that
-    /// they don't dominate the trials.
+    /// Returns the names to list under `faults` in a campaign file. All partition faults are listed under one family
+    /// name, and so are all KMS faults, because their many variants would otherwise crowd out the other faults.
     pub fn fault_names(&self) -> Vec<&'static str> {
         let family = |name: &'static str| {
             let stands_for_name = |family: &&str| {
@@ -114,8 +114,8 @@ impl Available {
         names
     }
 
-    /// Returns the available faults and settings that `combine` never selects, grouped by their key in the campaign
-    /// file.
+    /// Returns the available faults and settings that the `[combine]` table never selects, grouped by their key in the
+    /// campaign file.
     pub fn unused(&self, combine: &Combine) -> BTreeMap<String, Vec<String>> {
         fn missing<T: PartialEq + Clone>(all: &[T], listed: &[T], default: T) -> Vec<T> {
             let default = [default];

@@ -9,7 +9,8 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// The minimum number of consecutive failures before a campaign is aborted.
 const FAILURES: u32 = 6;
-/// A campaign is aborted only if trials have also kept failing for `1 / PART` of its duration.
+/// A campaign is aborted only if the consecutive failures have also lasted for at least `1 / PART` of the campaign's
+/// duration.
 const PART: u32 = 20;
 
 /// Tracks consecutive trials that failed to run.

@@ -11,8 +11,8 @@ use super::page::minute;
 use crate::findings::evidence::{evidence, observed};
 use crate::findings::tracked::TrackedFinding;
 
-/// The number of log lines to show before the line that the finding quotes. If several lines start with the same words,
-/// ignoring numbers, IDs and paths, only the last one is shown.
+/// The number of log lines to show before the line that the finding quotes. Repetitive lines, which start with the same
+/// words apart from numbers, IDs and paths, are collapsed into the last one.
 const BEFORE: usize = 12;
 /// The number of stack trace lines to show after a crash.
 const TRACE: usize = 16;

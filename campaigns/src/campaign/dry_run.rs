@@ -44,7 +44,7 @@ pub struct PlannedTrial {
     pub time_s: u64,
     /// A summary of the trial's faults.
     pub what: String,
-    /// The interval, in trials, at which this trial recurs.
+    /// If set to `n`, this trial is repeated once every `n` trials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<usize>,
 }
@@ -54,7 +54,7 @@ pub struct PlannedTrial {
 pub struct DiskUse {
     /// The mean size of the stored trials that tested the same store, or `None` if there are none.
     pub of_trial: Option<u64>,
-    /// The storage limit. Data in excess of the limit is deleted.
+    /// The limit on the total size of stored trial data. Data beyond this limit is deleted.
     pub keep: u64,
     pub free: Option<u64>,
 }

@@ -31,9 +31,10 @@ impl Templates {
         } else {
             self.other
         };
-        // Trials prefer values that have not been tried yet, so one trial per fault is enough to cover them all.
+        // A gate prefers faults that it has not injected yet, so one random trial per fault is enough to cover them
+        // all.
         let random = available.fault_names().len();
-        // Only the reference store is known to have release 9.
+        // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
         let is_built_in = keyquake_systems::system(system).is_built_in();
         template
             .replacen("{lifecycle}", if is_built_in { "\"9\", " } else { "" }, 1)

@@ -41,8 +41,8 @@ pub struct CampaignFile {
     pub known: Option<PathBuf>,
     /// A shell command that a campaign runs in this file's directory for each new finding.
     pub on_new: Option<String>,
-    /// The share (a directory or bucket) to which shards upload their results, in the syntax of `--share`. Paths are
-    /// relative to this file's directory.
+    /// The directory or S3 bucket to which shards upload their results, in the syntax of `--share`. Paths are relative
+    /// to this file's directory.
     pub share: Option<String>,
     /// The directory that contains this file.
     #[serde(skip)]
@@ -71,7 +71,7 @@ pub struct GateRules {
     pub slower: f64,
     /// The plans that are allowed to be inconclusive. The name `random` refers to the random trials.
     pub inconclusive: Vec<PathBuf>,
-    /// The previous release, in the same syntax as `binary` and `image`.
+    /// The binaries and images of the previous release, in the same syntax as `binary` and `image`.
     pub previous_binary: Vec<String>,
     pub previous_image: Vec<String>,
     /// Whether findings that also occur in the previous release block the gate, unless they are accepted.
@@ -103,16 +103,16 @@ pub struct Combine {
     pub nodes: Vec<u16>,
     /// The possible numbers of Raft groups.
     pub groups: Vec<u16>,
-    /// The possible placements of leaders, if there are several groups.
+    /// The leader placements to test if there are several Raft groups: `together` or `apart`.
     pub leaders: Vec<Leaders>,
     pub release: Vec<String>,
     pub encryption: Vec<Encryption>,
     /// The sources of the key-encryption key: `file` (the default), `vault` or `aws`.
     pub kms: Vec<KekSource>,
-    /// Variants from the store file, or [`DEFAULT_VARIANT`].
+    /// The configuration variants to test. Each is a name from the store file, or [`DEFAULT_VARIANT`].
     pub variant: Vec<String>,
-    /// The faults, of which each trial picks one to three. If the list contains `operator`, three out of four trials
-    /// also have operator steps.
+    /// The faults to test. Each trial picks one to three of them. If the list contains `operator`, three out of four
+    /// trials also have operator steps.
     pub faults: Vec<String>,
     /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.
     pub when: Vec<Table>,
@@ -159,7 +159,7 @@ impl Combine {
 pub struct FixedPlan {
     /// The plan's path, relative to the campaign file's directory.
     pub file: PathBuf,
-    /// The interval, in trials, at which the plan runs.
+    /// The plan runs once in this many trials.
     #[serde(default = "default_interval")]
     pub every: usize,
 }

@@ -50,9 +50,9 @@ pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
 impl FixedTrials {
     /// Returns the fixed plan for the next trial, if one is due. Call this once per trial.
     ///
-    /// Shards divide the fixed plans among themselves without communicating. Each call computes the next round of the
-    /// global schedule, which has one trial per shard, and returns this shard's trial. A shard's position changes from
-    /// round to round.
+    /// Shards divide the fixed plans among themselves without communicating, because they all compute the same
+    /// schedule. Each call computes one trial for every shard, and returns the one at this shard's position. The
+    /// positions are shifted pseudo-randomly on each call, so that the fixed plans don't always go to the same shard.
     pub fn due(&mut self) -> Option<&FixedTrial> {
         let shards = self.shard.total();
         let shift = stable_hash(&self.started.to_le_bytes()) % u64::from(shards);
@@ -62,7 +62,7 @@ impl FixedTrials {
         self.all.get(round[index as usize]?)
     }
 
-    /// Advances the global schedule by one trial, and returns the index of the plan that is due, if any.
+    /// Advances the schedule that all shards share by one trial, and returns the index of the plan that is due, if any.
     fn due_for_all(&mut self) -> Option<usize> {
         let is_due = |trial: &FixedTrial| trial.since + 1 >= trial.every;
         let due = self.all.iter().position(is_due);

@@ -14,7 +14,7 @@ const FAILED: usize = 10;
 /// The maximum length of a reason, in characters.
 const REASON: usize = 300;
 
-/// The state of a campaign that is not part of any trial record.
+/// Facts that affect a campaign's summary but are not stored in any trial record, such as missing results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CampaignNotes {
@@ -34,8 +34,8 @@ pub struct CampaignNotes {
     pub unused: BTreeMap<String, Vec<String>>,
 }
 
-/// Deduplicates repeated trials, keeping either the original or its repetition. The repetition replaces the original
-/// trial only if host load may have affected the original.
+/// Returns the trials without duplicates, so that a trial and its repetition count as one. The repetition is kept if
+/// host load may have affected the original trial. Otherwise, the original is kept.
 pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     let repeats = trials.iter().filter_map(|one| one.note.repeats.as_deref());
     let repeated: BTreeSet<&str> = repeats.collect();
@@ -74,8 +74,8 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
         let text = format!("{} of {all} trials failed to run", failed.len());
         gaps.push(text + &most(&failed));
     }
-    // A single violated trial makes the campaign inconclusive if it has not yet been repeated in isolation as
-    // scheduled, or if no finding explains its violation.
+    // One trial with a violation is enough to make the campaign inconclusive in two cases: the trial is still waiting
+    // to be repeated in isolation, or no finding explains the violation.
     let is_waiting = |trial: &TrialRecord| notes.waiting.contains(&trial.id);
     let violated = trials
         .iter()
@@ -84,7 +84,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
         violated.partition(|trial| is_waiting(trial));
     let silent = decided.iter().filter(|trial| trial.sightings.is_empty());
     let spoilt = "host load may have affected the result, and there was no time to repeat the trial in isolation";
-    let unexplained = "violated, but no finding explains the violation";
+    let unexplained = "an invariant was violated, but no finding explains why";
     for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
         if count > 0 {
             gaps.push(format!("{}: {why}", counted(count as u64, "trial")));

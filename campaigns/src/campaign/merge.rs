@@ -1,5 +1,5 @@
-//! Merges the results that shards uploaded to a share: trial records, the runs of findings, and a summary of each
-//! job.
+//! Merges the results that the shards of a campaign have uploaded. This collects their trial records, downloads a run
+//! for each finding, and summarizes each job.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -66,7 +66,8 @@ pub fn fetch_runs(
     Ok(missing)
 }
 
-/// Deletes run data from the share until it fits the storage limit of the latest job.
+/// Deletes run data from the shared results location until its size is within the storage limit that the latest job
+/// configured.
 pub fn free_space(share_store: &ShareStore, found: &CampaignResults) -> anyhow::Result<()> {
     let Some(latest) = found.sessions.last() else {
         return Ok(());

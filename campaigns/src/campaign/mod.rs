@@ -1,8 +1,8 @@
 //! `keyquake campaign`: runs random trials until a deadline, and summarizes their findings.
 //!
 //! [`nightly`] is the trial queue, [`chooser`] generates plans that increase coverage, and [`summary`] holds the
-//! result. In a sharded campaign, [`shared`] connects each [`session`] to the share, and [`merge`] combines the
-//! sessions.
+//! result. In a sharded campaign, [`shared`] reads and uploads results, [`session`] defines the status that each
+//! process uploads, and [`merge`] combines the results of all shards.
 
 pub mod available;
 pub mod backoff;

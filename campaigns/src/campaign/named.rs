@@ -56,8 +56,8 @@ impl Named {
         values.map(move |name| Named::new(kind, name))
     }
 
-    /// Returns whether a trial generated with this value actually covered the value. `tried` contains the features that
-    /// took effect.
+    /// Returns whether a trial that was generated with this fault or setting actually exercised it. For example, a
+    /// fault may have had no effect. `tried` contains the plan features that took effect in the trial.
     pub(super) fn was_tried(&self, tried: &Features) -> bool {
         let is_fault = |feature: &str| {
             let fault = feature.strip_prefix("fault ");
@@ -83,7 +83,7 @@ impl fmt::Display for Named {
     }
 }
 
-/// Groups values by their key in the campaign file.
+/// Groups faults and settings by their key in the campaign file.
 pub fn by_kind<'a>(values: impl IntoIterator<Item = &'a Named>) -> BTreeMap<String, Vec<String>> {
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for named in values {
@@ -99,7 +99,7 @@ pub fn by_kind<'a>(values: impl IntoIterator<Item = &'a Named>) -> BTreeMap<Stri
 pub struct Untried(BTreeSet<Named>);
 
 impl Untried {
-    /// Returns the values from which random trials are generated.
+    /// Returns the faults and settings that the campaign file lists for random trials.
     pub fn for_random_trials(file: &CampaignFile) -> Untried {
         let combine = &file.combine;
         let faults = combine.faults.iter().filter(|name| *name != NONE);
@@ -126,15 +126,15 @@ impl Untried {
         untried
     }
 
-    /// Marks values as covered by a trial. `named` contains the values that the trial was generated from, and `tried`
-    /// the features that took effect.
+    /// Removes the faults and settings that a trial has covered. `named` contains those that the trial was generated
+    /// from, and `tried` contains the plan features that took effect.
     pub fn note(&mut self, named: &BTreeSet<Named>, tried: &Features) {
         let is_done = |one: &Named| named.contains(one) && one.was_tried(tried);
         self.0.retain(|one| !is_done(one));
     }
 
-    /// Returns the values that no host has covered. Each item of `hosts` is a pair: all values in that host's campaign
-    /// file, and those that the host has not covered.
+    /// Returns the faults, settings and plans that no host has covered. `hosts` has two sets for each host: everything
+    /// that its campaign file lists, and the subset that it has not covered.
     pub fn of_all<'a>(hosts: impl Iterator<Item = (&'a Untried, &'a Untried)> + Clone) -> Untried {
         let tried: BTreeSet<&Named> = hosts
             .clone()

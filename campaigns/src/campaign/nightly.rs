@@ -34,7 +34,8 @@ use crate::share::uploads::Uploads;
 
 /// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
 pub const TRIAL_OVERHEAD: Duration = Duration::from_secs(15);
-/// Repetitions are run in batches of this size, because all other trials must finish before a batch can start.
+/// Trials that must be repeated in isolation are collected into batches of this size. Starting a batch is expensive,
+/// because all running trials must finish first.
 const REPEAT_TOGETHER: usize = 3;
 /// How often the stop token is polled during a backoff.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -42,7 +43,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The reason why a trial was scheduled.
 #[derive(Default)]
 pub struct TrialReason {
-    /// The values of the campaign file that the trial was generated from.
+    /// The faults and settings from the campaign file that the trial was generated from.
     pub named: BTreeSet<Named>,
     /// The ID of the trial that this trial repeats.
     pub repeats: Option<String>,
@@ -73,7 +74,8 @@ pub struct CampaignQueue<'a> {
     pub has_found: bool,
     /// The number of findings that are not accepted.
     pub open: usize,
-    /// The plan features that accepted findings appear to require: the findings have never occurred without them.
+    /// The plan features that appear to trigger accepted findings, because those findings have never occurred without
+    /// them. Some trials omit these features to expose other bugs.
     pub avoid: Features,
     /// The command line that started the campaign.
     pub command: String,
@@ -83,7 +85,7 @@ pub struct CampaignQueue<'a> {
     pub notes: CampaignNotes,
     /// The job and shard that this campaign belongs to, if it is sharded.
     pub part: Option<JobShard>,
-    /// Uploads results to the share.
+    /// Uploads results to the shared results location, if there is one.
     pub uploads: Option<Uploads<CampaignWork>>,
 }
 

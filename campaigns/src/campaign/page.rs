@@ -49,7 +49,11 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
         ),
         Section::new("Coverage so far", &["", "covered"], coverage),
         Section::new("Available, but not used", &["kind", "values"], unused),
-        Section::new("Seen only on a busy host", &["run"], flaky),
+        Section::new(
+            "Runs that passed when repeated in isolation",
+            &["run"],
+            flaky,
+        ),
         Section::new(
             "Inconclusive and failed trials",
             &["trials", "reason"],
@@ -226,7 +230,7 @@ fn reason(summary: &CampaignSummary) -> String {
     }
 }
 
-/// Returns two lines: the verdict with its reason, and the trial counts.
+/// Returns the two lines at the top of a summary: the verdict with its reason, and the trial counts.
 fn headline(summary: &CampaignSummary) -> [String; 2] {
     let what = reason(summary);
     let so_far = if summary.under_way { " so far" } else { "" };

@@ -8,14 +8,14 @@ use keyquake_trials::progress::warn;
 
 use super::file::CampaignFile;
 
-/// Removes the releases that have no binary from the values for random trials, and returns them. A binary given without
-/// a release name is assigned to the newest release that has no binary of its own.
+/// Removes the releases that have no binary from the `release` list of the campaign file, and returns the removed
+/// releases. A binary given without a release name is assigned to the newest release that has no binary of its own.
 pub fn drop_missing_releases(
     file: &mut CampaignFile,
     binaries: &Programs,
 ) -> anyhow::Result<Vec<String>> {
-    // A built-in store needs no binaries, because all its releases are included. For any other store, the first trial
-    // reports that the binary is missing.
+    // No binaries were given. That is fine for the built-in store, which includes all its releases. For any other
+    // store, the first trial reports the missing binary.
     if binaries.all().next().is_none() {
         return Ok(Vec::new());
     }
@@ -39,7 +39,8 @@ pub fn drop_missing_releases(
         values.partition(|value| releases_of(value).iter().all(has_binary));
     ensure!(
         missing.is_empty() || !present.is_empty(),
-        "none of the releases {} has a binary; set `binary` to `RELEASE=PATH` for one of them, or to just `PATH`",
+        "no binary was given for any of the releases {}; set `binary` to `RELEASE=PATH`, or to `PATH` for the \
+         newest release",
         missing.join(", ")
     );
     file.combine.release = present;
@@ -50,8 +51,8 @@ pub fn drop_missing_releases(
 pub fn warn_of_missing(releases: &[String]) {
     if !releases.is_empty() {
         warn(format_args!(
-            "random trials skip release {}, which has no binary; add `RELEASE=PATH` to `binary`, or remove it from \
-             `release`",
+            "random trials skip release {}, which has no binary; add `RELEASE=PATH` to `binary`, or remove the \
+             release from the `release` list",
             releases.join(" or ")
         ));
     }

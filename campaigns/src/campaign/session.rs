@@ -1,5 +1,5 @@
-//! The data that a campaign shard stores in its session (the record of one process in the share), and functions that
-//! aggregate this data over all sessions of a job.
+//! The status that each process of a sharded campaign uploads to the shared results location. One such process is
+//! called a session. This module also aggregates the status of all sessions of a job.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ pub type CampaignResults = SharedResults<CampaignWork>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CampaignWork {
-    /// The campaign file's name without its extension. The latest job of each campaign determines the verdict.
+    /// The campaign file's name without its extension. When results are merged, only the latest job of each campaign
+    /// file affects the verdict.
     pub campaign: String,
     /// The name of the store.
     pub system: String,
@@ -28,10 +29,10 @@ pub struct CampaignWork {
     /// The host's hardware: its CPU model, core count and memory size.
     #[serde(default)]
     pub machine: Option<String>,
-    /// The number of trials that this session uploaded to the share.
+    /// The number of trials that this process has uploaded.
     #[serde(default)]
     pub trials: usize,
-    /// The storage limit for the data of all trials in the share, in bytes.
+    /// The limit on the total size of the trial data that all shards upload, in bytes.
     pub keep: u64,
     /// All faults, settings and plans in the campaign file. `notes` lists the ones that no trial covered.
     #[serde(default)]
@@ -59,7 +60,8 @@ pub fn shards(job: &CampaignJob<'_>, now: Timestamp) -> Vec<ListedShard> {
     shards.collect()
 }
 
-/// Combines the notes of all sessions, and records which results are missing from the share.
+/// Merges the [`CampaignNotes`] of all processes of a job, and adds a message for each shard or trial whose results are
+/// missing.
 pub fn notes(
     job: &CampaignJob<'_>,
     shards: &[ListedShard],
@@ -97,7 +99,7 @@ fn missing(
     }
     let totals = job.sessions.iter().map(|one| one.part.shard.total());
     if totals.collect::<BTreeSet<u32>>().len() > 1 {
-        missing.push("the hosts of this job disagree on the number of shards".to_owned());
+        missing.push("the hosts of this job were started with different shard counts".to_owned());
     }
     for session in &job.sessions {
         let found = results.records.get(&session.prefix()).copied();
@@ -123,7 +125,8 @@ fn missing(
     missing
 }
 
-/// Returns `tried` with the numbers of possible pairs and triples filled in from the estimates of the job's shards.
+/// Completes the coverage summary `tried` with the number of possible feature pairs and triples. Each shard estimates
+/// these numbers, and the largest estimate is used.
 pub fn coverage(job: &CampaignJob<'_>, tried: CoverageSummary) -> CoverageSummary {
     let known = || job.sessions.iter().map(|session| &session.work.coverage);
     let pairs = known().map(|coverage| coverage.pairs_possible).max();

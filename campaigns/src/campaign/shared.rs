@@ -1,4 +1,5 @@
-//! Reads the results of other hosts from a campaign's share, and starts uploading the results of this host.
+//! Reads the results of other hosts from the share, which is the directory or bucket given by `--share`, and starts
+//! uploading the results of this host.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -22,21 +23,21 @@ use crate::share::session::ShardSession;
 use crate::share::store::ShareStore;
 use crate::share::uploads::{Uploader, Uploads};
 
-/// An open share and its content.
+/// An open shared results location, and the results that were read from it.
 pub struct OpenShare<'a> {
     job: &'a SharedJob,
     share_store: ShareStore,
     pub found: CampaignResults,
-    /// False if the share was unreachable.
+    /// Whether the existing results could be read. False if the shared results location was unreachable.
     is_read: bool,
 }
 
 impl<'a> OpenShare<'a> {
-    /// Opens and reads the share, and adds the share's trials of `system` to `coverage`. Spawns threads. If the share
-    /// is unreachable, this only prints a warning, and results are uploaded later.
+    /// Opens and reads the shared results location, and adds its trials of `system` to `coverage`. Spawns threads. If
+    /// the location is unreachable, this only prints a warning, and results are uploaded later.
     ///
     /// # Errors
-    /// If the share cannot be used at all.
+    /// If the location cannot be used at all.
     pub fn open(
         job: &'a SharedJob,
         system: SystemName,
@@ -73,8 +74,8 @@ impl<'a> OpenShare<'a> {
         })
     }
 
-    /// Returns the remainder of the time budget `time` for a shard that is being resumed. The time spent in interrupted
-    /// sessions since the shard last finished is subtracted.
+    /// Returns how much of the time budget `time` is left. If this shard was interrupted and is being resumed, the time
+    /// that it has already used is subtracted. A shard that finished gets the full budget again.
     pub fn time_left(&self, time: Duration) -> Duration {
         let is_own =
             |session: &&ShardSession<_>| self.job.is_resumable && session.part == self.job.part;
@@ -90,14 +91,14 @@ impl<'a> OpenShare<'a> {
         time.saturating_sub(used)
     }
 
-    /// Returns the number of trials that this shard ran in earlier sessions.
+    /// Returns the number of trials that this shard ran before it was restarted.
     pub fn trials_before(&self) -> usize {
         let trials = self.found.trials.values();
         let own = trials.filter(|trial| trial.note.part.as_ref() == Some(&self.job.part));
         own.count()
     }
 
-    /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all
+    /// Starts the upload thread, and queues the results that earlier campaigns could not upload. Adds the trials of all
     /// hosts to `store`. `configured` contains all values in the campaign file, even those that this host cannot test.
     pub fn upload(
         self,
@@ -124,7 +125,7 @@ impl<'a> OpenShare<'a> {
             ..CampaignWork::default()
         };
         let session = ShardSession::new(self.job.part.clone(), work);
-        // If listing fails, assume that the share holds no data, which overestimates its free space.
+        // If the existing run data can't be listed, assume that there is none. The storage limit may then be exceeded.
         let mut data = data_sizes(&self.share_store).unwrap_or_default();
         data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());
@@ -135,8 +136,8 @@ impl<'a> OpenShare<'a> {
             let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);
             trial.note.part.is_some() && !is_there && results.join(&trial.id).is_dir()
         };
-        // If the share was unreadable, every trial appears to be missing. Upload only the trials of this shard in
-        // that case.
+        // If the uploaded results could not be read, every local trial appears to need uploading. In that case, upload
+        // only the trials of this shard.
         let may_be_missing =
             |trial: &&TrialRecord| self.is_read || trial.note.part.as_ref() == Some(&self.job.part);
         let missing = store.trials().filter(is_missing).filter(may_be_missing);

@@ -1,4 +1,4 @@
-//! The JSON summary of a campaign, which is stored next to its pages.
+//! The JSON summary of a campaign, which is stored next to the Markdown and HTML summaries.
 
 use std::fs;
 use std::path::Path;

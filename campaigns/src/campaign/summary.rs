@@ -13,13 +13,14 @@ use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
 
-/// A finding that did not occur in a campaign is listed as gone if, at its past rate, it should have occurred at least
-/// this many times.
+/// An earlier finding is reported as gone if it did not occur in a campaign, although its past rate predicts at least
+/// this many occurrences.
 const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CampaignSummary {
-    /// Violated if any finding is not accepted. If the verdict is inconclusive, `lacks` gives the reasons.
+    /// The campaign's verdict, which is `Violated` if any finding is not accepted. If it is `Inconclusive`, `lacks`
+    /// gives the reasons.
     pub verdict: Verdict,
     /// The reasons why the campaign is inconclusive, most serious first.
     pub lacks: Vec<String>,

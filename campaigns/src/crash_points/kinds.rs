@@ -26,7 +26,7 @@ pub enum ClusterOperation {
     RetireDek,
     /// Restart a single node with its next key (for stores defined by a store file)
     RotateKey,
-    /// Restart the node, which registers it as a writer
+    /// Restart the node, which then registers as a writer of encrypted data
     Start,
     /// Restart the node after the others have compacted their logs, so that it installs a snapshot
     InstallSnapshot,

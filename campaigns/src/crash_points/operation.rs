@@ -13,7 +13,8 @@ use toml::Value;
 
 use super::kinds::{ClusterOperation, CrashKind};
 
-/// A step number that no operation reaches. It keeps the crash trigger from firing during the run that lists the steps.
+/// A disk step number that is too high to be reached. The run that records the operation's disk steps uses it, so that
+/// the crash trigger never fires.
 const NEVER: u32 = 1_000_000;
 
 /// The time by which a run is extended if its plan has operator steps after the crash.
@@ -123,7 +124,8 @@ impl CrashedOperation {
             event.unwrap_or_default(),
             step.number,
         );
-        // Omit the follow-up steps from the run that lists the disk steps, which must see only the operation itself.
+        // The run that records the operation's disk steps must not include later operator steps, because their disk
+        // steps would be recorded too.
         let follow_up = self.name.follow_up().filter(|_| step.number != NEVER);
         let entry = format!(
             "format = 1\nseed = 1\ntime = \"60s\"\n\

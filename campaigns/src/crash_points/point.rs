@@ -1,4 +1,4 @@
-//! The result of one crash.
+//! The result of a trial that crashes a node at one disk step.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use super::kinds::CrashKind;
 use super::steps::ListedStep;
 
-/// The result of a crash at a step.
+/// The result of crashing a node at one disk step, such as a rename or a sync.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CrashPoint {
-    /// The 1-based index of the step.
+    /// The 1-based index of the targeted disk step.
     pub step: u32,
     /// A description of the target step: the file and the event.
     pub wanted: String,
@@ -21,7 +21,7 @@ pub struct CrashPoint {
     pub hit: bool,
     /// How the node crashed.
     pub by: CrashKind,
-    /// The last step before the crash.
+    /// The last disk step that the node performed before it crashed.
     pub at: String,
     /// The outcome of the node's restart.
     pub then: String,

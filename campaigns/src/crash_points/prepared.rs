@@ -72,7 +72,7 @@ impl ClusterOperation {
             format!("{{ at = \"{at}\", for = \"{hold}\", fault = \"kill\", target = \"{node}\" }}")
         };
         match self {
-            // The clients write under the first key until the rotation.
+            // Rotate the storage key first, so that there is data that is encrypted with an old key.
             ClusterOperation::RewrapDeks | ClusterOperation::Rewrite => {
                 format!(
                     "{}, {}",
@@ -108,8 +108,8 @@ impl ClusterOperation {
         }
     }
 
-    /// Returns the plan entries that follow the crash, if any. After an interrupted rewrite, they resume the rewrite
-    /// and retire the old key, because rows that the rewrite skipped remain readable until then.
+    /// Returns the plan entries to run after the crash, if any. An interrupted rewrite is resumed, and then the old key
+    /// is retired. Rows that the rewrite wrongly skipped only become unreadable once that key is gone.
     pub(super) fn follow_up(&self) -> Option<String> {
         (*self == ClusterOperation::Rewrite).then(|| {
             [

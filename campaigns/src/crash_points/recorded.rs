@@ -14,7 +14,8 @@ use keyquake_trials::work_dir::remove;
 use super::operation::CrashedOperation;
 use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
 
-/// The maximum number of attempts to list the steps. Listing is retried if clients wrote during the operation.
+/// The maximum number of runs for recording the operation's disk steps. A run is repeated if clients wrote during the
+/// operation, because their writes add unrelated disk steps.
 const LISTINGS: u32 = 3;
 /// The time that followers may need to finish the operation after the leader has responded.
 const FOLLOWERS_NS: u64 = 500_000_000;
@@ -53,11 +54,11 @@ fn steps_of_runs(
         let number = operation.number();
         let started = recorded
             .start_ns(number)
-            .context("the operation did not start")?;
+            .context("the operation under test did not start")?;
         let finished = recorded
             .entry(number)
             .and_then(|entry| entry.events.last())
-            .context("the operation did not finish")?
+            .context("the operation under test did not finish")?
             .time_ns
             + FOLLOWERS_NS;
         steps = listed(&recorded.steps, finished);
@@ -68,7 +69,7 @@ fn steps_of_runs(
         }
         let name = &operation.name;
         print_timestamped(format_args!(
-            "clients were still writing during {name}, because the host is busy"
+            "the host is busy, so client writes overlapped {name} and may have added unrelated disk steps"
         ));
     }
     Ok(steps)

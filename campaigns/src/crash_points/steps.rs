@@ -11,10 +11,10 @@ const RANDOM_MIN: usize = 8;
 /// A node's disk step, and its time since the start of the run in nanoseconds.
 pub type TimedStep = (u64, DiskStep);
 
-/// A step of the operation, with a pattern that matches the same step in other runs.
+/// A disk step (such as a rename or a sync) of the operation, with a pattern that matches the same step in other runs.
 #[derive(Clone, Debug)]
 pub struct ListedStep {
-    /// The 1-based index among all steps.
+    /// The 1-based index among the operation's disk steps.
     pub number: u32,
     /// The pattern that matches this step. Its `number` field distinguishes otherwise identical steps.
     pub pattern: StepPattern,
@@ -29,7 +29,7 @@ impl fmt::Display for ListedStep {
     }
 }
 
-/// Returns the operation's steps: the elements of `steps` up to the time `response_ns`.
+/// Returns the disk steps that belong to the operation, which are the elements of `steps` up to the time `response_ns`.
 pub fn listed(steps: &[TimedStep], response_ns: u64) -> Vec<ListedStep> {
     let (of_operation, later): (Vec<_>, Vec<_>) = steps
         .iter()
@@ -85,8 +85,8 @@ fn is_random(name: &str) -> bool {
 }
 
 /// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `started_ns`. The
-/// node's last step before the crash must match `wanted`, and no matching step may have come from a client write or
-/// from before the operation.
+/// node's last step before the crash must match `wanted`, and that step must belong to the operation. This is not
+/// certain if a matching step occurred before the operation, or if a concurrent client write could have caused it.
 pub fn is_hit(
     wanted: &ListedStep,
     steps: &[TimedStep],

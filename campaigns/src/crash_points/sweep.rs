@@ -1,5 +1,5 @@
-//! Runs a trial for each combination of step and crash kind that has no stored result. Runs are kept unless they are
-//! valid.
+//! Runs one trial for each combination of disk step and crash kind, unless its result is already stored. Only runs that
+//! are not valid are kept.
 
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ use super::point::CrashPoint;
 use super::recorded::CrashRecording;
 use super::steps::ListedStep;
 
-/// The maximum number of retries, in isolation, for a crash that missed its step.
+/// How many times a trial is retried in isolation if the node did not crash at the targeted disk step.
 const ALONE: u32 = 2;
 
 /// Runs the trials that have no stored result, and returns all results in step order.
@@ -188,7 +188,7 @@ impl TrialQueue for Sweep<'_> {
         if point.hit || point.verdict == Some(Verdict::Violated) {
             return self.points.put(&crash.name, &trial.plan, point);
         }
-        // Do not persist a missed step, so that rerunning the command retries it.
+        // If the crash missed its target step, don't store the result, so that rerunning the command retries the trial.
         self.points.known.insert(crash.name.clone(), point);
         Ok(())
     }

@@ -4,10 +4,11 @@ use std::collections::HashSet;
 
 use keyquake_trials::{TrialRecord, is_outcome};
 
-/// The minimum number of occurrences. With only one or two, their plans have dozens of features in common by chance.
+/// The number of times that a finding must have occurred before common features are reported. With only one or two
+/// occurrences, the plans have dozens of features in common by chance.
 pub(super) const OCCURRENCES_MIN: usize = 3;
-/// The significance threshold. A feature is listed only if the probability that the same number of random trials would
-/// all have it is at most this value.
+/// The significance threshold. A common feature is reported only if the probability that all affected trials have it by
+/// chance is at most this value.
 const CHANCE_MAX: f64 = 0.01;
 const LISTED: usize = 4;
 

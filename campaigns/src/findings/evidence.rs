@@ -13,7 +13,7 @@ use keyquake_results::{Collected, RunDir, node_name};
 const OPERATIONS: usize = 12;
 const POWER_LOSS: &str = "power-loss";
 
-/// Returns the verdict's finding that corresponds to an occurrence.
+/// Looks up the full finding in a run's verdict, given its occurrence in the trial record.
 pub fn finding_of<'a>(
     check_result: &'a Judgement,
     occurrence: &FindingOccurrence,

@@ -46,8 +46,8 @@ pub fn find_among(
     Err(unknown(error, id, &known))
 }
 
-/// Removes the occurrences in a trial that don't match `is_wanted`. A matching consequence of another finding is
-/// promoted to a top-level occurrence.
+/// Filters the findings of a trial with `is_wanted`. If a matching finding is recorded as a consequence of another
+/// finding, it becomes a finding of its own.
 fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool) {
     let all = std::mem::take(&mut trial.sightings)
         .into_iter()

@@ -82,7 +82,7 @@ impl KnownFile {
                 let error = with_causes(&error);
                 if self.last_warning.as_ref() != Some(&error) {
                     warn(format_args!(
-                        "{error}; using the previous content of the file"
+                        "{error}; using the last valid version of the file"
                     ));
                     self.last_warning = Some(error);
                 }
@@ -93,7 +93,8 @@ impl KnownFile {
 }
 
 impl KnownFinding {
-    /// Returns the entries needed to accept a finding in each set of circumstances in which it was seen.
+    /// Returns the known-findings entries that accept `finding`, one for each set of circumstances in which it
+    /// occurred.
     pub fn of(finding: &TrackedFinding, because: &str, until: Option<Date>) -> Vec<KnownFinding> {
         let entry = |circumstances| KnownFinding {
             id: finding.id.clone(),
@@ -111,14 +112,15 @@ impl KnownFinding {
         }
     }
 
-    /// Returns whether the entry refers to `signature`. The IDs must match. Because short IDs can collide, `what` must
-    /// also match, provided that it is the signature from which the entry's ID was derived.
+    /// Returns whether this entry refers to the finding with this signature. The IDs must be equal. Short IDs can
+    /// collide, so the signature in `what` is compared too, unless it no longer hashes to the entry's ID.
     fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
         self.id == signature.id() && (own.id() != self.id || own == *signature)
     }
 
-    /// Returns whether this entry marks `occurrence`, which is one of the defects in `trial`, as accepted.
+    /// Returns whether this entry accepts `occurrence`. `trial` contains all findings of the same trial, because a
+    /// consequence is accepted only if its cause occurred too.
     fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
         let shows_cause = || {
@@ -130,7 +132,7 @@ impl KnownFinding {
             && (self.is_cause(occurrence) || !self.names(&occurrence.signature) && shows_cause())
     }
 
-    /// Returns whether a defect matches both the entry's finding and its circumstances.
+    /// Returns whether `occurrence` is this entry's finding, and occurred in the circumstances that the entry requires.
     fn is_cause(&self, occurrence: &FindingOccurrence) -> bool {
         let circumstances = self.circumstances.as_ref().zip(occurrence.circumstances());
         occurrence.names().any(|name| self.names(name))
@@ -163,10 +165,10 @@ impl KnownFinding {
     }
 }
 
-/// Returns whether a defect matches `is_wanted` under its current signature or an older one.
+/// Returns whether `is_wanted` matches a finding's current signature, or one that an earlier version of keyquake used.
 ///
-/// A defect matches if `is_wanted` is true for its current signature, or for its signature in keyquake's last release.
-/// Earlier versions gave a signature to each of the defect's findings, and the defect also matches if all of those do.
+/// The last release of keyquake may have used a different signature, which also matches. Still older versions split the
+/// finding into several, each with its own signature. In that case, `is_wanted` must match all of them.
 fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = occurrence.former.as_deref().unwrap_or_default();
     is_wanted(&occurrence.signature)
@@ -225,7 +227,7 @@ impl KnownFindings {
         found
     }
 
-    /// Returns whether a defect of a trial and all its consequences are accepted on the date `today`.
+    /// Returns whether a finding of a trial and all its consequences are accepted on the date `today`.
     pub fn accepts(
         &self,
         occurrence: &FindingOccurrence,
@@ -243,8 +245,8 @@ impl KnownFindings {
                 .all(|one| one.is_timing_related() || is_accepted(one))
     }
 
-    /// Returns the index of the matching entry that expires last. On a tie, prefers an entry for the finding itself
-    /// over one that lists it as a consequence of another finding.
+    /// Returns the index of the entry that accepts `occurrence`. If there are several, picks the one that expires last.
+    /// On a tie, prefers an entry for the finding itself over one that lists it as a consequence of another finding.
     fn entry(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
         let accepting = entries.filter(|(_, known)| known.accepts(occurrence, trial));
@@ -257,7 +259,8 @@ impl KnownFindings {
                 Reverse(*at),
             )
         })?;
-        // Map entries that differ only in their circumstances to the first of them, so that the finding is listed once.
+        // A finding can have several entries that differ only in their circumstances. Always return the first of them,
+        // so that the finding is listed only once.
         let is_alike = |known: &KnownFinding| {
             (&known.id, &known.because, known.until)
                 == (&longest.id, &longest.because, longest.until)

@@ -12,7 +12,7 @@ use super::tracked::TrackedFinding;
 /// The confidence needed to conclude that a finding requires a feature. The probability that all trials without the
 /// feature missed the finding by chance must be below `1 - SURE`.
 const SURE: f64 = 0.95;
-/// A cap on the estimated rate of a finding, because estimates from small samples are unreliable.
+/// An upper limit on the estimated rate of a finding, because estimates from small samples are unreliable.
 const MOST_OFTEN: f64 = 0.9;
 /// A snapshot interval, in entries, that is large enough to disable snapshots.
 const NO_SNAPSHOTS: u64 = 100_000;
@@ -97,8 +97,8 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     };
     (!trials.iter().any(takes_none)).then(|| {
         format!(
-            "no plan feature explains this finding yet, but every trial took snapshots; set `snapshot-every = \
-             [{NO_SNAPSHOTS}]` in [combine] to check whether the finding depends on snapshots"
+            "no fault or setting is known to trigger this finding, but all trials so far had snapshots enabled; to \
+             check whether it depends on them, set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"
         )
     })
 }

@@ -18,7 +18,7 @@ use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
 
-/// The disk must have enough free space for this many trials, each as large as the largest one.
+/// The free disk space to maintain, as a multiple of the size of the largest trial.
 const FREE_TRIALS: u64 = 2;
 /// The work directory of campaigns.
 pub const WORK_DIR: &str = ".campaign";
@@ -53,8 +53,8 @@ impl TrialStore {
         self.trials.contains_key(id)
     }
 
-    /// Adds trials from other hosts, in memory only. These trials have no local data. They also have no features,
-    /// because their coverage has already been counted.
+    /// Adds the records of trials that ran on other hosts, without writing them to the ledger. These records omit the
+    /// plan features, which have already been added to the coverage, and their runs are not stored locally.
     pub fn add_others(&mut self, trials: BTreeMap<String, TrialRecord>) {
         for (id, trial) in trials {
             self.trials.entry(id).or_insert(trial);
@@ -114,8 +114,8 @@ impl TrialStore {
     }
 }
 
-/// Returns the trials in the order in which their data is deleted: first those without a verdict, then valid ones,
-/// then the rest. The shortest trial of each finding is excluded.
+/// Returns the trials in the order in which their data is deleted: first those without a verdict, then valid ones, then
+/// inconclusive and violated ones. The shortest trial of each finding is omitted, so its data is never deleted.
 pub fn removal_order<'a>(
     trials: impl Iterator<Item = &'a TrialRecord> + Clone,
 ) -> Vec<&'a TrialRecord> {
@@ -144,7 +144,7 @@ pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
     let mut trials = stored.unwrap_or_else(|error| {
         let why = with_causes(&error);
         warn(format_args!(
-            "{why}; trials whose directories were deleted are omitted"
+            "{why}; only trials whose run directories still exist are included"
         ));
         BTreeMap::new()
     });

@@ -1,4 +1,5 @@
-//! Aggregates findings over many trials. Each defect, together with its consequences, forms one finding.
+//! Aggregates findings over many trials. A root cause and the violations that follow from it (its consequences) form
+//! one finding.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,22 +19,22 @@ pub struct TrackedFinding {
     pub signature: Signature,
     pub title: String,
     pub severity: Severity,
-    /// The circumstances in which the finding occurred, such as "during a fault", as one set per combination. A set is
-    /// omitted if it is a superset of another.
+    /// The distinct combinations of circumstances, such as "during a fault", in which the finding occurred. Only
+    /// minimal combinations are kept, so none is a superset of another.
     pub circumstances: Vec<Circumstances>,
     /// The signatures that earlier versions gave to the finding and its consequences.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<Signature>,
-    /// The signatures of its consequences.
+    /// The signatures of the finding's consequences, which are the other violations that it causes.
     pub symptoms: Vec<Signature>,
-    /// The titles of its consequences, in the order of `symptoms`.
+    /// The titles of the finding's consequences, in the order of `symptoms`.
     #[serde(skip)]
     pub symptom_titles: Vec<String>,
     /// The plan features that distinguish the finding's trials from other trials. Empty until
     /// [`TrackedFinding::with_common`] is called.
     #[serde(skip)]
     pub common: Vec<&'static str>,
-    /// The occurrence in the shortest trial.
+    /// The finding as it occurred in the trial with the shortest plan.
     pub sighting: FindingOccurrence,
     /// The IDs of the trials that show the finding, oldest first.
     pub trials: Vec<String>,
@@ -101,8 +102,8 @@ impl<'a> ConfirmedFindings<'a> {
         ConfirmedFindings(shown.collect())
     }
 
-    /// Returns whether host load is ruled out as the cause of an occurrence. For a timing-related finding, this
-    /// requires that it also occurred in isolation, on the same or unknown hardware.
+    /// Returns whether host load is ruled out as the cause of an occurrence. A timing-related finding must also have
+    /// occurred in a trial that ran in isolation. If the hardware of both hosts is known, it must be the same.
     pub fn has(&self, trial: &TrialRecord, occurrence: &FindingOccurrence) -> bool {
         let host = trial.machine.as_deref();
         let is_shown = |host| self.0.contains(&(&occurrence.signature, host));

@@ -39,13 +39,14 @@ impl Baseline {
         }
     }
 
-    /// Returns the baseline for a result, or `None` if there is none or it was measured on different hardware.
+    /// Returns the performance of the last release under the same plan as `result`. Returns `None` if it was not
+    /// measured, or was measured on different hardware.
     pub fn before(&self, result: &GateResult) -> Option<&Speed> {
         let before = self.plans.get(&result.name);
         before.filter(|_| !self.is_from_other_host(result))
     }
 
-    /// Returns whether the baseline for a result was measured on different hardware.
+    /// Returns whether the baseline for the plan of `result` was measured on different hardware.
     pub fn is_from_other_host(&self, result: &GateResult) -> bool {
         let kinds = self
             .machines

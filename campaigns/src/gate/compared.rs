@@ -32,8 +32,8 @@ pub struct ComparedFinding {
 /// Returns the compared findings: regressions first, and then by severity.
 pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFinding> {
     let today = clock::local().date();
-    // Omit an undecided finding that host load may explain, as a gate without a previous release does. A few trials on
-    // a busy host are not enough evidence.
+    // Omit a finding if its comparison is undecided and host load may explain it, because a few trials on a busy host
+    // are not enough evidence. A gate without a previous release ignores such findings too.
     let counts = |one: &Decision<'_>| one.result != ComparisonResult::Undecided || !one.may_be_load;
     let finding = |one: Decision<'_>| ComparedFinding {
         id: one.sighting.signature.id(),

@@ -36,7 +36,8 @@ pub fn merge(
     for session in &found.sessions {
         for id in session.work.runs() {
             let object = |part| session.run_object(part, id);
-            // The verdict does not depend on the download, because the session has the trial's record.
+            // A failed download does not affect the verdict, because the shard's status already includes the trial's
+            // record.
             if let Err(error) = fetch_run(share_store, object, id, &work_dir, results) {
                 warn(format_args!("run {id} is missing: {}", with_causes(&error)));
             }
@@ -46,8 +47,8 @@ pub fn merge(
     Ok(report)
 }
 
-/// Returns the report for one job, given its sessions, oldest first. The gate's definition is taken from the latest
-/// session.
+/// Builds the report of a job from the status uploads (sessions) of its shards, oldest first. The plans and rules of
+/// the gate are taken from the latest session.
 fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
     let PlannedShards {
         job,
@@ -56,7 +57,7 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
     } = PlannedShards::of(sessions);
     let outline = &job.latest().work.outline;
     let mut done: Vec<GateResult> = last.iter().flat_map(|one| one.work.done.clone()).collect();
-    // A violation counts even if a later session did not reproduce it.
+    // A violation counts even if the shard was later rerun and did not reproduce it.
     let is_violated = |result: &&GateResult| result.trial.verdict == Some(Verdict::Violated);
     let all = job.sessions.iter().flat_map(|one| &one.work.done);
     for result in all.filter(is_violated) {
@@ -64,8 +65,8 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
             done.push(result.clone());
         }
     }
-    // Take the missing trials only from sessions that finished. An interrupted session is reported once, as a problem
-    // with its shard, instead of once per plan.
+    // Only report missing trials for shards that finished. An interrupted shard is reported as a single problem,
+    // instead of one problem for each plan that it did not run.
     let completed = last.iter().filter(|one| one.is_done);
     let missing: Vec<(String, String)> =
         completed.flat_map(|one| one.work.missing.clone()).collect();
@@ -126,7 +127,7 @@ fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport 
         let names = names.chain(missing.iter().map(|(name, _)| name));
         let random = names.filter(|name| *name == RANDOM).count();
         if random < outline.random {
-            let text = format!("{random} of {} random trials were run", outline.random);
+            let text = format!("only {random} of {} random trials ran", outline.random);
             report.add(Problem::new(ProblemKind::Missing, RANDOM, text, None));
         }
     }
@@ -257,6 +258,6 @@ mod tests {
         of_before.work.outline.seed = 2;
         let (verdict, why) = merged_verdict(&[of_before, second]);
         assert_eq!(verdict, Inconclusive);
-        assert!(why.contains("with different options or files"), "{why}");
+        assert!(why.contains("used different options or files"), "{why}");
     }
 }

@@ -5,8 +5,8 @@
 //! renders them for display and for CI. If a plan finds a violation, [`previous`] reruns it on the previous release,
 //! and [`compared`] lists the results.
 //!
-//! A gate can be sharded across hosts. [`parts`] assigns trials to shards, each shard uploads a [`session`] to a
-//! share, and [`merge`] computes the overall verdict.
+//! A gate can be sharded across hosts. [`parts`] assigns trials to shards, each shard uploads its results as a
+//! [`session`], and [`merge`] computes the overall verdict.
 
 pub mod baseline;
 pub mod compared;

@@ -180,7 +180,7 @@ fn html(report: &GateReport) -> String {
 /// Returns JUnit XML with a test case for each plan, random trial and finding.
 pub fn junit(report: &GateReport) -> String {
     let mut random = 0;
-    // Plans that did not run have no entry in `report.trials`, so their cases come from the problems.
+    // Plans that did not run have no entry in `report.trials`, so create their test cases from `report.problems`.
     let mut cases: BTreeMap<String, (Option<(Verdict, String)>, Duration)> = BTreeMap::new();
     let to_entry = |problem: &Problem| (problem.kind.verdict(), problem.text.clone());
     for line in &report.trials {
@@ -199,7 +199,7 @@ pub fn junit(report: &GateReport) -> String {
     }
     for problem in &report.problems {
         if problem.kind.is_finding() || problem.run.is_none() {
-            // A finding's problems are sorted worst first, so keep the first one.
+            // A finding can be listed as several problems, worst first. Keep only the first.
             let case = (Some(to_entry(problem)), Duration::ZERO);
             cases
                 .entry(problem.name.clone())

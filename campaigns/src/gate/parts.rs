@@ -45,8 +45,8 @@ fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
     owners
 }
 
-/// Removes the trials that earlier sessions of this shard have completed, and returns their results. Inconclusive and
-/// slow trials are left in place to run again.
+/// Removes the trials that this shard completed before it was restarted, and returns their results. Trials that were
+/// inconclusive or slower than the baseline stay in `trials`, so that they run again.
 pub fn take_settled(
     trials: &mut Vec<Trial<GateTrial>>,
     earlier: Vec<GateResult>,

@@ -34,7 +34,7 @@ use crate::share::uploads::Uploads;
 pub struct GateTrial {
     /// The plan's path as written in the gate file, or [`RANDOM`].
     pub name: String,
-    /// The values of the gate file that a random trial was generated from.
+    /// The faults and settings from the gate file that a random trial was generated from.
     pub named: BTreeSet<Named>,
     /// The job and shard that the trial belongs to.
     pub part: Option<JobShard>,
@@ -63,12 +63,12 @@ pub struct GateQueue<'a> {
     pub until: Instant,
     pub results: &'a Path,
     pub known: KnownFile,
-    /// The values in the gate file that no random trial has covered.
+    /// The faults and settings in the gate file that no random trial has covered.
     pub untried: Untried,
     pub done: Vec<GateResult>,
     /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
-    /// Uploads results to the share, if the gate is sharded.
+    /// Uploads results to the shared results location, if the gate is sharded.
     pub share: Option<Uploads<GateWork>>,
 }
 
@@ -128,8 +128,8 @@ pub fn trial(name: String, GeneratedPlan { plan, named }: GeneratedPlan) -> Tria
 }
 
 impl GateQueue<'_> {
-    /// Records `why` as the reason for every trial that has not run. If a trial is waiting to be repeated, its first
-    /// result is discarded.
+    /// Marks all remaining trials as not run, with `why` as the reason. This includes trials that are waiting to be
+    /// repeated, whose first result is discarded.
     pub fn give_up(&mut self, why: &str) {
         let trials = self.trials.drain();
         let missing = trials.map(|trial| (trial.about.name, why.to_owned()));
@@ -235,7 +235,7 @@ impl TrialQueue for GateQueue<'_> {
         let verdict = verdict.map_or("has no verdict".to_owned(), |verdict| {
             format!("is {verdict}")
         });
-        // All random trials share one name.
+        // All random trials have the same name, so add the run ID to tell them apart.
         let name = match trial.name.as_str() {
             RANDOM => format!("{RANDOM} trial {}", result.trial.id),
             name => name.to_owned(),

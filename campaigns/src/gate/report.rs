@@ -21,7 +21,7 @@ use crate::findings::tracked::TrackedFinding;
 
 #[derive(Debug, Serialize)]
 pub struct GateReport {
-    /// Valid if the build can be released.
+    /// The gate's verdict. The build can be released only if it is `Valid`.
     pub verdict: Verdict,
     pub began: Timestamp,
     pub ended: Timestamp,
@@ -51,14 +51,14 @@ pub struct GateTrials<'a> {
     pub done: &'a [GateResult],
     /// The name of each trial without a result, and the reason.
     pub missing: &'a [(String, String)],
-    /// `None` for a gate without a previous release.
+    /// The comparison with the previous release, or `None` if no previous release was given.
     pub comparison: Option<GateComparison<'a>>,
 }
 
 #[derive(Clone, Copy)]
 pub struct GateComparison<'a> {
     pub plans: &'a [PlanSamples],
-    /// What to do about an undecided comparison.
+    /// The advice to print if the comparison with the previous release needs more trials.
     pub advice: &'a str,
 }
 
@@ -184,7 +184,8 @@ impl GateReport {
                     .filter_map(|finding| compared_problem(finding, rules, one.advice)),
             ),
         };
-        // Comparisons stop at the first regression, so the remaining ones are expected to be undecided.
+        // The gate stops comparing builds once it finds a regression. Other comparisons are then left undecided, which
+        // is not worth reporting.
         if problems
             .iter()
             .any(|one| one.kind == ProblemKind::Regression)
@@ -404,7 +405,8 @@ impl GateFindings {
     }
 }
 
-/// Adds the violated trials that were never compared, for example because their shard was killed.
+/// Returns `plans` with the addition of any trials that have findings but were never compared with the previous
+/// release, for example because their shard was killed.
 fn with_uncompared(plans: &[PlanSamples], done: &[GateResult]) -> Vec<PlanSamples> {
     let mut plans = plans.to_vec();
     for result in done
@@ -462,7 +464,7 @@ fn compared_problem(finding: &ComparedFinding, rules: &GateRules, advice: &str) 
 
 fn open_finding(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Problem {
     let until = entry.and_then(|known| known.until);
-    let passed = until.map(|until| format!("acceptance expired after {until}"));
+    let passed = until.map(|until| format!("this finding was only accepted until {until}"));
     let but = passed.map_or(String::new(), |but| format!("{but}; "));
     let occurrence = &finding.sighting;
     let text = format!(

@@ -1,4 +1,4 @@
-//! The data that a gate's shard uploads to the share as part of its session (the record of one process).
+//! The status and results that each shard of a gate uploads to the shared results location.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ pub struct GateWork {
     pub done: Vec<GateResult>,
     /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
-    /// The values in the gate file that none of this shard's random trials has covered.
+    /// The faults and settings in the gate file that none of this shard's random trials has covered.
     pub untried: Untried,
     /// The comparisons with the previous release, for the plans that found violations in this shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -38,7 +38,7 @@ pub struct GateOutline {
     pub seed: u64,
     /// The store's binaries and images with their digests.
     pub programs: Vec<String>,
-    /// The values from which random trials are generated.
+    /// The faults and settings from which random trials are generated.
     pub words: Untried,
     pub slower: f64,
     /// The plans that are allowed to be inconclusive.

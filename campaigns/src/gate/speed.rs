@@ -24,7 +24,7 @@ pub struct Speed {
 }
 
 impl Speed {
-    /// Measures a history. Returns `None` if no operation succeeded.
+    /// Computes the performance metrics from a run's history. Returns `None` if no operation succeeded.
     pub fn of(events: &[Event]) -> Option<Speed> {
         let phase = |wanted| {
             events.iter().find_map(|event| match event {

@@ -42,7 +42,7 @@ pub struct SeededBug {
     pub breaks: &'static str,
 }
 
-/// One run of a row.
+/// One run of a plan, with or without a seeded bug.
 #[derive(Clone, Debug)]
 pub struct Cell {
     pub row: Row,
@@ -68,7 +68,7 @@ impl fmt::Display for Cell {
     }
 }
 
-/// The part of the table to run.
+/// The seeded bugs and plans that the user selected from `docs/matrix.toml` or another table file.
 pub struct RowSelection<'a> {
     /// The path of the table file. Plan paths in the table are relative to the file's directory.
     pub table: &'a Path,
@@ -80,12 +80,14 @@ pub struct RowSelection<'a> {
     pub clean: bool,
 }
 
-/// Returns the selected rows: bugs in the catalogue's order, then plans without a bug.
+/// Returns the selected rows of the matrix. Rows with a seeded bug come first, in the order of the bug catalogue,
+/// followed by rows without one.
 pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<Row>> {
     for bug in selection.bugs {
         let entry = table.bugs.get(bug).ok_or_else(|| {
             let known: Vec<_> = table.bugs.keys().map(String::as_str).collect();
-            let error = format!("there is no bug {bug}; `keyquake bugs` lists them");
+            let error =
+                format!("there is no bug {bug}; run `keyquake bugs` to list the seeded bugs");
             names::unknown(error, bug, &known)
         })?;
         if let Some(why) = entry
@@ -130,7 +132,7 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
     }
     ensure!(
         !rows.is_empty(),
-        "the table lists no bug for these plans; select a bug with --bug, or pass --clean"
+        "no seeded bug is assigned to these plans; select one with --bug, or pass --clean to run them without bugs"
     );
     Ok(rows)
 }

@@ -1,4 +1,4 @@
-//! The result of one run of a cell.
+//! The result of one run in the detection matrix.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,11 +17,12 @@ use super::time_to_detection::seconds;
 /// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CellResult {
-    /// `None` if keyquake itself failed or rejected the plan.
+    /// The run's verdict, or `None` if keyquake itself failed or rejected the plan.
     pub verdict: Option<Verdict>,
     /// The violated invariants.
     pub broken: Vec<String>,
-    /// Seconds until the invariant of the seeded bug was violated.
+    /// The seconds until the run violated the invariant that the seeded bug is expected to violate, or `None` if it did
+    /// not.
     pub found_after_s: Option<f64>,
     /// The reason for an unexpected result. It is empty if the result was expected.
     pub reason: String,

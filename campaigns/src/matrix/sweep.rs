@@ -1,5 +1,5 @@
-//! Runs the cells that have no stored result. Runs with the expected result are deleted, and the others are kept for
-//! inspection.
+//! Executes the runs (cells) of the detection matrix that have no stored result. Runs with the expected result are
+//! deleted, and the others are kept for inspection.
 
 use std::fs;
 use std::path::PathBuf;

@@ -53,7 +53,7 @@ impl Table {
         );
         for info in bugs::catalogue() {
             let Some(entry) = table.bugs.get(info.name) else {
-                bail!("there is no entry for {}", info.name);
+                bail!("there is no entry for {} from the bug catalogue", info.name);
             };
             ensure!(
                 entry.breaks == info.breaks,
@@ -75,7 +75,7 @@ impl Table {
         for name in table.bugs.keys().chain(same) {
             ensure!(
                 bugs::catalogue().iter().any(|info| info.name == *name),
-                "there is no bug {name}; `keyquake bugs` lists them"
+                "there is no bug {name}; run `keyquake bugs` to list the seeded bugs"
             );
         }
         Ok(table)

@@ -12,7 +12,8 @@ use super::table::Table;
 
 #[derive(Debug, Serialize)]
 pub struct Matrix {
-    /// Violated if a bug was not found, or if the store without bugs violated an invariant.
+    /// The overall verdict. It is `Violated` if a seeded bug was not detected, or if a run without seeded bugs violated
+    /// an invariant.
     pub verdict: Verdict,
     /// The median time to detection in seconds. The median is taken for each bug, and then across all bugs.
     pub median_s: Option<f64>,
@@ -34,7 +35,7 @@ pub struct BugRow {
     pub bug: String,
     pub breaks: String,
     pub plan: String,
-    /// The number of runs that violated the bug's own invariant.
+    /// The number of runs that violated the invariant that this bug is expected to violate.
     pub found: u64,
     pub runs: u64,
     /// The number of runs that were neither valid nor violated.

@@ -18,7 +18,7 @@ pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f6
         file.is_some_and(|file| !file.ends_with(".jsonl"))
     };
     let complete = |finding: &Finding| context.operations(finding).map(|one| one.last_ns()).max();
-    // Skip outages, because the operations that they refer to are not evidence of the outage.
+    // Skip findings about unavailability, because the operations that they cite do not prove the outage by themselves.
     let present = broken
         .findings
         .iter()

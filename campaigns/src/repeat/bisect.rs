@@ -21,8 +21,9 @@ pub struct Bisection {
 }
 
 impl Bisection {
-    /// Returns the prior distribution. A search starts only if the last build shows the finding within `first` trials,
-    /// which favors high rates. The prior is weighted to cancel this selection bias.
+    /// Creates the initial (prior) probabilities for this number of builds. A bisection only starts if the last build
+    /// reproduces the finding within `first` trials, which is more likely for a high reproduction rate. Low rates get
+    /// more weight to correct for this selection bias.
     pub fn among(builds: usize, first: u32) -> Bisection {
         let weights = LIKELY_RATES.map(|rate| 1.0 / (1.0 - (1.0 - rate).powi(first as i32)));
         let all = weights.iter().sum::<f64>() * (builds + 1) as f64;
@@ -78,8 +79,8 @@ mod tests {
 
     use super::*;
 
-    /// Simulates `keyquake bisect`, which does not know the true rate. Its confident results must be correct as often
-    /// as the reported probability claims.
+    /// Simulates many bisections with a reproduction rate that the search does not know. A result that is reported with
+    /// a given confidence must be correct at least that often.
     #[test]
     fn reported_confidence_is_calibrated() {
         const ROUNDS: usize = 400;
@@ -118,7 +119,7 @@ mod tests {
                         right += usize::from(named == Some(first));
                     }
                 }
-                // The bounds allow for sampling error in this number of rounds.
+                // The bounds allow for sampling error, because only a limited number of bisections is simulated.
                 assert!(
                     right * 1000 >= sure * 935 && sure * 2 >= ROUNDS,
                     "{right} of {sure} correct, at a rate of {rate} with {builds} builds"

@@ -11,7 +11,7 @@ const AFTERWARDS: Duration = Duration::from_secs(4);
 /// The minimum duration of a shrunk plan, and the minimum duration of a fault in it.
 const SHORTEST: Duration = Duration::from_secs(6);
 const SHORTEST_HOLD: Duration = Duration::from_secs(1);
-/// Individual fault options are removed only from schedules with at most this many entries.
+/// Shrinking tries to remove individual options of faults only once the schedule has at most this many entries.
 const FEW: usize = 4;
 /// The first fault is not moved before this time, so that clients are already running.
 const FIRST: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub enum Cut {
     SpecialLoad,
 }
 
-/// Returns the cuts that change a plan and keep it valid.
+/// Returns all simplifications that would change the plan and keep it valid.
 pub fn cuts(plan: &Plan) -> Vec<Cut> {
     let entries = (0..plan.faults.len()).map(Cut::Entry);
     let few = plan.faults.iter().take_while(|_| plan.faults.len() <= FEW);
@@ -66,8 +66,8 @@ pub fn cuts(plan: &Plan) -> Vec<Cut> {
     all.filter(|cut| without(plan, &[*cut]).is_some()).collect()
 }
 
-/// Splits a long schedule into quarters, and returns, for each quarter, the cuts that remove its entries. Returns
-/// nothing for a short schedule.
+/// Returns four groups of simplifications, each of which removes one quarter of the schedule. Returns nothing if the
+/// schedule is short.
 pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     let entries: Vec<_> = (0..plan.faults.len()).map(Cut::Entry).collect();
     if entries.len() <= FEW {
@@ -77,7 +77,7 @@ pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     parts.map(<[Cut]>::to_vec).collect()
 }
 
-/// Applies cuts to a plan. Returns `None` if they change nothing or make the plan invalid.
+/// Applies simplifications to a plan. Returns `None` if they change nothing or make the plan invalid.
 pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     let mut next = plan.clone();
     let mut entries = vec![true; plan.faults.len()];
@@ -97,7 +97,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
                 let name = plan.faults[at].details.keys().nth(detail)?;
                 let fault = &mut next.faults[at];
                 fault.details.remove(name);
-                // Reject the cut if the fault requires this option.
+                // Reject the simplification if the fault requires this option.
                 (fault.kind.describe)(&fault.details).ok()?;
             }
             Cut::Next(at) => {
@@ -131,7 +131,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     (next != *plan && !next.workloads.is_empty() && next.check().is_ok()).then_some(next)
 }
 
-/// Returns the combined target of two entries that differ only in their time and nodes.
+/// If two plan entries differ only in their start time and target nodes, returns a target with the nodes of both.
 fn both(one: &PlannedFault, other: &PlannedFault) -> Option<Target> {
     let alike = PlannedFault {
         at: one.at,
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn cuts_keep_the_plan_valid() {
         let plan = plan();
-        // n5 is needed by a step, and a plan needs a workload.
+        // Neither the nodes nor the workload can be removed, because a step targets n5 and every plan needs a workload.
         assert_eq!(
             cuts(&plan),
             [Cut::Entry(0), Cut::Entry(1), Cut::Entry(2), Cut::Entry(3)]

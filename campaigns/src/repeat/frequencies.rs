@@ -24,7 +24,8 @@ fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     Ok(format!("{finding}\n{}", plan.to_toml()?))
 }
 
-/// Adds the results of more trials of a plan on a store that has the bug.
+/// Adds new trial counts to the stored reproduction rate of a plan. The trials must have run on a build that has the
+/// bug.
 pub fn add(ledger: &Path, finding: &str, plan: &Plan, more: Frequency) -> anyhow::Result<()> {
     let ledger = Ledger::<Frequency>::open(ledger)?;
     let key = key(finding, plan)?;
@@ -49,7 +50,7 @@ pub fn put_job(
     Ledger::<Frequency>::open(&path)?.put(&key, &all)
 }
 
-/// Returns the total over all replays of a plan in this results directory.
+/// Returns how often a plan reproduced the finding, summed over all replays in this results directory.
 pub fn of(results: &Path, finding: &str, plan: &Plan) -> anyhow::Result<Option<Frequency>> {
     let path = ledger_below(results, WORK_DIR);
     if !path.is_file() {

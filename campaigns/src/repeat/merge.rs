@@ -13,12 +13,12 @@ use super::subject::Subject;
 use crate::share::planned::{PlannedShards, mixed_builds, read_job};
 use crate::share::store::ShareStore;
 
-/// Returns the result that one host would report for all trials of a job. Stores the rate of a complete job in
-/// `results`, for `keyquake findings pin`.
+/// Combines the trials of all shards of a job into one result, as if they had run on a single host. If the job is
+/// complete, stores the reproduction rate in `results` for `keyquake findings pin`.
 pub fn merge(share_store: &ShareStore, job: &str, results: &Path) -> anyhow::Result<ReplayResult> {
     let found = read_job::<ReplayWork>(share_store, job)?;
     let shards = PlannedShards::of(&found.sessions);
-    // The latest session defines the plan and the subject.
+    // Take the plan and the finding from the shard that started last, and add the trials of all shards.
     let mut all = shards.job.latest().work.clone();
     for session in &shards.job.sessions {
         all.take_over(&session.work);

@@ -1,8 +1,8 @@
 //! Investigates a finding: how often it reproduces, which parts of the plan it needs, and which build introduced it.
 //!
 //! [`trials`] runs plans and counts the trials that show the finding, and [`shrink`] and [`bisect`] are built on it.
-//! [`result`] has the result of a replay. A replay can be split across hosts, each of which uploads its trials to a
-//! share as a [`shard`].
+//! [`result`] has the result of a replay. A replay can be split across hosts, each of which runs one [`shard`] and
+//! uploads its results.
 
 pub mod binaries;
 pub mod bisect;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// The false positive rate and the false negative rate of the sequential test.
 pub const ERROR: f64 = 0.05;
-/// The two hypotheses of the sequential test, as fractions of the original reproduction rate: the finding still
-/// reproduces often enough, or it reproduces too rarely.
+/// The two hypotheses of the sequential test, as fractions of the original reproduction rate. At `USEFUL`, a finding
+/// still reproduces often enough. At `USELESS`, it reproduces too rarely.
 const USEFUL: f64 = 0.8;
 const USELESS: f64 = 0.2;
 /// The z-score of a 95 % confidence interval.
@@ -21,8 +21,8 @@ const RATES: (f64, f64) = (0.05, 0.95);
 /// The maximum number of trials for reproducing a finding with a known rate.
 pub const MOST: u32 = 100;
 
-/// The candidate rates of a finding, which are equally likely a priori. They are spaced geometrically, because a bug
-/// is as likely to be rare as to be frequent.
+/// The possible reproduction rates of a finding, all equally likely a priori. They form a geometric series, so that
+/// rare bugs get as much weight as frequent ones.
 pub const LIKELY_RATES: [f64; 28] = {
     let mut rates = [0.97; 28];
     let mut at = 1;
@@ -209,8 +209,8 @@ mod tests {
         }
     }
 
-    /// Measures a plan's rate, and then replays it the recommended number of times. The replays must rarely miss the
-    /// bug, no matter how rare the bug is or how lucky the measurement was.
+    /// Estimates a plan's reproduction rate, and then replays the plan as often as `enough` recommends. The replays
+    /// must rarely miss the bug, even if it is rare or its rate was overestimated.
     #[test]
     fn replays_miss_a_known_bug_less_than_5_percent_of_the_time() {
         let mut rng = SeededRng::new(*b"keyquake test of missed findings", 1);

@@ -26,13 +26,13 @@ pub struct ReplayResult {
     hints: Vec<String>,
     /// Whether the replay stopped at the first trial with the finding.
     pub until_found: bool,
-    /// The run that was kept.
+    /// The directory of a run that reproduced the finding, if one was kept.
     pub run: Option<PathBuf>,
     /// Messages that describe which results are missing from a sharded job.
     pub missing: Vec<String>,
 }
 
-/// Returns the outcome that a plan expects on its release.
+/// Returns the outcome that the plan's `[must]` table expects for the release that the plan runs.
 ///
 /// # Errors
 /// If the release cannot be compared with the releases in the plan's expectation.
@@ -159,8 +159,9 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     match missing.map(enough) {
         Some(needed) => {
             let few = keyquake_results::counted(tally.trials, "trial");
-            let text =
-                format!("{text}, but a sample of {few} is too small; use --times {needed} or more");
+            let text = format!(
+                "{text}, but {few} could miss the bug by chance; use --times {needed} or more"
+            );
             (text, Some(Verdict::Inconclusive))
         }
         None if is_satisfied => (text, Some(Verdict::Valid)),

@@ -20,7 +20,7 @@ use super::rate::Tally;
 use super::subject::Subject;
 use super::trials::Trials;
 
-/// A time limit that no session reaches.
+/// A time limit that is long enough to never be reached.
 pub const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 pub struct Session {
@@ -83,8 +83,7 @@ impl Session {
         })
     }
 
-    /// Records how often a plan showed the finding on the store that has the bug. If this fails, it only prints a
-    /// warning.
+    /// Records how often a plan showed the finding on the build that has the bug. A failure only prints a warning.
     pub fn remember(&self, plan: &Plan, tally: Tally) {
         let Some(frequency) = tally.frequency() else {
             return;

@@ -1,4 +1,4 @@
-//! The data that a replay's shard uploads to the share as part of its session (the record of one process).
+//! The status and results that each shard of a replay uploads to the shared results location.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ impl ShardWork for ReplayWork {
 }
 
 impl ReplayWork {
-    /// Adds the trials and builds of another session.
+    /// Adds the trial results and builds that another process of the same replay has uploaded.
     pub fn take_over(&mut self, other: &ReplayWork) {
         self.builds.extend(other.builds.iter().cloned());
         let done = other.done.iter().map(|(run, tally)| (run.clone(), *tally));

@@ -25,8 +25,8 @@ pub struct Shrinking<'a> {
     pub trials: &'a mut dyn PlanRunner,
     /// The smallest plan so far.
     pub plan: Plan,
-    /// The results of the trials on which `plan` was selected. They overestimate its reproduction rate, because plans
-    /// that got lucky are more likely to be selected.
+    /// The trial counts that led to `plan` being chosen. They overestimate its reproduction rate, because a plan that
+    /// reproduced the finding more often by chance is more likely to be chosen.
     pub tally: Tally,
     pub seen_at: Option<Duration>,
     /// Whether the trials are exact runs, which can be reproduced from a seed.
@@ -36,8 +36,8 @@ pub struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// Applies cuts until none is left or the trial budget is exhausted. Returns false if the finding does not
-    /// reproduce at all.
+    /// Simplifies the plan until no simplification is left or the trial budget is exhausted. Returns false if the
+    /// finding does not reproduce at all.
     pub fn shrink(&mut self) -> anyhow::Result<bool> {
         // The part of the plan after the finding rarely matters, and dropping it shortens all further trials.
         let original = self.plan.clone();
@@ -78,8 +78,9 @@ impl Shrinking<'_> {
         Ok(true)
     }
 
-    /// Measures the initial reproduction rate. Starts from `short`, the truncated plan, if it shows the finding in at
-    /// least half of its trials, and otherwise from `original`.
+    /// Chooses the plan to start shrinking from, and measures its reproduction rate. `short` is the plan truncated
+    /// after the finding. It is chosen if at least half of its trials reproduce the finding, and otherwise `original`
+    /// is.
     fn find_rate(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         if let Some(short) = short {
             self.plan = short;
@@ -93,8 +94,8 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Searches for a seed that shows the finding. Starts from `short`, the truncated plan, if there is such a seed for
-    /// it, and otherwise from `original`.
+    /// Chooses the plan to start shrinking from, and searches for a seed that reproduces the finding with it. Tries
+    /// `short`, the plan truncated after the finding, before `original`.
     fn find_seed(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         let short = short.map(|plan| (plan, SEEDS));
         for (plan, most) in short.into_iter().chain([(original, FIRST_SEEDS)]) {
@@ -117,8 +118,8 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Tries each group of cuts in one trial, and applies the groups that preserve the finding. Returns false if the
-    /// plan is unchanged.
+    /// Runs one trial for each group of simplifications, and applies the groups with which the finding still
+    /// reproduces. Returns false if the plan is unchanged.
     fn cut(&mut self, groups: Vec<Vec<Cut>>, test: StillShown) -> anyhow::Result<bool> {
         let original = self.plan.clone();
         let possible = groups
@@ -137,7 +138,7 @@ impl Shrinking<'_> {
         Ok(self.plan != original)
     }
 
-    /// Applies as many of these groups of cuts as possible without losing the finding.
+    /// Applies as many of these groups of simplifications as possible, such that the plan still reproduces the finding.
     fn cut_most(
         &mut self,
         original: &Plan,

@@ -8,7 +8,7 @@ use keyquake_results::{RunInfo, Runs};
 
 pub struct StoredPlan {
     pub plan: Plan,
-    /// `None` for a plan from a file.
+    /// The run that the plan was read from, or `None` if it was read from a file.
     pub run: Option<RunInfo>,
 }
 

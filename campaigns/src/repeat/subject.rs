@@ -1,4 +1,5 @@
-//! The subject of replay, shrink and bisect: a finding, the plan that shows it, and the binaries on which it occurred.
+//! What replay, shrink and bisect investigate: a finding, the plan that shows it, and the binaries on which it
+//! occurred.
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub struct Subject {
     pub builds: Vec<String>,
     /// The number of trials that were running during the original run, including that run itself.
     pub side_by_side: u32,
-    /// `None` for a plan without a run.
+    /// The run in which the finding occurred, or `None` if the user specified a plan file.
     run: Option<RunInfo>,
 }
 
@@ -63,7 +64,7 @@ impl Subject {
         Subject::of_kept(path.display().to_string(), Plan::read(path)?)
     }
 
-    /// Returns the subject for a plan whose `[must]` table names a finding.
+    /// Creates a `Subject` from a plan whose `[must]` table names a finding.
     pub fn of_kept(name: String, plan: Plan) -> anyhow::Result<Subject> {
         let must = plan.must.clone().with_context(|| {
             format!(
@@ -129,8 +130,8 @@ impl Subject {
         }
     }
 
-    /// Returns a name for the subject that is the same on all hosts: the path if the subject is a plan file, and
-    /// otherwise the finding's ID.
+    /// Returns a name that is the same on all hosts: the path if the user specified a plan file, and otherwise the
+    /// finding's ID.
     pub fn file_name(&self) -> &Path {
         Path::new(match self.run {
             None => &self.name,

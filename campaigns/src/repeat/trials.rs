@@ -24,7 +24,7 @@ use crate::share::uploads::Uploads;
 /// The command fails after this many consecutive trials without a verdict.
 const FAILURES: usize = 3;
 
-/// Decides whether a plan needs another trial, given its tally and its number of running trials.
+/// Decides whether a plan needs another trial, given its results so far and its number of running trials.
 pub type NeedsMore<'a> = dyn Fn(Tally, u32) -> bool + 'a;
 
 /// Runs plans, and counts the trials that show the finding.
@@ -60,7 +60,7 @@ pub struct Trials {
     pub found: u32,
     /// The last run that showed the finding.
     pub shown: Option<PathBuf>,
-    /// Uploads results to the share, if the replay is sharded.
+    /// Uploads results to the shared results location, if the replay is sharded.
     pub share: Option<Uploads<ReplayWork>>,
 }
 
@@ -84,7 +84,7 @@ impl PlanRunner for Trials {
     }
 }
 
-/// A set of plans, each with its tally and its number of running trials.
+/// A set of plans, each with its results so far and its number of running trials.
 struct Round<'a> {
     plans: &'a [Plan],
     tallies: Vec<(Tally, u32)>,
@@ -146,7 +146,7 @@ impl TrialQueue for Round<'_> {
             Ok(None) => return Ok(()),
             Ok(Some(finished)) => finished,
             Err(reason) => {
-                print_timestamped(format_args!("a trial has no verdict: {reason}"));
+                print_timestamped(format_args!("a trial ended without a verdict: {reason}"));
                 self.failures += 1;
                 if self.failures == FAILURES {
                     bail!("{FAILURES} consecutive trials had no verdict; last error: {reason}");
@@ -168,7 +168,7 @@ impl TrialQueue for Round<'_> {
         };
         *tally += one;
         if let Some(share) = &mut self.trials.share {
-            // A replay uploads only its tallies, because it deletes its runs.
+            // A replay deletes its runs, so upload only the trial's outcome and the builds that it used.
             share.update(None, |work| {
                 work.builds.extend(record.builds.iter().cloned());
                 work.done.insert(record.id.clone(), one);

@@ -1,4 +1,4 @@
-//! Packs run directories into archives for a share. Each run has one archive of results and one of bulky data.
+//! Packs run directories into archives for upload. Each run has one archive of results and one of bulky data.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

@@ -91,7 +91,10 @@ fn tcp() -> TcpConnector {
 }
 
 fn tls<C>(inner: C) -> Result<HttpsConnector<C>> {
-    #[expect(deprecated, reason = "the newer provider takes minutes to build")]
+    #[expect(
+        deprecated,
+        reason = "the recommended TLS provider takes minutes to build"
+    )]
     let provider = ring::default_provider();
     let builder = HttpsConnectorBuilder::new()
         .with_provider_and_native_roots(provider)

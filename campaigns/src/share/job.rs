@@ -12,7 +12,7 @@ use super::engine::SchedulerVariables;
 use super::kind::JobKind;
 use super::store::ShareStore;
 
-/// The identity of this process within a job that uses a share.
+/// The job and shard that this process runs, and where it uploads its results.
 #[derive(Clone)]
 pub struct SharedJob {
     /// The location of the share, as the user specified it.
@@ -22,12 +22,13 @@ pub struct SharedJob {
     pub part: JobShard,
     /// The option or environment variable that specified the shard.
     pub shard_source: Option<&'static str>,
-    /// Whether another process with the same job and shard is a rerun of this process.
+    /// Whether the job or shard was specified, so that a later process with the same job and shard can resume this one.
     pub is_resumable: bool,
 }
 
 impl SharedJob {
-    /// Determines the job that runs `file`. The job scheduler's variables supply a missing `shard` or `name`.
+    /// Determines the job and shard for running `file`. If `shard` or `name` is `None`, it is taken from the job
+    /// scheduler's environment variables.
     pub fn new(
         location: &str,
         shard: Option<Shard>,

@@ -1,4 +1,4 @@
-//! Groups sessions by job and shard, and determines the state of each shard.
+//! Groups sessions (the status that each process uploads) by job and shard, and determines the state of each shard.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::session::{ShardSession, ShardWork};
 /// The maximum number of shards that a message lists.
 const LISTED: usize = 20;
 
-/// The sessions of one job.
+/// A job, with the uploaded status (session) of each process that worked on it.
 pub struct Job<'a, W> {
     pub name: &'a str,
     /// The sessions, oldest first. The list is never empty.
@@ -47,7 +47,8 @@ impl<'a, W: ShardWork> Job<'a, W> {
         seen.max().unwrap_or_default()
     }
 
-    /// Returns the sessions of each shard, oldest first, with the shard's number. A shard that never started has none.
+    /// Returns the number of each shard with its sessions, oldest first. The list is empty for a shard that never
+    /// started.
     pub fn shards(&self) -> impl Iterator<Item = (u32, Vec<&'a ShardSession<W>>)> {
         (1..=self.latest().part.shard.total()).map(|number| {
             let mut sessions = self.sessions.clone();
@@ -75,8 +76,8 @@ pub enum ShardState {
 }
 
 impl ShardState {
-    /// Returns the state of a shard, given its sessions, oldest first. A dead session is superseded by any session that
-    /// started after the dead session's last heartbeat.
+    /// Returns the state of a shard, given its sessions, oldest first. A process that died is ignored if the shard was
+    /// restarted after that process's last heartbeat.
     pub fn of<W: ShardWork>(sessions: &[&ShardSession<W>], now: Timestamp) -> ShardState {
         let unfinished = sessions.iter().enumerate().filter(|(at, session)| {
             let mut later = sessions[at + 1..].iter();

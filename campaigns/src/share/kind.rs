@@ -21,7 +21,8 @@ impl JobKind {
         }
     }
 
-    /// Returns the suffix of session objects. A campaign session is a directory, because it also has trial records.
+    /// Returns the suffix of the object that holds a process's status. For a campaign, that object is inside a
+    /// directory, which also holds the trial records.
     pub fn session_suffix(self) -> &'static str {
         match self {
             JobKind::Campaign => "/session.json",

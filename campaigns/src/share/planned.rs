@@ -17,11 +17,11 @@ use super::session::{ShardSession, ShardWork};
 use super::store::ShareStore;
 use super::uploads::{Uploader, Uploads};
 
-/// Starts a session. Also returns the work done by the shard's earlier sessions, oldest first, so that it need not be
-/// repeated.
+/// Starts uploading the results of this shard. If the shard is being rerun, also returns the work that its earlier
+/// processes completed, oldest first, so that it need not be repeated.
 ///
 /// # Errors
-/// If the share is unreachable. Without it, the job cannot reach a verdict.
+/// If the shared results location is unreachable, because the job cannot reach a verdict without it.
 pub fn resume<W: ShardWork>(
     job: SharedJob,
     share_store: ShareStore,
@@ -77,7 +77,7 @@ pub fn read_job<W: ShardWork>(
     let found = SharedResults::read(share_store, Some(job), |trials| trials)?;
     ensure!(
         !found.sessions.is_empty(),
-        "failed to read any result of the {} {job}: {}",
+        "none of the results of {} {job} could be read: {}",
         W::KIND,
         Vec::from_iter(found.damaged.iter().map(ToString::to_string)).join("; ")
     );
@@ -86,10 +86,10 @@ pub fn read_job<W: ShardWork>(
 
 /// The sessions from which the result of a gate or replay is computed.
 pub struct PlannedShards<'a, W> {
-    /// The sessions that are compatible with the latest session.
+    /// The sessions that have the same trials and number of shards as the most recently started one.
     pub job: Job<'a, W>,
-    /// For each shard that started, the session that made the most progress. It includes the results of the shard's
-    /// earlier sessions.
+    /// The latest session of each shard that started, preferring finished sessions. Each includes the results of the
+    /// shard's earlier sessions.
     pub last: Vec<&'a ShardSession<W>>,
     /// Messages about unfinished shards. The list is empty if the job is complete.
     pub missing: Vec<String>,
@@ -135,7 +135,7 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
             ),
             (
                 incompatible,
-                "were started with different options or files than the latest shard",
+                "used different options or files than the most recently started shard",
             ),
         ];
         let missing = states

@@ -64,7 +64,7 @@ impl ShareQuota {
         self.excess()
     }
 
-    /// Evicts data until the rest fits the limit, and returns the IDs of the evicted trials.
+    /// Evicts trial data until the total size is within the limit, and returns the IDs of the evicted trials.
     pub fn excess(&mut self) -> Vec<String> {
         let mut removed = Vec::new();
         if self.bytes() <= self.keep {

@@ -32,8 +32,8 @@ pub struct SharedResults<W> {
 pub struct DamagedObject {
     pub name: String,
     pub why: String,
-    /// Whether the name follows keyquake's naming scheme for objects. If so, the object held results, which are now
-    /// missing.
+    /// Whether the name follows keyquake's naming scheme for objects. If it does, the damage means that results were
+    /// lost.
     pub is_ours: bool,
 }
 
@@ -68,8 +68,8 @@ impl<W> Default for SharedResults<W> {
 }
 
 impl<W: ShardWork> SharedResults<W> {
-    /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` receives the records of each object, and
-    /// returns the ones to keep in memory.
+    /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` is called with each batch of trial records,
+    /// and returns the records to keep in memory.
     pub fn read(
         share_store: &ShareStore,
         job: Option<&str>,

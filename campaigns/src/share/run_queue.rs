@@ -7,8 +7,8 @@ use keyquake_trials::TrialRecord;
 
 use super::archive::RunPart;
 
-/// The number of failed uploads after which an archive is no longer retried. An archive is retried only after the
-/// session object has been uploaded successfully, so an outage of the whole share counts as a single failure.
+/// The number of failed uploads after which an archive is no longer retried. An outage of the shared results location
+/// uses up only one attempt, because archives are not retried until the shard's status can be uploaded again.
 const FAILURES: u32 = 3;
 
 pub struct PendingArchive {

@@ -1,4 +1,5 @@
-//! The state that one process of a shard stores in the share. A shard that runs again starts a new session.
+//! A session is the status that one process of a shard uploads to the shared results location. Rerunning the shard
+//! starts a new session.
 
 use anyhow::{Context, ensure};
 use jiff::{SignedDuration, Timestamp};
@@ -11,7 +12,7 @@ use super::archive::RunPart;
 use super::kind::JobKind;
 
 const FORMAT: u32 = 1;
-/// A running session rewrites its object at least this often.
+/// A running process uploads its status at least this often, to show that it is alive.
 pub const HEARTBEAT: SignedDuration = SignedDuration::from_secs(60);
 /// A session without a heartbeat for this long is considered dead.
 const HEARTBEAT_TIMEOUT: SignedDuration = SignedDuration::from_secs(5 * 60);

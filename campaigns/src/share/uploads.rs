@@ -1,5 +1,5 @@
-//! Uploads a session and its runs in the background. Results that cannot be uploaded remain in the local results
-//! directory.
+//! Uploads a shard's status (its session) and its runs in the background. Results that cannot be uploaded remain in the
+//! local results directory.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -64,10 +64,10 @@ pub struct Uploader<W> {
 
 /// The trial records of a campaign's session, and the storage limit for its runs.
 struct SharedLedger {
-    /// The segments that may differ from their copies in the share. New records go into the last segment, which always
-    /// exists.
+    /// The batches of trial records that may have changed since they were last uploaded. New records go into the last
+    /// batch, which always exists.
     segments: VecDeque<Segment>,
-    /// The number of the first segment in `segments`.
+    /// The sequence number of the first batch in `segments`.
     first: usize,
     quota: ShareQuota,
 }
@@ -156,7 +156,7 @@ impl<W: ShardWork> Uploader<W> {
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    // An idle session is rewritten as a heartbeat.
+                    // If there is nothing else to upload, upload the unchanged status as a heartbeat.
                     self.is_changed |= !has_work;
                     // A failed upload stays queued, and is retried later.
                     let _ = self.step();
@@ -173,11 +173,12 @@ impl<W: ShardWork> Uploader<W> {
             ));
         }
         self.flush()?;
-        // Rejected archives only cause a warning: the verdict needs only the records, and rerunning the shard would not
-        // help.
+        // Only warn about run archives that could not be uploaded. The verdict is computed from the trial records
+        // alone, and rerunning the shard would not help.
         for archive in self.runs.rejected() {
             print_timestamped(format_args!(
-                "warning: the shared results location {} keeps rejecting {}; the run remains in {}",
+                "warning: the shared results location {} repeatedly rejected the upload of {}; the run is still \
+                 available locally in {}",
                 self.share_store.name(),
                 self.session.run_object(archive.part, &archive.trial.id),
                 self.results.display()
@@ -238,8 +239,8 @@ impl<W: ShardWork> Uploader<W> {
         self.runs.push(trial, RunPart::Results);
     }
 
-    /// Uploads the records if they changed, and otherwise the next run. Records come first because the verdict needs
-    /// only them: a trial counts even if the process is killed before its run is uploaded.
+    /// Uploads the trial records if they changed, and otherwise the next run archive. Records come first because the
+    /// verdict is computed from them alone, so a trial counts even if the process is killed before its run is uploaded.
     fn step(&mut self) -> anyhow::Result<()> {
         let uploaded = if self.is_changed {
             self.upload_records()
@@ -287,8 +288,8 @@ impl<W: ShardWork> Uploader<W> {
         let uploaded = self.upload_archive(&archive.trial, archive.part);
         if uploaded.is_err() {
             self.runs.failed(archive);
-            // Force an upload of the session before the next attempt. If the whole share is down, that upload fails
-            // first, so the outage does not use up this archive's attempts.
+            // Upload the shard's status before retrying the archive. If the shared results location is down, that
+            // upload fails first, so the outage does not use up this archive's attempts.
             self.is_changed = true;
         }
         uploaded

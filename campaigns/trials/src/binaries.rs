@@ -37,16 +37,16 @@ fn add(
     let (release, what) = split_release(spec);
     ensure!(
         !what.is_empty() && release != Some(""),
-        "invalid {option} {spec}: expected RELEASE=…, or a value without RELEASE= for all other releases"
+        "invalid {option} {spec}: expected a path or image name, optionally prefixed with `RELEASE=`"
     );
     let is_new = binaries.add(release, source(what));
-    let releases = release.map_or("all other releases".to_owned(), |one| {
+    let releases = release.map_or("use as the default".to_owned(), |one| {
         format!("release {one}")
     });
     ensure!(
         is_new,
-        "invalid {option} {spec}: another option already applies to {releases}; specify at most one per release \
-         (RELEASE=…), and one for all others"
+        "invalid {option} {spec}: a binary or image was already given for {releases}; pass at most one for each \
+         release, and at most one without a `RELEASE=` prefix"
     );
     Ok(())
 }

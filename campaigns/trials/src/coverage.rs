@@ -15,14 +15,14 @@ pub fn is_outcome(feature: &str) -> bool {
     feature.contains(':')
 }
 
-/// The index of a feature among the features that form pairs and triples.
+/// The index of a feature in the list of features whose pairs and triples are tracked.
 type FeatureIndex = usize;
 
 /// The combinations of features that trials have covered.
 pub struct Coverage {
     /// The shard, which determines which combinations to prefer when choosing trials.
     shard: Shard,
-    /// The number of plans that were sampled to find the possible combinations.
+    /// The number of random plans that were generated to find the possible combinations.
     sampled: u32,
     /// The number of started trials.
     started: u32,
@@ -31,14 +31,14 @@ pub struct Coverage {
     /// The features that form pairs and triples, in index order.
     combined: Vec<&'static Feature>,
     outcomes: Vec<&'static Feature>,
-    /// The counts of each pair, indexed by [`pair_at`]. They are stored contiguously, because each trial updates many
-    /// pairs.
+    /// The statistics of each pair of features, indexed by [`pair_at`]. They are stored contiguously, because each
+    /// trial updates many pairs.
     pairs: Vec<Tried>,
-    /// The counts of each triple, indexed by [`triple_at`].
+    /// The statistics of each triple of features, indexed by [`triple_at`].
     triples: Vec<TriedTriple>,
 }
 
-/// The trial counts of a pair. They are zero if the pair is only known to be possible.
+/// How often and when a pair of features was tested. The counts are zero if the pair is possible but untested.
 #[derive(Clone, Copy, Default)]
 struct Tried {
     is_possible: bool,
@@ -48,7 +48,7 @@ struct Tried {
     under_way: u32,
 }
 
-/// The trial counts of a triple. There are many triples, so the counters are small and saturate.
+/// How often a triple of features was tested. There are many triples, so the counters are small and saturate.
 #[derive(Clone, Copy, Default)]
 struct TriedTriple {
     is_possible: bool,
@@ -61,7 +61,7 @@ struct TriedTriple {
 struct FeatureStats {
     /// Whether any plan had the feature.
     is_known: bool,
-    /// The feature's index in pairs and triples, or `None` if it is not part of any.
+    /// The feature's index in `Coverage::combined`, or `None` if its pairs and triples are not tracked.
     index: Option<FeatureIndex>,
     /// The number of sampled plans that have the feature.
     sampled: u32,
@@ -111,7 +111,7 @@ impl Coverage {
         }
     }
 
-    /// Marks the combinations of a sampled plan as possible.
+    /// Records that the feature pairs and triples of a randomly generated plan can be tested.
     pub fn is_possible(&mut self, features: &Features) {
         self.change(features, |_| {}, |_| {});
         self.sampled += 1;
@@ -191,8 +191,8 @@ impl Coverage {
     ///
     /// New pairs and triples raise the score, as do features that were rarely tested or produced findings. Features
     /// whose recent trials were inconclusive lower the score, so they are chosen only once everything else is covered.
-    /// A pair that is assigned to another shard has less weight. Other shards are assumed to have tested each feature
-    /// as often as it occurs in random plans.
+    /// A pair that is assigned to another shard has less weight. The trials of other shards are unknown, so the number
+    /// that tested a feature is estimated from how often the feature occurs in random plans.
     pub fn worth(&mut self, features: &Features) -> f64 {
         const RARE: f64 = 400.0;
         const TRIPLE: f64 = 0.01;
@@ -289,8 +289,8 @@ impl Coverage {
         let index = self.combined.len();
         of_feature.index = Some(index);
         self.combined.push(feature);
-        // Grow both lists to hold every combination with the new feature. They end where the combinations with the next
-        // feature would start.
+        // Grow `pairs` and `triples` to hold every combination with the new feature. The required length is the
+        // position of the first combination that would use the next feature index.
         let pairs = pair_at([0, index + 1]);
         self.pairs.resize(pairs, Tried::default());
         let triples = triple_at([0, 1, index + 1]);
@@ -364,7 +364,7 @@ mod tests {
         features.map(|feature| feature.to_string()).collect()
     }
 
-    /// Returns the number of pairs that these shards do not cover.
+    /// Returns the number of feature pairs that these shards do not cover.
     fn left_by(shards: &[Shard], trials: usize) -> usize {
         let mut all = Coverage::default();
         for (at, shard) in shards.iter().enumerate() {
@@ -416,8 +416,8 @@ mod tests {
         busy.note.counts = false;
         coverage.add(&busy);
         assert_eq!(coverage.summary(), before);
-        // After inconclusive trials, the combination is still uncovered, but it ranks below those that are more likely
-        // to give a verdict.
+        // Inconclusive trials don't cover the combination, but they lower its score below that of combinations that are
+        // more likely to give a verdict.
         assert!(coverage.worth(&set("a b c")) < coverage.worth(&set("a b d")));
         // A fault that had no effect is not covered either.
         coverage.add(&TrialRecord {

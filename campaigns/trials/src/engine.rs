@@ -16,8 +16,8 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// The polling interval while the engine is at its concurrency limit. The engine polls for trials that have been in the
-/// checking phase so long that another trial may take their slot.
+/// While the concurrency limit is reached, the engine checks this often whether a trial has been waiting for its
+/// checker long enough for another trial to start in its place.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A plan to run, with the metadata that its command needs.
@@ -62,7 +62,7 @@ pub trait TrialQueue {
     /// Returns the next trial. This is called again whenever a trial finishes.
     fn next(&mut self) -> anyhow::Result<NextTrial<Self::About>>;
 
-    /// Requeues a trial that was still waiting to run in isolation when the engine stopped.
+    /// Returns a trial to the queue if the engine stopped while the trial was waiting to run in isolation.
     fn take_back(&mut self, _trial: Trial<Self::About>) {}
 
     /// Returns the binaries or images of a trial, if they differ from the command's.
@@ -119,7 +119,7 @@ pub fn run_all<Q: TrialQueue>(
             };
             let thread = thread::Builder::new().name("trial".to_owned());
             let started = thread.spawn_scoped(scope, move || {
-                // The receiver is dropped only after all trials were abandoned.
+                // Sending fails only if the engine has already returned, in which case the result is not needed.
                 let _ = sender.send((shown, catch_unwind(AssertUnwindSafe(run))));
             });
             started.map(drop).context("failed to start a thread")
@@ -161,7 +161,7 @@ pub fn run_all<Q: TrialQueue>(
                     match receiver.recv_timeout(POLL_INTERVAL) {
                         Ok(receiver) => break receiver,
                         Err(RecvTimeoutError::Disconnected) => {
-                            bail!("a trial exited without a result")
+                            bail!("a trial's thread exited without a result")
                         }
                         Err(RecvTimeoutError::Timeout) => {}
                     }

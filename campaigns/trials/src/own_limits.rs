@@ -11,9 +11,9 @@ const NO_LIMIT: u64 = 1 << 60;
 /// The directories of this process's cgroups, innermost first.
 #[derive(Debug, Default)]
 pub struct OwnCgroups {
-    /// The directories that have the CPU quota.
+    /// The cgroup directories from which the CPU quota is read.
     quotas: Vec<PathBuf>,
-    /// The directories that have the CPU usage.
+    /// The cgroup directories from which the CPU usage is read.
     usages: Vec<PathBuf>,
     memory: Vec<PathBuf>,
 }

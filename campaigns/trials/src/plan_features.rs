@@ -1,6 +1,6 @@
 //! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind of
-//! event that the plan causes. Labels for the expected outcomes of steps contain a colon, which excludes them from pair
-//! and triple coverage. There are too many of them to combine with all other features.
+//! event that the plan causes. The expected outcomes of operator steps are features too, but there are too many of them
+//! to track in pairs and triples. A colon in the label marks them.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use keyquake_workloads::Load;
 
 use crate::Features;
 
-/// The thresholds on the expected number of events of one kind, at which a plan is labeled as causing "some" or "many"
-/// of them.
+/// A plan is labeled as causing "some" or "many" events of a kind if the expected number of such events reaches these
+/// thresholds.
 const SOME: f64 = 0.5;
 const MANY: f64 = 3.0;
 

@@ -164,7 +164,8 @@ impl Shown {
             return false;
         }
         match &self.bar {
-            // Clear the line between trials, because that is when commands that build a store write to the terminal.
+            // Clear the status line while no trial is running, because a build command may write to the terminal
+            // between trials.
             Some(bar) if self.running.is_empty() => bar.set_message(""),
             Some(bar) => {
                 let passed = passed(self.started);

@@ -47,7 +47,7 @@ pub struct JobShard {
 }
 
 impl Default for TrialNote {
-    /// Returns the note for a run that is not part of a campaign.
+    /// Returns the metadata for a run that is not part of a campaign.
     fn default() -> Self {
         TrialNote {
             format: NOTE_FORMAT,
@@ -68,7 +68,7 @@ impl TrialNote {
         fs::write(&path, text).with_context(|| format!("failed to write {}", path.display()))
     }
 
-    /// Reads the note in a run directory, if there is one.
+    /// Reads the campaign metadata from a run directory, if it has any.
     pub fn read(dir: &Path) -> Option<TrialNote> {
         let text = fs::read(dir.join(NOTE)).ok()?;
         serde_json::from_slice(&text).ok()
@@ -121,8 +121,8 @@ pub fn may_be_load_induced<'a>(
 }
 
 impl TrialRecord {
-    /// Parses a record from JSON, or returns `None` for an unknown format. Ledgers have many records, so the parser
-    /// is instantiated in this crate, which is built with optimizations.
+    /// Parses a record from JSON, or returns `None` for an unknown format. A ledger can have many records, so this
+    /// non-generic function makes sure that the parser is compiled in this crate, which is built with optimizations.
     pub fn read(json: &[u8]) -> Option<TrialRecord> {
         serde_json::from_slice(json).ok()
     }

@@ -1,4 +1,4 @@
-//! The runner that a test installs to replace real clusters.
+//! Lets tests replace real clusters with a fake runner.
 
 use std::sync::{Arc, OnceLock};
 

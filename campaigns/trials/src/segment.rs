@@ -1,4 +1,4 @@
-//! A batch of trial records in one file, which hosts exchange through a share.
+//! A batch of trial records in one file, which hosts exchange through the shared results location.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ const LEVEL: i32 = 1;
 pub struct Segment {
     format: u32,
     pub trials: Vec<TrialRecord>,
-    /// The IDs of the trials whose run directory is in the share.
+    /// The IDs of the trials whose run directory has been uploaded.
     #[serde(default)]
     pub stored: BTreeSet<String>,
 }

@@ -6,15 +6,16 @@ use std::time::{Duration, Instant};
 
 use super::own_limits::{CpuQuota, OwnCgroups};
 
-/// The maximum adaptive width. With more clusters, the shared disks and the kernel become the bottleneck instead of
-/// the CPUs.
+/// The maximum number of concurrent trials when adapting to the load. With more clusters, the shared disks and the
+/// kernel become the bottleneck instead of the CPUs.
 const MOST: usize = 16;
-/// The default number of trials per CPU for a fixed width. Clusters spend most of their time waiting.
+/// The default number of concurrent trials per CPU, if the concurrency is fixed. It is above 1 because clusters spend
+/// most of their time waiting.
 const TRIALS_PER_CPU: usize = 3;
 /// Above this CPU utilization, the cost of repeating trials that were slowed by load outweighs the benefit of one more
 /// concurrent trial.
 const TOO_BUSY: f64 = 0.97;
-/// Below this CPU utilization, the width grows by one.
+/// Below this CPU utilization, one more concurrent trial is allowed.
 const NOT_BUSY: f64 = 0.88;
 /// The fraction of memory that must stay free.
 const FREE_MEMORY: f64 = 0.25;
@@ -26,7 +27,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(20);
 /// The number of concurrent trials.
 pub struct Width {
     pub now: usize,
-    /// `None` if the width is fixed.
+    /// The last measurement of the host's load, or `None` if the concurrency is fixed.
     load: Option<Load>,
 }
 
@@ -46,7 +47,8 @@ struct CpuTimes {
 }
 
 impl Width {
-    /// Returns an adaptive width. It starts at one trial per available CPU, or fewer if memory is limited.
+    /// Returns a concurrency limit that adapts to the host's load. It starts at one trial per available CPU, or fewer
+    /// if memory is limited.
     pub fn measured() -> Width {
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let groups = OwnCgroups::find();
@@ -67,7 +69,7 @@ impl Width {
         }
     }
 
-    /// Returns a fixed width, which is `given` or else three trials per CPU.
+    /// Returns a fixed concurrency limit, which is `given` or else three trials per CPU.
     pub fn fixed(given: Option<u32>) -> Width {
         let usual = || Width::measured().now * TRIALS_PER_CPU;
         Width {
@@ -76,13 +78,13 @@ impl Width {
         }
     }
 
-    /// Returns whether the width is a hard limit, instead of adapting to the load.
+    /// Returns whether the concurrency limit is fixed, instead of adapting to the load.
     pub fn is_fixed(&self) -> bool {
         self.load.is_none()
     }
 
-    /// Measures the host's load, and changes the width by at most one. `running` is the number of trials that
-    /// were running.
+    /// Measures the host's load, and changes the concurrency limit by at most one. `running` is the number of trials
+    /// that were running.
     pub fn adapt(&mut self, running: usize) {
         let Some(before) = &mut self.load else {
             return;
@@ -92,7 +94,8 @@ impl Width {
         }
         let (cpus, quotas) = (CpuTimes::read(), before.groups.quotas());
         let elapsed = before.since.elapsed();
-        // This process may be at its cgroup quota on an idle host, or far below it on a busy host.
+        // Use the higher of the host's CPU utilization and the utilization of the cgroup quotas, because either can be
+        // the bottleneck.
         let of_quotas = quotas
             .iter()
             .filter_map(|quota| quota.busy_since(&before.quotas, elapsed));
@@ -105,7 +108,7 @@ impl Width {
     }
 }
 
-/// Returns the next width. `busy` is the CPU utilization and `free_memory` the fraction of free memory.
+/// Returns the next concurrency limit. `busy` is the CPU utilization and `free_memory` the fraction of free memory.
 fn next(now: usize, running: usize, busy: f64, free_memory: f64) -> usize {
     match (busy, free_memory) {
         _ if busy > TOO_BUSY || free_memory < FREE_MEMORY => now.saturating_sub(1).max(1),

@@ -18,7 +18,7 @@ use super::samples::BuildSample;
 /// The directory of all caches, within the results directory.
 const DIRECTORY: &str = ".gate-cache";
 
-/// The samples of one build, in one file per plan.
+/// The cached trial results of one build, with one file per plan.
 #[derive(PartialEq, Eq)]
 pub struct SampleCache {
     directory: PathBuf,
@@ -41,7 +41,8 @@ impl SampleCache {
         Ok(Some(SampleCache { directory }))
     }
 
-    /// Returns the samples of a plan. An unreadable file only causes a warning, because the trials can be rerun.
+    /// Returns the cached trial results of a plan. An unreadable file only causes a warning, because the trials can be
+    /// rerun.
     pub fn read(&self, plan: &str) -> Vec<BuildSample> {
         let path = self.path(plan);
         let samples = match fs::read(&path) {
@@ -58,7 +59,8 @@ impl SampleCache {
         })
     }
 
-    /// Returns a set of samples, selected from all plans, that covers every violation seen in this build.
+    /// Returns cached trial results from all plans, such that every violation seen in this build appears in at least
+    /// one of them.
     pub fn examples(&self) -> Vec<BuildSample> {
         let files = fs::read_dir(&self.directory)
             .into_iter()
@@ -76,7 +78,7 @@ impl SampleCache {
         examples
     }
 
-    /// Replaces the samples of a plan, or prints a warning.
+    /// Replaces the cached trial results of a plan. A failure only prints a warning.
     pub fn write(&self, plan: &str, samples: &[BuildSample]) {
         let path = self.path(plan);
         let write = || {

@@ -10,8 +10,8 @@ use serde::Serialize;
 use super::samples::{BuildSample, PlanSamples};
 use crate::repeat::rate::{Tally, UsefulRate};
 
-/// The number of trials per build after which an undecided test of a rare bug is stopped. The bug is then considered
-/// pre-existing if the previous release has shown it at all.
+/// If the test is still undecided after this many trials per build because the bug is rare, it is stopped. The bug is
+/// then considered pre-existing if it occurred at least once on the previous release.
 const TRIALS_FOR_RARE: usize = 8;
 /// While the test is undecided, the candidate is considered no worse as long as it has at most twice as many
 /// occurrences as the previous release, plus this margin.
@@ -23,7 +23,8 @@ const WIDER_FACTOR: u64 = 3;
 /// probability that the candidate has the 5 largest extents by chance is 1 in 252.
 const WIDER_OCCURRENCES: usize = 5;
 
-/// The result of a comparison, best first.
+/// How a violation in the candidate build compares with the previous release. The variants are ordered from best to
+/// worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ComparisonResult {
@@ -134,8 +135,8 @@ fn decide<'a>(
         _ if plan.is_same_build => (PreExisting, false),
         _ if is_wider => (Regression, false),
         Some(false) => (Regression, false),
-        // Keep testing a violation that seems more widespread. Require two occurrences, because a single one may affect
-        // many keys by chance.
+        // Run more trials if the violation seems to affect more data than on the previous release. This requires two
+        // occurrences, because a single one may affect many keys by chance.
         _ if seems_wider && candidate.len() > 1 => (Undecided, true),
         Some(true) => (PreExisting, false),
         // A bug that has become much worse must not pass just because there were too few trials.

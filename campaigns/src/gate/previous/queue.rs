@@ -25,12 +25,12 @@ const FAILURES: u32 = 3;
 /// The two builds of a comparison.
 pub struct ComparedBuilds {
     previous: Programs,
-    /// The sample caches, indexed by [`Side`].
+    /// The cached trial results of each build, indexed by [`Side`].
     caches: [Option<SampleCache>; 2],
 }
 
 impl ComparedBuilds {
-    /// Looks up the sample caches of both builds. Fails if a binary can't be read.
+    /// Looks up the cached trial results of both builds. Fails if a binary can't be read.
     pub fn new(results: &Path, candidate: &Programs, previous: Programs) -> anyhow::Result<Self> {
         let of_previous =
             SampleCache::of(results, &previous).context("invalid previous release")?;
@@ -112,8 +112,8 @@ pub struct ComparisonQueue<'a> {
     results: &'a Path,
     until: Instant,
     plans: Vec<ComparedPlan>,
-    /// The samples, in the same order as `plans`. There may be one extra entry at the end, which holds only cached
-    /// samples of the previous release.
+    /// The trial results of each plan, in the same order as `plans`. An extra element at the end may hold cached
+    /// results of the previous release from other plans.
     pub samples: Vec<PlanSamples>,
 }
 
@@ -161,7 +161,7 @@ impl<'a> ComparisonQueue<'a> {
                 failures: [0; 2],
             });
         }
-        // Add the previous release's cached samples from all plans, because a rare bug may have appeared only in an
+        // Add the previous release's cached results from all plans, because a rare bug may have appeared only in an
         // earlier gate, under another plan.
         let cache = builds.caches[Side::Previous as usize].as_ref();
         let previous = cache.map(SampleCache::examples).unwrap_or_default();

@@ -48,7 +48,7 @@ impl BuildSample {
     }
 }
 
-/// The samples of one plan, oldest first.
+/// The trial results of one plan on both builds, oldest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PlanSamples {
     /// The plan's name in the gate.

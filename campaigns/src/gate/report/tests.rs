@@ -137,7 +137,7 @@ fn inconclusive_gate_does_not_pass() {
     let mut failed = unproven;
     failed.trial.verdict = None;
     assert_eq!(verdict(&[fine.clone(), failed]), Verdict::Inconclusive);
-    // A violation that no finding explains does not pass either.
+    // A violation fails the gate even if no finding explains it.
     let silent = result("c", Verdict::Violated, &[], 10.0);
     assert_eq!(verdict(&[fine, silent]), Verdict::Violated);
 }
