@@ -26,7 +26,8 @@ struct Replica {
 /// Waits until all members serve clients and reach the highest index that any of them had applied when this function
 /// was called. Returns the evidence that is only available at the end of a run.
 ///
-/// The timeout is the store's recovery bound, counted from the time by which all members must have reconnected.
+/// The timeout is the store's maximum recovery time. It starts once all members have had time to reconnect after the
+/// last fault.
 pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let RunningCluster {
         cluster, recorder, ..
@@ -89,7 +90,8 @@ async fn progress(
     until: Instant,
 ) -> (u64, Vec<ReplicaProgress>) {
     query(running, group, &mut nodes).await;
-    // Ignore nodes with damaged files when choosing the target, because they may report any index.
+    // Ignore nodes with damaged files when choosing the index that all replicas must reach, because they may report any
+    // index.
     let goal = nodes
         .iter()
         .filter(|node| !running.active.is_damaged(node.index))
@@ -139,8 +141,8 @@ async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
     }
 }
 
-/// Returns the reason why a member is allowed to be down or stalled, if there is one. Other invariants check whether
-/// that state is legal.
+/// Returns the reason why a member is allowed to be down or stalled, if there is one. Whether the member was right to
+/// stop is checked by other invariants.
 async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     if running.active.is_damaged(node) {
         return Some("a planned fault damaged its files".to_owned());

@@ -28,8 +28,8 @@ impl Docker {
     pub async fn prepare(plan: &Plan, binaries: &Programs) -> anyhow::Result<Docker> {
         let engine = Engine::find().await?;
         engine.check_fit(plan.needs_groups()).await?;
-        // In a container, the agent traces the node and has the required privileges, so only the CPU architecture
-        // matters here.
+        // In a container, clock faults are injected by keyquake's agent, which has the privileges to trace the node.
+        // The host's permissions don't matter, so only check the CPU architecture.
         if let Err(error @ ClockError::UnsupportedArch(_)) = check_clocks()
             && plan.needs_clocks()
         {

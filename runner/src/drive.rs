@@ -28,11 +28,11 @@ use crate::observer::RunState;
 
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for the final reads after the majority was lost. No read can succeed in that state, unless a node
-/// responds incorrectly.
+/// The timeout for the final reads after the majority was lost. It is short because a correct store cannot serve reads
+/// without a majority.
 const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
-/// After the majority is lost, clients continue for the recovery bound plus this margin, so that the history shows
-/// the outage.
+/// After the majority is lost, clients continue for the store's maximum recovery time plus this margin, so that the
+/// history shows the outage.
 const LOST_MARGIN: Duration = Duration::from_secs(1);
 /// The timeout for restarting the nodes that are down at the end of the run.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
@@ -134,8 +134,8 @@ async fn phases(
     };
     write_disk_steps(environment, &running.cluster);
     if let Err(error) = finished {
-        // A warning is enough. The evidence index on disk stays marked as incomplete, which the audit takes into
-        // account.
+        // Only warn if collecting the evidence failed. The evidence index on disk then stays marked as incomplete,
+        // which the disk audit takes into account.
         running.observer.warn(&error);
     }
     let closed = running.recorder.close().await;
@@ -172,7 +172,7 @@ async fn main_phase(
     let workloads = async {
         let summary = keyquake_workloads::run(setup, stopped.clone(), running.plan.time).await;
         if summary.is_err() {
-            // Faults reveal nothing without client operations, so stop the run.
+            // The workloads have failed. Stop the run, because injecting faults is pointless without client operations.
             stop.send_replace(true);
         }
         summary

@@ -104,8 +104,8 @@ impl Environment {
         };
         let prepare =
             |dir: &Path| system.prepare(plan.cluster.nodes, dir, &network, &system_options);
-        // Validate the plan against the results directory first, so that a rejected plan does not leave a run
-        // directory behind.
+        // Validate the plan before creating the run directory, so that a rejected plan leaves nothing behind. The
+        // results directory stands in for the run directory here.
         let specs = prepare(results)?;
         let operator = system.operator(&specs);
         let all = rehearse(plan, operator.as_deref(), &specs).map_err(RunError::plan)?;
@@ -339,7 +339,8 @@ impl Environment {
         if let Some(disks) = &self.disks {
             disks::clear(disks, &self.journal).await?;
         }
-        // Ignore the result here. The caller closes the recorder again to find out whether the history is complete.
+        // Ignore errors here. The caller closes the history recorder again, and then checks whether the history is
+        // complete.
         let _ = self.recorder.close().await;
         self.journal.finish()?;
         Ok(())

@@ -210,7 +210,8 @@ fn exit_facts(
     log_line: Option<String>,
 ) -> ExitFacts {
     if exit_status == Some(Ending::OutOfMemory) {
-        // The finding ID is derived from this line, so put the kernel's reason before the one that the store logged.
+        // The finding ID is derived from this line, so start it with "out of memory", followed by anything that the
+        // store logged.
         let line = log_line.map(|line| format!(": {line}")).unwrap_or_default();
         let killed = Ending::Signal(nix::libc::SIGKILL).to_string();
         return exit_facts(&killed, None, Some(format!("out of memory{line}")));

@@ -181,8 +181,8 @@ fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
     if let Some(why) = network.capabilities().why_not {
         ensure!(
             !plan.needs_links(),
-            "the plan has network faults, but network namespaces are unavailable: {why}; alternatively, select \
-             other faults (--faults kill,pause)"
+            "the plan has network faults, but network namespaces are unavailable: {why}; to run without them, select \
+             other faults, such as --faults kill,pause"
         );
         ensure!(
             plan.cluster.network != NetworkMode::Namespace,

@@ -13,7 +13,7 @@ use super::running_cluster::RunningCluster;
 
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How much longer than the recovery bound the cluster may be without a leader.
+/// The cluster may be without a leader for the store's maximum recovery time plus this margin.
 const LEADER_MARGIN: Duration = Duration::from_secs(5);
 
 impl RunningCluster {

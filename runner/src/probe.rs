@@ -30,7 +30,8 @@ const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::
 
 /// Probes all nodes until `stop` is true. Returns `None` if the plan turns the probe off or the store has no registers.
 pub async fn probe(running: &RunningCluster, stop: watch::Receiver<bool>) -> Option<ProbeLog> {
-    // Use a different canary, so that the audit does not confuse these values with those in the history.
+    // Mark the probe's values with a different canary than the workloads use, so that the disk audit does not confuse
+    // them with values in the history.
     let canary = Canary::of_seed(!running.plan.seed);
     let connect = running.system.connect(&running.specs, canary);
     if !running.plan.probe || !connect.capabilities(Protocol::Resp).registers {
@@ -124,15 +125,15 @@ async fn request(
     (operation, result)
 }
 
-/// Derives two kinds of periods from one node's probe results: gaps without a successful request, and downtimes without
-/// a process.
+/// Tracks two kinds of periods for one node: gaps, in which no probe request succeeded, and downtimes, in which the
+/// node's process was not running.
 struct Tracker {
     /// For writes and for reads, the current gap since the last successful request.
     open: [ProbeGap; 2],
     gaps: Vec<ProbeGap>,
     node: u16,
     pid: Option<u32>,
-    /// When the node was last seen with a process; `None` before the first observation.
+    /// When the node's process was last seen running, or `None` before the first observation.
     up_ns: Option<u64>,
     downtimes: Vec<Downtime>,
 }
@@ -168,7 +169,8 @@ impl Tracker {
         self.open[operation as usize].error.get_or_insert(error);
     }
 
-    /// Records the node's process. A restart between two observations counts as a downtime too.
+    /// Records the node's current PID, or `None` if it is down. A restart between two observations is recorded as a
+    /// downtime too.
     fn observe_process(&mut self, pid: Option<u32>, now_ns: u64) {
         let is_first = self.up_ns.is_none();
         let up_ns = *self.up_ns.get_or_insert(now_ns);

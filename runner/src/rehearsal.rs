@@ -1,5 +1,5 @@
-//! Performs a dry run of the plan's rolling restarts on the node specs, so that an impossible one is rejected before
-//! anything is created instead of in the middle of a run.
+//! Applies the plan's rolling restarts to the nodes' launch specifications without starting anything. An impossible
+//! restart is thus rejected up front, instead of in the middle of a run.
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::NodeSpec;
@@ -8,7 +8,7 @@ use keyquake_operator::Operator;
 use keyquake_plan::Plan;
 use keyquake_plan::checks::{place, rolls};
 
-/// Returns every spec that a node is started with during the plan.
+/// Returns every launch specification with which the plan starts a node.
 pub fn rehearse(
     plan: &Plan,
     operator: Option<&dyn Operator>,

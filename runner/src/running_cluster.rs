@@ -113,7 +113,8 @@ impl RunningCluster {
         self.recorder.elapsed().as_nanos() as u64
     }
 
-    /// Returns the time on the history's clock by which all members must have reconnected.
+    /// Returns the time on the history's clock by which all members must have reconnected to each other after the
+    /// faults.
     pub fn reconnected_ns(&self) -> u64 {
         self.outages().reconnected_ns()
     }
@@ -145,8 +146,8 @@ impl RunningCluster {
     }
 }
 
-/// Returns the rollout state at the start of the workloads. The rollout model does not cover stores with their own
-/// release names. For such a store, the expected outcomes come from the plan alone.
+/// Returns the state of the encryption rollout at the start of the workloads. keyquake's model of the rollout does not
+/// cover stores that use other release names. For such a store, only the plan specifies the expected outcomes of steps.
 fn rollout(environment: &Environment) -> Rollout {
     let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
     let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();

@@ -21,8 +21,8 @@ const SOURCE: &str = "/proc/PID/task/TID/schedstat";
 const WINDOW: Duration = Duration::from_secs(1);
 /// A node is starved if one of its threads waits for a CPU for more than this percentage of a sampling window.
 const STARVED_ABOVE: u64 = 50;
-/// If a thread waits for more than this percentage of a window, the latencies in that window are not compared with
-/// those of other periods.
+/// If a thread waits for a CPU for more than this percentage of a sampling window, the host is considered busy, and
+/// that window is excluded from latency comparisons.
 const BUSY_ABOVE: u64 = 35;
 /// A sampling window that lasts this long shows that keyquake itself was stopped, for example in a paused VM or a
 /// throttled control group. The delay counters don't advance during such a stop.
@@ -41,7 +41,7 @@ impl DelayWatch {
         DelayWatch { windows, task }
     }
 
-    /// Returns the delays since the start.
+    /// Returns the scheduling delays that were measured since sampling started.
     pub fn load(&self) -> MachineLoad {
         let windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
         MachineLoad {
@@ -79,8 +79,8 @@ fn node_delays(running: &RunningCluster) -> Delays {
     let mut delays = Delays::new();
     let faults = running.active.now();
     for node in 0..running.cluster.node_count() {
-        // Skip nodes whose CPU the nemesis limits, because their delays must not excuse slow responses from other
-        // nodes.
+        // Skip nodes whose CPU time is limited by a fault. Their delays are intentional, and must not excuse slow
+        // responses from other nodes.
         let mut limits = faults.iter().filter(|fault| fault.kind.needs_groups);
         if !limits.any(|fault| fault.nodes.contains(&node))
             && let NodeStatus::Running { pid } = running.cluster.status(node)

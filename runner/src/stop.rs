@@ -2,8 +2,8 @@
 
 use tokio::sync::watch;
 
-/// A token that stops every run that has it in its options. Stopped runs are checked up to the point where they
-/// stopped. Clones share the same state.
+/// A token for stopping runs early. It stops every run whose options contain a clone of it. A stopped run is checked up
+/// to the point where it stopped.
 #[derive(Clone, Debug, Default)]
 pub struct StopToken(watch::Sender<Option<String>>);
 
@@ -22,7 +22,7 @@ impl StopToken {
     pub(super) async fn stopped(&self) -> String {
         let mut reasons = self.0.subscribe();
         let reason = reasons.wait_for(Option::is_some).await;
-        // `self` is a sender, so the channel is open.
+        // Waiting cannot fail, because `self` holds a sender that keeps the channel open.
         let reason = reason.ok().and_then(|reason| reason.clone());
         reason.unwrap_or_default()
     }

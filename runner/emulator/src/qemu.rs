@@ -203,7 +203,7 @@ impl Qemu {
         }
         // Ignore the error, which is expected if the directory also holds the VM's memory file.
         let _ = fs::remove_dir(files.dir);
-        // Snapshots can skip the memory because it is already in a file.
+        // Leave the guest's RAM out of saved states, because it is already stored in a file.
         let capabilities = json!([{ "capability": "x-ignore-shared", "state": true }]);
         let capabilities = json!({ "capabilities": capabilities });
         qemu.order("migrate-set-capabilities", &capabilities)?;
@@ -314,7 +314,7 @@ impl Qemu {
         let from = format!("exec:cat {}", quoted(state)?);
         self.order("migrate-incoming", &json!({ "uri": from }))?;
         self.moved().with_context(failed)?;
-        // A VM that is resumed before its state has been loaded would be paused again.
+        // Wait until the state is fully loaded. QEMU would pause the VM again if it were resumed earlier.
         while self.order("query-status", &json!({}))?["status"] == "inmigrate" {
             sleep(Duration::from_millis(1));
         }

@@ -207,7 +207,7 @@ impl Snapshot {
         vm.load(&self.state)?;
         ensure!(
             vm.wait_for_job(&|| mailbox.elapsed(), watch)?,
-            "the run finished before {}.{:03} s",
+            "the run finished before the requested time of {}.{:03} s",
             at.as_secs(),
             at.subsec_millis()
         );

@@ -48,14 +48,16 @@ impl Plan {
         if level != Encryption::Off && !system.has_encryption() {
             return Err(SystemError::NoEncryption(name).into());
         }
-        // Only the releases of the reference store are known here.
+        // The following checks only apply to the reference store, because its releases are the only ones known here.
         if system.is_built_in() {
             for bug in &self.cluster.bugs {
                 let known: Vec<_> = keyquake_node::bugs::catalogue()
                     .iter()
                     .map(|info| info.name)
                     .collect();
-                let error = format!("there is no seeded bug `{bug}`; `keyquake bugs` lists them");
+                let error = format!(
+                    "there is no seeded bug `{bug}`; run `keyquake bugs` to list the seeded bugs"
+                );
                 bug.parse::<keyquake_node::bugs::Bug>()
                     .map_err(|_| names::unknown(error, bug, &known))?;
             }

@@ -75,7 +75,7 @@ fn check_entry(entry: &PlannedFault, groups: u16) -> anyhow::Result<()> {
 fn check_group(group: u16, groups: u16) -> anyhow::Result<()> {
     ensure!(
         (1..=groups).contains(&group),
-        "there is no Raft group {group}: the cluster has {groups}; set `groups` in [cluster] to add more"
+        "there is no Raft group {group}: the number of groups is {groups}; set `groups` in [cluster] to add more"
     );
     Ok(())
 }

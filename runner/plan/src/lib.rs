@@ -347,7 +347,7 @@ impl Plan {
             .collect();
         ensure!(
             names.len() == self.workloads.len(),
-            "the plan has a duplicate workload; a workload may appear once per protocol, and a second time only with \
+            "the plan has a duplicate workload; entries for the same workload must differ in `protocol` or \
              `large-values`"
         );
         for node in self.cluster.releases.keys() {
@@ -356,7 +356,7 @@ impl Plan {
                 .any(|name| name == *node);
             ensure!(
                 known,
-                "a release is given for {node}, but the nodes are n1 to n{all}"
+                "a release is given for unknown node {node}; the nodes are n1 to n{all}"
             );
         }
         ensure!(

@@ -66,7 +66,7 @@ impl Version {
         let rest = letter.map_or(rest, |_| chars.as_str());
         let before = match rest {
             "" => None,
-            // `7b2` is ambiguous: a pre-release of 7, or a later 7b.
+            // `7b2` is ambiguous, because it could be beta 2 of version 7 or a revision of stage 7b.
             _ if numbers.len() == 1 && !rest.starts_with(['-', '.', '_', '~']) => return None,
             _ => Some(candidate(rest)?),
         };
@@ -119,7 +119,7 @@ fn number(text: &mut &str) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// Returns the text after a separator, if it starts with a digit.
+/// Strips a leading `.`, `-` or `_`. Returns `None` unless there is such a separator and a digit follows it.
 fn separated(text: &str) -> Option<&str> {
     let next = text.strip_prefix(['.', '-', '_'])?;
     next.starts_with(|ch: char| ch.is_ascii_digit())

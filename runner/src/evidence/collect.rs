@@ -15,17 +15,18 @@ use super::Shared;
 use super::copy::Copier;
 use super::requests::Reason;
 
-/// The maximum size of one run's evidence in bytes. [`COLLECTIONS_MAX`] limits how often evidence is collected.
+/// The maximum size of one run's evidence in bytes. [`COLLECTIONS_MAX`] also limits the number of times that evidence
+/// is collected.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
-/// The maximum number of times that findings can trigger evidence collection. The first few times are sufficient.
+/// The maximum number of times that findings can trigger evidence collection. Later findings rarely need more evidence.
 const FINDINGS_MAX: u32 = 8;
 
 pub struct Collector {
     shared: Shared,
     copier: Arc<Mutex<Copier>>,
     findings: u32,
-    /// Whether the limit was reached and reported.
+    /// Whether the limit on the amount of evidence has been reached and reported.
     full: bool,
 }
 
@@ -153,8 +154,8 @@ impl Collector {
         if full && !self.full {
             self.full = true;
             self.shared.lost(format!(
-                "all evidence after the first {count} collections ({bytes} bytes), because the run reached its \
-                 evidence limit"
+                "no more evidence was collected, because the run reached its evidence limit after {count} \
+                 collections ({bytes} bytes)"
             ));
         }
         full

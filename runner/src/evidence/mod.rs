@@ -5,7 +5,7 @@
 //! run. A node is paused during the copy, so the files are exactly what a kill at that time would leave behind.
 //!
 //! The amount of evidence is limited. If evidence is dropped because of a limit, the loss is recorded, and invariants
-//! that are checked over time become inconclusive.
+//! that need evidence from the entire run become inconclusive.
 
 mod collect;
 mod copy;

@@ -82,7 +82,9 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
         let mut index = shared.index();
         if index.loads.len() >= LOADS_MAX {
             drop(index);
-            return shared.lost(format!("node process starts after the first {LOADS_MAX}"));
+            return shared.lost(format!(
+                "only the first {LOADS_MAX} node starts were recorded"
+            ));
         }
         index.loads.push(ProcessLoad {
             node: node.id.clone(),
@@ -141,7 +143,9 @@ fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
     node.version = Some(version);
     node.polled_ns = now;
     if shared.index().sidecars.len() >= STATES_MAX {
-        return shared.lost(format!("sidecar states after the first {STATES_MAX}"));
+        return shared.lost(format!(
+            "only the first {STATES_MAX} sidecar versions were kept"
+        ));
     }
     let copy = format!("evidence/sidecars/{}/{:04}.json", node.id, node.count);
     let copy = shared.run.join(copy);

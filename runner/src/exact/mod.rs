@@ -65,8 +65,8 @@ impl ExactRuns {
         let vm = vms.open(&binaries, options)?;
         if vm.key() != run.machine {
             options.observer.warn(&anyhow!(
-                "keyquake, the store, their libraries, the kernel or QEMU changed since the run was recorded, so \
-                 this replay will differ from it"
+                "this replay will differ from the original run, because keyquake, the store, their libraries, the \
+                 kernel or QEMU has changed since then"
             ));
         }
         let tools = tools::pack(before)?;

@@ -82,7 +82,7 @@ impl Machines {
 pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program>> {
     ensure!(
         plan.cluster.runtime == RuntimeName::Process,
-        "exact mode runs nodes as processes only, but this plan uses containers"
+        "exact runs do not support containers, but this plan uses the `docker` runtime"
     );
     ensure!(
         plan.cluster.kms.is_none(),

@@ -1,7 +1,8 @@
 //! The code that runs inside the VM.
 //!
 //! The init process sets up the VM and starts the [`GuestJob`] as a separate process. Once the job is ready, the VM
-//! pauses for the snapshot. Everything after that depends only on the contents of the mailbox.
+//! pauses for the snapshot. From then on, the run depends only on the input that the host writes to the mailbox (shared
+//! memory).
 
 mod connections;
 mod job;
@@ -25,10 +26,10 @@ pub use shell::START_FILE;
 use super::mailbox::Mailbox;
 use super::{BINARY, SUBCOMMAND};
 
-/// How often the init process checks whether the job has to halt.
+/// How often the init process checks whether it is time to halt the VM for a snapshot or a debug shell.
 const TICK: Duration = Duration::from_millis(10);
-/// The number of ticks during which processes are stalled at random, after the VM resumes from a snapshot with a new
-/// seed.
+/// After the VM resumes from a snapshot with a new seed, processes are stalled for a random time in each of this many
+/// [`TICK`]s, so that the run diverges from other runs.
 const DISTURBED: u32 = 20;
 
 /// Runs as the VM's init process, and powers the VM off at the end.

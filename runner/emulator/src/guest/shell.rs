@@ -56,7 +56,8 @@ pub fn open(job: u32, tools: &[u8]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Copies the FUSE disks that the job serves to the nodes, since they are unreadable once the job is stopped.
+/// Copies the contents of the nodes' FUSE disks. The job process is their FUSE server, so they become unreadable once
+/// it is stopped.
 fn copy_served_disks(job: u32) -> anyhow::Result<()> {
     let mounts = fs::read_to_string(format!("/proc/{job}/mounts"))?;
     let served = mounts.lines().filter_map(|line| {
