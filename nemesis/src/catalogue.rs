@@ -3,7 +3,7 @@
 use crate::faults::FAULTS;
 use crate::kind::{FaultKind, Field};
 
-/// The faults of this crate, and the steps that a store's operator adds.
+/// Everything that a plan can name: the faults of this crate, and the operator steps that a store supports.
 pub struct Catalogue {
     pub steps: &'static [&'static FaultKind],
     /// The calls that steps can send.

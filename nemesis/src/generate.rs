@@ -20,7 +20,7 @@ pub const FAULT_GAP: (u64, u64) = (1_000, 2_000);
 /// The bounds of the recovery period after the last fault. It is 2 s in a short run, 6 s in a 30 s run, and never
 /// more than 15 s.
 const FINAL_RECOVERY: (u64, u64) = (2_000, 15_000);
-/// The run duration above which the recovery period scales with the run. The period is 40 % of the excess, clamped to
+/// The recovery period after the last fault is 40 % of the time by which a run is longer than this, clamped to
 /// [`FINAL_RECOVERY`].
 const SHORT: u64 = 15_000;
 
@@ -60,8 +60,8 @@ pub fn generate(
     let mut round = if lower == seed {
         Vec::new()
     } else {
-        // Take the order of kinds from the schedule for the seed's lower 32 bits. Generate it with twice the duration,
-        // so that it has enough faults.
+        // Seeds with the same lower 32 bits must use the fault kinds in the same order, so copy the order from the
+        // schedule for those bits alone. Generate that schedule for twice the duration, so that it has enough faults.
         let same = generate(lower, 2 * duration, nodes, enabled).into_iter();
         same.rev().map(|planned| planned.kind).collect()
     };

@@ -116,12 +116,12 @@ pub(crate) struct ActiveEntries<'a> {
     /// Entries that need exclusive use of the network, specific nodes, or all nodes. This list stays short, because
     /// such entries cannot overlap on the same resource.
     certain: Vec<ResourceHold>,
-    /// Entries that target a role, such as the leader. Their node is not known in advance, so they are only certain to
-    /// conflict with entries that use all nodes.
+    /// Entries that target a role, such as the leader. Their node is not known in advance, so validation can only
+    /// detect a conflict with an entry that targets all nodes.
     roles: Vec<ResourceHold>,
 }
 
-/// The resources that an entry uses exclusively and for how long, to the extent that this is known from the plan.
+/// The nodes or links that an entry needs exclusively, and the period in which it needs them, according to the plan.
 struct ResourceHold {
     number: usize,
     from: Duration,
@@ -146,7 +146,8 @@ impl<'a> ActiveEntries<'a> {
         let Some(ours) = self.held(number) else {
             return Ok(());
         };
-        // No later entry starts before this entry's group does.
+        // Forget the entries that end before this entry's group starts. They cannot overlap this entry or any later
+        // one.
         let start = self.groups.start(number);
         self.certain.retain(|held| held.to > start);
         let mut roles = &[][..];

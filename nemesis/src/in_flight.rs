@@ -24,8 +24,8 @@ struct Call {
     /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
-    /// Whether the request was marked as sent only after it had been written to the connection. If so, even a fault
-    /// with no delay is injected after the request has left.
+    /// Whether the sender waited until the request was written to the connection before marking it as sent. If so, even
+    /// a fault with zero delay cannot be injected before the request has been written.
     is_written: bool,
 }
 
@@ -117,9 +117,8 @@ impl InFlight {
         loop {
             let call = *calls.borrow_and_update();
             match call.state {
-                // The timer would round this delay up, and on a busy host a fast response would arrive before it fires.
-                // Blocking is precise, and the caller cannot read the response in the meantime because it runs on the
-                // same task.
+                // Sleep on the thread, because tokio's timer would round this delay up and a fast response could arrive
+                // first. The request runs on the same task, so its response cannot be processed during the sleep.
                 State::Sent(sent) if call.blocks_for(after) => {
                     std::thread::sleep(after.saturating_sub(sent.elapsed()));
                     return Ok(sent);

@@ -29,7 +29,7 @@ pub struct FaultKind {
     #[serde(skip)]
     pub needs_switch: bool,
     /// Whether this is an operator step rather than a fault. Faults are healed, but steps are never undone. Steps are
-    /// either listed in a plan or generated as a sequence from the model of a store's operator.
+    /// either written in a plan or generated from the store's rollout model.
     pub step: bool,
     /// Whether the fault needs cgroups when nodes run as processes.
     #[serde(skip)]
@@ -59,7 +59,7 @@ pub struct FaultKind {
     /// Whether the fault always terminates its nodes' processes.
     #[serde(skip)]
     pub terminates_nodes: bool,
-    /// Checks whether the fault explains this exit status of one of its nodes.
+    /// Checks whether this exit status of a target node is an expected result of the fault.
     #[serde(skip)]
     pub explains: fn(Ending) -> bool,
     /// The possible targets.

@@ -80,7 +80,7 @@ impl PlannedFault {
         (self.kind.describe)(&self.details).is_ok_and(|options| !options.is_empty())
     }
 
-    /// Returns the name by which triggers refer to the call or task that a step sends.
+    /// Returns the name of the call or task that this step sends. Triggers use this name to refer to it.
     pub fn call(&self) -> Option<&str> {
         self.details.get(self.kind.call_field?)?.as_str()
     }

@@ -38,7 +38,7 @@ pub struct OutcomeRecord {
     pub node: Option<u16>,
     /// The allowed outcomes.
     pub expected: Vec<String>,
-    /// The rule that determines the allowed outcomes.
+    /// A sentence that explains why only these outcomes are allowed.
     pub because: String,
     pub observed: String,
     pub evidence: String,

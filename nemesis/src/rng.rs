@@ -21,7 +21,8 @@ impl SeededRng {
         Self(ChaCha8Rng::from_seed(key))
     }
 
-    /// Returns a number below `limit`. Limits are small, so the bias of 2^-56 is negligible.
+    /// Returns a number below `limit`. The result is not exactly uniform, but for the small limits used here the bias
+    /// is about 2^-56.
     pub fn below(&mut self, limit: u64) -> u64 {
         ((u128::from(self.0.next_u64()) * u128::from(limit)) >> 64) as u64
     }

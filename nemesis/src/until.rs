@@ -11,12 +11,12 @@ use crate::trigger::{Progress, Watcher};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Until {
-    /// `snapshot`: the steps planned during the fault have finished, and every other node has a snapshot beyond the
-    /// last entry that existed at that point. The isolated node cannot have any later entries, so it must catch up from
-    /// a snapshot instead of applying those steps from the log.
+    /// `snapshot`: the fault ends once the isolated node can only catch up from a snapshot. The steps planned during
+    /// the fault must have finished, and every other node must have a snapshot past the log entries that existed by
+    /// then. The isolated node thus gets the results of those steps from a snapshot instead of the log.
     Snapshot,
-    /// `snapshot-or-time`: like `snapshot`, but the fault is still recorded as effective if there is no such snapshot
-    /// when `for` expires.
+    /// `snapshot-or-time`: like `snapshot`, but it is not an error if `for` expires before the other nodes have such a
+    /// snapshot.
     SnapshotOrTime,
 }
 

@@ -1,5 +1,5 @@
-//! Computes the outcomes that the model expects of a plan's steps. Two plans with different expected outcomes test
-//! different behavior.
+//! Uses the rollout model to compute the expected outcome of each step in a plan. Two plans with different expected
+//! outcomes test different behavior.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -87,8 +87,8 @@ struct Walk {
 }
 
 impl Walk {
-    /// Returns the model steps for a plan entry. Faults have none, and neither do entries whose release the model does
-    /// not know.
+    /// Converts a plan entry into steps of the rollout model. The result is empty for a fault, and for an entry with a
+    /// release that the model does not know.
     fn steps(&mut self, planned: &PlannedFault, beginning: &InitialCluster) -> Vec<Step> {
         let nodes = match &planned.target {
             Target::All => self.model.members(),

@@ -22,7 +22,7 @@ pub enum Leaders {
     /// All leaders are on the node that leads group 1.
     #[default]
     Together,
-    /// Each group's leader is on the node after the previous group's leader.
+    /// The leaders are on consecutive nodes: if n1 leads group 1, then n2 leads group 2, and so on.
     Apart,
 }
 
@@ -141,7 +141,7 @@ mod tests {
         }
     }
 
-    /// Returns the transfers requested in two rounds.
+    /// Calls `place_leaders` twice, and returns the leadership transfers that it requested.
     async fn requested(
         keeper: LeaderKeeper,
         wanted: Leaders,

@@ -14,8 +14,8 @@ use crate::request::{CallRequest, Roll};
 /// The response to an admin call, a membership change or a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The outcome in the model's terms: accepted, refused (with the error name), failed or indeterminate. It is
-    /// `halts` if the request was committed and halts every replica that applies it.
+    /// The outcome, as the rollout model classifies it: accepted, refused (with the error name), failed or
+    /// indeterminate. It is `halts` if the request was committed and halts every replica that applies it.
     pub outcome: Outcome,
     /// The log index in the response, if there is one.
     pub index: Option<u64>,
@@ -24,7 +24,7 @@ pub struct Answer {
     pub first_index: Option<u64>,
     /// The ID of the key to retire, if this is the response to a retirement request.
     pub key_id: Option<u32>,
-    /// A description for the history.
+    /// A description of the response, which is recorded in the history.
     pub evidence: String,
 }
 
@@ -98,7 +98,7 @@ pub trait DiskState: Send + Sync {
     /// storage engine rewrites on open are ignored. The error names what could not be read.
     fn changed(&self) -> Result<Option<String>, String>;
 
-    /// Describes the contents for the history.
+    /// Returns a description of the disk's contents, which is recorded in the history.
     fn describe(&self) -> String;
 }
 
@@ -107,8 +107,8 @@ pub trait DiskState: Send + Sync {
 #[async_trait]
 pub trait Operator: Send + Sync {
     /// Sends a call to the node `at`, or to the leader if `at` is `None`. A call to the leader may be retried on a new
-    /// leader, provided that the previous attempt definitely had no effect. A call is sent even if it must be rejected.
-    /// `flight` is notified of every request and response.
+    /// leader, provided that the previous attempt definitely had no effect. The call is sent even if the store is
+    /// expected to reject it. `flight` is notified of every request and response.
     async fn call(&self, request: &CallRequest, at: Option<u16>, flight: &InFlight) -> Answer;
 
     /// Waits briefly until each node's local key state reflects the call that was accepted at this index. Fails unless
@@ -152,7 +152,7 @@ pub trait Operator: Send + Sync {
     /// Requests a membership change from the leader and waits until it takes effect.
     async fn member(&self, change: MemberChange, node: &NodeSpec) -> Answer;
 
-    /// Checks whether the node's 16-bit ID collides with that of another node in this cluster.
+    /// Checks whether another node in this cluster has the same 16-bit node ID as this one.
     fn collides(&self, node: &NodeSpec) -> bool;
 
     /// Transfers leadership to a node and waits until it leads.
@@ -176,7 +176,8 @@ pub trait Operator: Send + Sync {
     ) -> Result<Vec<String>, String>;
 
     /// Captures the files that must stay unchanged if a stopped node refuses to start. The sidecar's directory is
-    /// compared byte for byte. The log, the registry and the values are compared by content.
+    /// compared byte for byte. For the Raft log, the writer registry and the stored values, only the logical contents
+    /// are compared.
     fn disk_state(&self, node: &NodeSpec) -> Result<Box<dyn DiskState>, String>;
 
     /// Returns why a node's last process exited, based on its log from byte `from` onwards. Returns `None` if the log

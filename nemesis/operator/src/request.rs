@@ -25,7 +25,7 @@ pub struct Roll {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallRequest {
     pub call: Call,
-    /// Whether to send a new request or an earlier one, and how often.
+    /// Whether to send a new request or resend an earlier one, and how many times to send it.
     #[serde(default, skip_serializing_if = "is_once")]
     pub send: Send,
     /// How long the client waits for the response. `None` uses the operator's default timeout.
@@ -130,8 +130,8 @@ impl CallRequest {
             fitting.retain(|call| mistake.fits(*call));
             let fitting: Vec<_> = fitting.into_iter().map(Call::as_str).collect();
             return Err(format!(
-                "the mistake `{mistake}` does not apply to `{request}`; it only applies to new (not resent) requests \
-                 for these calls: {}",
+                "`mistake = \"{mistake}\"` cannot be used with `{request}`; it requires a new (not resent) request for \
+                 one of these calls: {}",
                 fitting.join(", ")
             ));
         }

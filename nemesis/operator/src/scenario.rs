@@ -87,7 +87,8 @@ impl Scenario {
             entries: Vec::new(),
         };
         (self.steps)(&mut script);
-        // The last part of the run has no steps. It absorbs delays, and lets clients write under the final keys.
+        // The last part of the run has no steps. It leaves time for late steps to finish, and for clients to write data
+        // that is encrypted with the final keys.
         let available = time.as_millis() * 4 / 5;
         for entry in &mut script.entries {
             if entry.when.is_none() {
@@ -123,8 +124,8 @@ fn upgrade_to_6b(script: &mut Script) {
     script.call(Call::Bootstrap);
     script.roll(last, &upgrade);
 
-    // The `follower` target is the node after the leader. This choice of leaders makes the two kills hit different
-    // nodes, so the second kill takes effect even on a build where the first node fails to restart.
+    // The target `follower` resolves to the node after the leader. Choose the two leaders so that the two kills hit
+    // different nodes. The second kill then takes effect even if the first killed node fails to restart.
     let leader = script.pick(&order);
     script.transfer(leader);
     script.kill_during(Call::RotateStorage, Target::Leader);
@@ -144,7 +145,7 @@ fn full_rollout(script: &mut Script) {
 
 fn key_lifecycle(script: &mut Script) {
     const ACCEPTED: &str = "accepted";
-    // Let the clients write under the first keys.
+    // Give the clients time to write data that is encrypted with the initial keys.
     script.now += 1000;
     script.call(Call::RotateStorage);
     script.call(Call::RotateRaft);

@@ -64,7 +64,7 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
     }
 }
 
-/// Returns clusters at every stage, and one with mixed releases.
+/// Returns a cluster at each encryption stage, and one with mixed releases.
 fn initial_clusters() -> Vec<InitialCluster> {
     use Call::{Bootstrap, EnableRaftEnvelope, EnableStorageEnvelope};
     let mixed = vec![

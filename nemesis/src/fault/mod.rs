@@ -29,7 +29,7 @@ pub fn exit_log_line(exit_status: Ending, line: Option<String>) -> Option<String
 /// A fault with a resolved target. Each method returns its evidence, or the reason why it failed.
 #[async_trait]
 pub trait Fault: Send {
-    /// Returns the affected nodes, for the history.
+    /// Returns the affected nodes, which are recorded in the history.
     fn nodes(&self) -> Vec<u16>;
     /// Returns the links that the fault cuts, as pairs of sender and receiver.
     fn cuts(&self) -> Vec<(u16, u16)> {
@@ -45,7 +45,7 @@ pub trait Fault: Send {
 /// The arguments of a fault's constructor, after its target has been resolved.
 pub(crate) struct ResolvedTarget<'a> {
     pub(crate) target: &'a Target,
-    /// The nodes that the target's role or names refer to.
+    /// The indexes of the target nodes. A role such as `leader` has already been resolved to a node.
     pub(crate) nodes: Vec<u16>,
     pub(crate) cluster_size: u16,
     /// The kind-specific fields of the plan entry.
@@ -65,12 +65,12 @@ pub trait LeaderFinder: Send + Sync {
 
 #[async_trait]
 pub trait Health: Send + Sync {
-    /// Waits until the node serves. If `deadline` passes first, returns an error that describes why the node is not
-    /// serving.
+    /// Waits until the node serves requests. If `deadline` passes first, returns an error that describes why the node
+    /// is not serving.
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String>;
 }
 
-/// The cluster that faults act on, and its observers.
+/// Everything that a running fault needs: the cluster, the leader and health checks, and the sink for its records.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     pub cluster: &'a Arc<Cluster>,
@@ -104,7 +104,7 @@ impl Context<'_> {
         self.others().any(|fault| !fault.kind.step)
     }
 
-    /// Returns the current members, according to the steps so far.
+    /// Returns the current members of the cluster, taking completed membership changes into account.
     pub fn members(&self) -> Vec<u16> {
         let is_member = |&node: &u16| self.supervisor.is_member(node);
         (0..self.cluster.node_count()).filter(is_member).collect()

@@ -11,8 +11,8 @@ use crate::planned::PlannedFault;
 /// How long healing a fault may take before it counts as failed.
 pub const HEAL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Restarts nodes that a fault took down, and runs operator steps. A store may have rules for the outcomes of restarts
-/// and steps. Without rules, a started node must serve.
+/// Restarts nodes that a fault took down, and runs operator steps. A store may define which outcomes are allowed for a
+/// restart or step. By default, a restarted node must serve requests.
 #[async_trait]
 pub trait Supervisor: Send + Sync {
     fn is_member(&self, _node: u16) -> bool {
@@ -22,10 +22,12 @@ pub trait Supervisor: Send + Sync {
     /// Records that a fault has killed a node.
     fn killed(&self, _context: &Context<'_>, _node: u16) {}
 
-    /// Records that a fault has started a node directly. Unlike with [`Supervisor::start_again`], the node may exit.
+    /// Records that a fault has restarted a node itself, without [`Supervisor::start_again`]. The node is not required
+    /// to stay up.
     async fn restarted(&self, _context: &Context<'_>, _node: u16) {}
 
-    /// Restarts a stopped node with its existing spec, and waits until it serves or exits as expected.
+    /// Restarts a stopped node with its existing spec, and waits until it serves requests or, if it is expected to,
+    /// exits.
     async fn start_again(&self, context: &Context<'_>, node: u16) -> Result<String, String> {
         let (name, started) = (context.cluster.id(node), Instant::now());
         let text = |error: &dyn std::fmt::Display| error.to_string();
@@ -46,8 +48,8 @@ pub trait Supervisor: Send + Sync {
         None
     }
 
-    /// Creates the step for an entry on these nodes. `flight` is notified of the step's call, so that faults can hit
-    /// it in flight.
+    /// Creates the step for an entry on these nodes. The step updates `flight` when it sends its call, so that a fault
+    /// can be injected while the call is in flight.
     fn step(
         &self,
         planned: &PlannedFault,

@@ -121,8 +121,8 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
         }
         if waited > READ_WITHIN {
             return Err(format!(
-                "{name} did not read an intercepted clock within {} s: it makes system calls directly instead of \
-                 using the vDSO",
+                "{name} did not read an intercepted clock within {} s; its clocks cannot be skewed if it makes system \
+                 calls directly instead of using the vDSO",
                 READ_WITHIN.as_secs()
             ));
         }
@@ -176,7 +176,7 @@ impl Fault for ClockSkew {
             };
             let restored = context.cluster.restore_clocks(node).await;
             restored.map_err(|error| error.to_string())?;
-            // A missing clock read is not an error here, because another fault may have terminated the node.
+            // Don't fail if the node did not read its clock again, because another fault may have terminated it.
             let right = right.unwrap_or_else(|reason| reason);
             Ok(format!("{right}; {name} uses the host's clocks"))
         };

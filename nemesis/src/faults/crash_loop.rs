@@ -29,8 +29,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// The uptimes between kills, used in rotation. Some are too short for the node to read its own log, and some are long
-/// enough for it to catch up and become leader.
+/// How long the node runs between two kills. The loop cycles through these values. Some are too short for the node to
+/// read its own log, and some are long enough for it to catch up and become leader.
 const UPTIMES_MS: [u64; 4] = [50, 400, 150, 700];
 const KILLED: ActionLabels = ActionLabels {
     done: "killed",

@@ -65,7 +65,7 @@ impl DamagedFile {
     ) -> io::Result<Option<Self>> {
         let mut rng = SeededRng::new(*b"keyquake damage  ________ file 1", seed);
         let mut names = files(dir, Path::new(""))?;
-        // Match the pattern under `data/`, because that is what the disk faults call the data directory.
+        // Prefix each path with `data/`, so that the pattern matches the same files as it does for the disk faults.
         names.retain(|name| path_ends_with(&format!("data/{}", name.display()), pattern));
         names.sort();
         for name in rng.shuffled(&names) {

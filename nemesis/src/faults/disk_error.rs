@@ -28,8 +28,8 @@ pub static DISK_ERROR: FaultKind = FaultKind {
     proves: "the node encountered the error at least once; after healing, the disk works and the node serves requests",
     needs_power: true,
     explains: is_disk_failure_exit,
-    // `read-fails` is never generated, because the node might not read during the fault. Neither is `sync-lies`,
-    // because it breaks a guarantee that the store is entitled to rely on.
+    // Random plans never use `read-fails`, because the node might not read during the fault. They never use `sync-lies`
+    // either, because a store is entitled to assume that a successful sync is durable.
     draw_details: |rng, _| {
         let errors = ["sync-fails", "write-fails", "no-space", "short-write"];
         let error = errors[rng.below(errors.len() as u64) as usize];

@@ -67,7 +67,7 @@ mod tests {
     use super::super::{DISK_ERROR, FULL_DISK};
     use super::*;
 
-    /// keyquake kills a node that no longer serves after a disk failure. That exit is not a bug in the store.
+    /// keyquake kills a node that no longer serves requests after a disk failure. That exit is not a bug in the store.
     #[test]
     fn disk_faults_explain_sigkill() {
         for kind in [&DISK_SLOW, &DISK_ERROR, &FULL_DISK] {

@@ -17,8 +17,8 @@ pub(super) fn is_killed(exit_status: Ending) -> bool {
     matches!(exit_status, Ending::Signal(SIGKILL) | Ending::Unknown)
 }
 
-/// Checks whether this exit status is acceptable after a disk failure. The store may exit with any code or abort with
-/// a signal, or keyquake may kill it because it no longer serves.
+/// Checks whether this exit status is acceptable after a disk failure. The store may exit with any code or abort with a
+/// signal, or keyquake may kill it because it no longer serves requests.
 pub(super) fn is_disk_failure_exit(exit_status: Ending) -> bool {
     match exit_status {
         Ending::Code(_) => true,
@@ -42,12 +42,12 @@ pub(super) fn is_down(
     let name = context.cluster.id(node);
     match context.cluster.status(node) {
         NodeStatus::Exited(seen) if seen == exit_status => Ok(format!("{name} is down")),
-        status => Err(format!("{name} should be down (status: {status})")),
+        status => Err(format!("{name} should be down (node status: {status})")),
     }
 }
 
-/// Concurrently starts all nodes that are down, and waits until each serves. Without a majority, a node might not serve
-/// until other nodes are up.
+/// Concurrently starts all nodes that are down, and waits until each serves requests. Starting them one at a time could
+/// time out, because a node may need a majority to be up before it serves requests.
 pub(super) async fn ensure_all_serving(
     context: &Context<'_>,
     nodes: &[u16],

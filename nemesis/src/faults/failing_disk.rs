@@ -107,8 +107,8 @@ impl FailingDisks {
         let name = context.cluster.id(node);
         let DiskFailure { kind, file, .. } = &self.failure;
         loop {
-            // Read the node's status before the failure count. If the node has exited because of the failure, the count
-            // is then certain to include that failure.
+            // Read the node's status first and the number of injected failures second. If a failure has made the node
+            // exit, the number then always includes that failure.
             let status = context.cluster.status(node);
             let shown = context
                 .cluster
@@ -124,7 +124,8 @@ impl FailingDisks {
             }
             if Instant::now() > deadline || !status.is_up() {
                 return Err(format!(
-                    "{name} had no {kind} in `{file}` (status: {status}); set `file` to a file that the node uses"
+                    "{name} did not encounter the disk fault: there were no {kind} in `{file}` (node status: \
+                     {status}); set `file` to a file that the node uses"
                 ));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

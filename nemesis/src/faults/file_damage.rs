@@ -1,8 +1,8 @@
 //! `file-damage`: kills a node, permanently damages one of its files, and restarts it.
 //!
 //! From then on, the node is allowed to exit or stop serving at any time. It is never restored from a copy or given an
-//! empty disk. Even a node that has not served a client may have voted or acknowledged entries, and must not lose that
-//! state.
+//! empty disk. That would be unsafe, because the node may have voted or acknowledged log entries even if it never
+//! served a client.
 
 use std::io;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl Fault for FileDamage {
         let (node, name) = (self.node, context.cluster.id(self.node));
         let killed = match kill_all(context, &[node]).await {
             Err(_) if context.active.is_damaged(node) && !context.cluster.status(node).is_up() => {
-                format!("{name} was already down after earlier damage")
+                format!("{name} was already down because of earlier file damage")
             }
             killed => killed?,
         };
@@ -125,7 +125,7 @@ impl Fault for FileDamage {
         let name = context.cluster.id(self.node);
         let status = context.cluster.status(self.node);
         let Some(file) = self.file.clone().filter(|_| !status.is_up()) else {
-            return Err(format!("{name} should be down (status: {status})"));
+            return Err(format!("{name} should be down (node status: {status})"));
         };
         let description = file.to_string();
         match blocking(move || file.is_damaged()).await {
@@ -161,12 +161,12 @@ impl Fault for FileDamage {
     }
 }
 
-/// Starts a damaged node if it is down, and stops it again if it does not serve. Both outcomes are allowed.
+/// Starts a damaged node if it is down, and stops it again if it does not serve requests. Both outcomes are allowed.
 pub(super) async fn serve_or_stop(context: &Context<'_>, node: u16) -> Result<String, String> {
     let (cluster, started) = (context.cluster, Instant::now());
     let name = cluster.id(node);
     let status = cluster.status(node);
-    // The supervisor is bypassed, because it would require the node to serve.
+    // Start the node directly, because the supervisor would report a failed start as an error.
     let how = if status.is_up() {
         format!("{name} is {status}")
     } else {

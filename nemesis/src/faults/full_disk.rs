@@ -100,7 +100,7 @@ impl Fault for FullDisk {
                     0 => String::new(),
                     added => format!(" (refilled {added} freed bytes)"),
                 };
-                format!("the disk of {name} is full{given_back} (status: {status})")
+                format!("the disk of {name} is full{given_back} (node status: {status})")
             }));
         }
         join(seen)

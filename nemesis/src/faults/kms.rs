@@ -20,7 +20,7 @@ use crate::target::Target;
 const DELAY: Duration = Duration::from_millis(400);
 /// How long a probe must remain without a response to show that the KMS is unreachable or slow.
 const SILENCE: Duration = Duration::from_millis(200);
-/// Healing makes a node's pending KMS requests fail. This is how long to wait for the node to react to that.
+/// How long to wait for a node to react when its pending KMS requests fail, which happens when the fault is healed.
 const REACTION_TIME: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -28,7 +28,7 @@ const KMS_FAULT: FaultKind = FaultKind {
     needs: "a cluster that uses a KMS (`kms`)",
     needs_kms: true,
     only_by_name: true,
-    // Don't reserve the nodes, so that other schedule entries can restart them during the fault.
+    // Don't take exclusive use of the nodes, so that other schedule entries can restart them during the fault.
     holds_nodes: false,
     draw_target: |rng, order| {
         if rng.once_in(2) {
@@ -109,7 +109,8 @@ fn delay(details: &Table) -> Result<Duration, String> {
 struct FailingKms {
     nodes: Vec<u16>,
     failure: KmsFailure,
-    /// The nodes for which the KMS fails, each with the number of its requests that earlier KMS faults had affected.
+    /// The nodes that this fault has been applied to. Each is paired with its count of affected KMS requests before
+    /// this fault.
     applied: Vec<(u16, u64)>,
     /// The nodes that were running at the start, and that no other fault or step has affected since.
     undisturbed: BTreeSet<u16>,

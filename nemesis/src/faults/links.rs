@@ -73,7 +73,7 @@ impl Fault for Partition {
             .any(|&(from, to)| wanted.is_open(from, to))
         {
             // A datagram may arrive late on a busy host, so probe again if an open link appears cut. A cut link that
-            // appears open is never retried.
+            // appears open is a definite failure, and does not cause another probe.
             seen = context
                 .cluster
                 .probe_matrix()

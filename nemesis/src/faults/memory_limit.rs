@@ -37,8 +37,8 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 const SPARE: u64 = 1 << 20;
 /// How long a node may leave its [`SPARE`] bytes unused before the limit is lowered.
 const SPARE_FOR: Duration = Duration::from_secs(1);
-/// How far below the node's current usage the lowered limit is set. The kernel charges up to this much memory per CPU
-/// in advance.
+/// How far below the node's current usage the lowered limit is set. The kernel charges memory to a cgroup in per-CPU
+/// batches of this size, so the reported usage can exceed the real usage.
 const SQUEEZE: u64 = 256 << 10;
 /// The smallest limit. Docker rejects limits below 6 MiB.
 const LEAST: u64 = 8 << 20;
@@ -107,7 +107,7 @@ impl MemoryLimit {
 }
 
 fn limit_for(bytes: u64) -> u64 {
-    // The kernel counts in pages.
+    // Round up to whole pages, because the kernel stores the limit as a number of pages.
     bytes.max(LEAST).next_multiple_of(4096)
 }
 
@@ -131,7 +131,7 @@ impl Limited {
                 }
                 status if !status.is_up() => {
                     return Err(format!(
-                        "{name} should be running with a memory limit, but {status}"
+                        "{name} should be running with a memory limit, but is down ({status})"
                     ));
                 }
                 _ => {}

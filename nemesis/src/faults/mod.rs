@@ -104,7 +104,8 @@ pub(crate) fn maker(kind: &FaultKind) -> Option<Make> {
 /// How long a node may take to shut down before it is killed.
 pub const GRACE: Duration = Duration::from_secs(5);
 
-/// Starts a node if it is down, and waits until it serves or exits as expected. A damaged node need not serve.
+/// Starts a node if it is down, and waits until it serves requests or, if it is expected to, exits. A node with a
+/// damaged file is allowed to fail.
 pub async fn ensure_serving(context: &Context<'_>, node: u16) -> Result<String, String> {
     ensure_serving_within(context, node, HEAL_WITHIN).await
 }

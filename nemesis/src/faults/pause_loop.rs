@@ -26,8 +26,9 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// Pairs of pause time and run time, used in rotation. The short pauses end before an election can complete, so a
-/// leader keeps its role. After the long ones, it resumes to find that another node has become the leader.
+/// How long the node is paused, and how long it then runs. The loop cycles through these pairs. The short pauses end
+/// before an election can complete, so a leader keeps its role. After the long ones, it resumes to find that another
+/// node has become the leader.
 const RHYTHM_MS: [(u64, u64); 4] = [(50, 100), (700, 20), (200, 200), (1500, 50)];
 const PAUSED: ActionLabels = ActionLabels {
     done: "paused",

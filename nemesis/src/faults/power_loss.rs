@@ -31,7 +31,8 @@ pub static POWER_LOSS: FaultKind = FaultKind {
         0 => Target::All,
         _ => rng.one_node(order),
     },
-    // Imitate real file systems, because some stores rely on guarantees that go beyond POSIX.
+    // Random plans simulate ext4 or XFS instead of dropping all unsynced data, because some stores rely on file system
+    // guarantees that go beyond POSIX.
     draw_details: |rng, _| {
         let like = [FileSystem::Ext4, FileSystem::Xfs][rng.below(2) as usize].to_string();
         let draw = rng.below(1_000) as i64;

@@ -87,7 +87,8 @@ impl Loop {
             if self.seen.1.elapsed() > STALLED_AFTER {
                 let seconds = STALLED_AFTER.as_secs();
                 return Err(format!(
-                    "{name} was {done} {}, but not in the last {seconds} s",
+                    "the repeating fault has stalled: {name} was {done} {} in total, but not once in the last \
+                     {seconds} s",
                     counted(count, "time")
                 ));
             }

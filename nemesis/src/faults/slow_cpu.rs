@@ -83,7 +83,7 @@ async fn throttled(context: &Context<'_>, node: u16, before: u64) -> Result<Stri
         let status = context.cluster.status(node);
         if !status.is_up() {
             return Err(format!(
-                "{name} should be running with a CPU limit, but {status}"
+                "{name} should be running with a CPU limit, but is down ({status})"
             ));
         }
         let now = context

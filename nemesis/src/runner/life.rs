@@ -51,7 +51,7 @@ impl Runner<'_> {
             IsolatedNode::new(self.watcher, self.context.cluster, node)
         });
         let mut to_the_end = String::new();
-        // Steps have no duration, so they skip this phase.
+        // Keep the fault in effect for its duration. Steps have no duration, so they skip this.
         if state == FaultStep::Effective && !hold.is_zero() {
             match self
                 .hold(fault.as_mut(), log, planned, isolated.as_mut(), stop)

@@ -27,7 +27,7 @@ use crate::record::{FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::{Fired, Watcher, When};
 
-/// The store-specific observers and the supervisor.
+/// The store-specific components that a schedule needs to query and restart nodes.
 #[derive(Clone, Copy)]
 pub struct Probes<'a> {
     pub leader: &'a dyn LeaderFinder,
@@ -215,7 +215,8 @@ impl Runner<'_> {
             }
             other => {
                 log.record(FaultStep::Armed, format!("target: {}", planned.target));
-                // An unresolved target without an error means that the trigger did not fire, which is reported below.
+                // If the target was never resolved, the trigger did not fire. The error is left empty, because the
+                // trigger's own error is reported below.
                 Err(other.and_then(Result::err).unwrap_or_default())
             }
         };

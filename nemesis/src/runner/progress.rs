@@ -50,8 +50,8 @@ pub(crate) struct ScheduleProgress<'a> {
 struct Held {
     number: usize,
     resources: Resources,
-    /// Whether the entry is starting its nodes. During that time, another entry may take over one of the nodes to crash
-    /// it at a file operation.
+    /// Whether the entry is currently starting its nodes. If so, a fault with a `file` trigger may target one of them
+    /// despite this claim, to crash it during startup.
     starts_nodes: bool,
 }
 
@@ -110,8 +110,8 @@ impl<'a> ScheduleProgress<'a> {
         let _ = self.all.subscribe().wait_for(holds).await;
     }
 
-    /// Waits until an entry with `at` may start. This requires that all earlier entries have started, that those
-    /// planned to end before it have finished, and that no step is running.
+    /// Waits until an entry with `at` may start. All earlier entries must have started, those that are planned to end
+    /// by its start time must have finished, and no operator step may be running.
     pub(crate) async fn wait_for_predecessors(&self, number: usize) {
         let at = self.schedule[number].at;
         let lets = |earlier: usize, state: EntryState| {

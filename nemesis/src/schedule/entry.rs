@@ -51,7 +51,7 @@ impl<'de> Visitor<'de> for Entries<'_> {
     }
 }
 
-/// Parses the entry that follows the given entries.
+/// A deserializer for one schedule entry. It holds the earlier entries, because a trigger may refer to one of them.
 struct OneEntry<'a>(&'a Catalogue, &'a [PlannedFault]);
 
 impl<'de> DeserializeSeed<'de> for OneEntry<'_> {

@@ -48,10 +48,10 @@ impl DamagedNodes {
     }
 }
 
-/// Given a schedule without steps and a cluster of at least three `nodes`, retargets entries so that `file-damage` hits
-/// only a minority of the nodes. A schedule without `file-damage` is not changed.
+/// Changes the targets in a schedule so that `file-damage` affects only a minority of the nodes. The schedule must have
+/// no steps, and `nodes` must be at least 3. A schedule without `file-damage` is not changed.
 ///
-/// A damaged node may stay down, and a fault on its process would then be ineffective. Later faults that would hit such
+/// A damaged node may stay down, and a fault on its process would then have no effect. Later faults that would hit such
 /// a node are therefore redirected to the leader.
 pub fn confine_damage(schedule: &mut [PlannedFault], nodes: u16) {
     let mut damaged: Vec<u16> = Vec::new();

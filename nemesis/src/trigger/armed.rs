@@ -169,7 +169,7 @@ async fn operations(
                 held: None,
             });
         }
-        let message = format!("only {done} of the operations completed before the timeout");
+        let message = format!("only {done} operations completed before the timeout");
         late(format!("operation {wanted}"), deadline, &message)?;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }

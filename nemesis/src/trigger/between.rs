@@ -1,8 +1,8 @@
 //! The `between` trigger, which fires when one member has applied a call and another has not yet.
 //!
 //! Each member is polled independently and queried again as soon as it responds, so a slow member does not delay the
-//! others. A member is known to lag only if it returns the old value to a query that was sent after another member's
-//! new value was received.
+//! others. The trigger fires only if one member returns the new value, and a query sent after that still gets the old
+//! value from another member.
 
 use std::time::{Duration, Instant};
 
@@ -98,8 +98,8 @@ impl<'a> MemberResponses<'a> {
         shows
     }
 
-    /// Returns the time at which the new value was first seen, provided that another member definitely still had the
-    /// old value once the delay `after` had passed.
+    /// Returns the time at which a member first reported the new value, if another member still reported the old value
+    /// to a query sent at least `after` later.
     fn between(&self, after: Duration) -> Option<Instant> {
         let first = self.first?;
         let not_yet = |state: &MemberState| matches!(state, MemberState::Before(sent) if *sent >= first + after);
@@ -149,7 +149,9 @@ impl Between<'_> {
                 pending.extend(others.map(|other| send_query(other, Pause::None)));
             }
             if responses.first.is_none() && response.received >= deadline {
-                return Err(format!("{call}: no member applied it in time"));
+                return Err(format!(
+                    "{call}: timed out waiting for a member to apply the call"
+                ));
             }
             let is_informative = match responses.states[response.member] {
                 MemberState::Shown => false,
@@ -192,16 +194,15 @@ impl Between<'_> {
             true if after.is_zero() => {
                 let all = responses.names(|_| true);
                 format!(
-                    "{call}: all members ({all}) applied it within one polling round of the first member"
+                    "{call}: all members ({all}) applied the call at nearly the same time, so none was seen to lag"
                 )
             }
             true => format!(
-                "{call}: every member applied it less than {} ms after the first",
+                "{call}: all members applied the call within {} ms of each other",
                 after.as_secs_f64() * 1e3
             ),
             false => format!(
-                "{call}: one member applied it, but {late} did not report the old state after that, so no lag was \
-                 observed"
+                "{call}: one member applied the call, but no response from {late} showed that it was still lagging"
             ),
         }
     }

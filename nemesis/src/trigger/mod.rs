@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 pub struct When {
     pub trigger: Trigger,
     /// The timeout. It starts when the trigger is armed or, for `between`, when the call is sent. The default is 10 s.
-    /// `during` and `sent` have no timeout, because they end with their call.
+    /// `during` and `sent` have no timeout, because they stop waiting when the step that sends the call has finished.
     pub within: Option<Duration>,
 }
 
@@ -93,7 +93,7 @@ pub trait Watcher: Send + Sync {
 }
 
 impl When {
-    /// Returns how long the trigger may take to fire once it is armed, to the extent that this is known from the plan.
+    /// Returns the longest time that the trigger may take to fire once it is armed, as far as the plan determines it.
     pub(crate) fn waits_at_most(&self) -> Duration {
         match self.trigger {
             Trigger::During(_) | Trigger::Sent(_) => Duration::ZERO,

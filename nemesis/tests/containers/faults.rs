@@ -1,4 +1,4 @@
-//! Tests every fault on containers: it takes effect, and a loss of its effect is detected.
+//! Tests every fault on containers. The fault must take effect, and keyquake must notice if the fault is undone early.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};

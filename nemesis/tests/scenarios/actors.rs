@@ -1,4 +1,4 @@
-//! Test doubles for the scenarios: a fixed leader, nodes that serve, and a recorder.
+//! Test doubles for the scenarios: a fixed leader, fake nodes, and a sink that collects fault records.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -37,7 +37,7 @@ pub const LOST: [FaultStep; 4] = [
     FaultStep::Healed,
 ];
 
-/// Runs a fake node that logs a line once it serves. Its threads wake up constantly.
+/// Runs a fake node that logs a line once it is ready. Its threads wake up constantly.
 pub fn part_node() {
     let tick = || {
         loop {
@@ -178,7 +178,8 @@ impl FaultSink for Records {
     fn record(&self, record: FaultRecord) {
         let effective = record.state == FaultStep::Effective;
         self.all.lock().unwrap().push(record);
-        // Never clear the flag. A step finishes as soon as it takes effect, so a waiter could otherwise miss it.
+        // Never reset `effective` to false. A step records its next state immediately, so a waiting test could miss the
+        // change.
         self.effective.send_modify(|so_far| *so_far |= effective);
     }
 
@@ -248,7 +249,7 @@ pub async fn serving(kind: &NetworkKind, nodes: u16) -> Fixture {
     up(Fixture::new(kind, nodes, launch_part("part_node")).await).await
 }
 
-/// Starts all nodes of a cluster and waits until they serve.
+/// Starts all nodes of a cluster and waits until they are ready.
 pub async fn up(fixture: Fixture) -> Fixture {
     fixture.cluster.start_all().await.unwrap();
     for node in 0..fixture.cluster.node_count() {

@@ -48,7 +48,7 @@ pub fn part_asker() {
     }
 }
 
-/// Returns the lag of a node's last reported time, in seconds.
+/// Returns how many seconds a node's clock is behind the host's, based on the last time that the node logged.
 fn lag_secs(fixture: &Fixture, node: u16) -> i64 {
     let log = fixture.log(node);
     let last = log.lines().rev().find_map(|line| {

@@ -82,7 +82,7 @@ pub fn full_disk() {
         assert!(
             effective.starts_with("the disk of n2 was filled with ")
                 && effective
-                    .contains("failed with ENOSPC; the disk of n2 is full (status: running"),
+                    .contains("failed with ENOSPC; the disk of n2 is full (node status: running"),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);
@@ -106,7 +106,7 @@ pub fn full_disk_ends() {
         let records = holds(fixture, fault(&FULL_DISK, Target::All, 700), assert_exited).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.contains("the disk of n2 is full (status: exited with code 28)")
+            healed.contains("the disk of n2 is full (node status: exited with code 28)")
                 && healed.contains("n2 was restarted"),
             "{healed}"
         );

@@ -78,8 +78,9 @@ pub fn restart_undone() {
         };
         let reason = lost(fixture, fault(&RESTART, Target::Leader, LONG), revive).await;
         assert!(
-            reason
-                .starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
+            reason.starts_with(
+                "the fault lost its effect: n2 should be down (node status: running (pid "
+            ),
             "{reason}"
         );
     });
@@ -117,7 +118,7 @@ pub fn crash_loop_of_the_dead() {
 
 pub fn crash_loop_broken() {
     play(2, async |fixture| {
-        // Terminate the node between two kills.
+        // Terminate the node from outside the fault, while it is briefly up between two of the fault's kills.
         let interfere = async {
             until("the node is briefly up", || {
                 match fixture.cluster.status(1) {

@@ -161,7 +161,7 @@ pub fn reserved() {
     });
 }
 
-/// A store that neither serves nor exits is restarted.
+/// A node that stops serving requests but does not exit is restarted.
 pub fn silence() {
     play("part_silent", async |fixture| {
         let failing = planned(&DISK_ERROR, 200, "error = \"no-space\"");
@@ -213,7 +213,7 @@ pub fn unmet() {
     play("part_bookkeeper", async |fixture| {
         let reason = never(fixture, planned(&DISK_ERROR, LONG, "file = \"ledger\"")).await;
         assert!(
-            reason.contains("n2 had no syncs that failed in `ledger`")
+            reason.contains("there were no syncs that failed in `ledger`")
                 && reason.contains("set `file` to a file that the node uses"),
             "{reason}"
         );

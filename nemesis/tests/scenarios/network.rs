@@ -135,7 +135,10 @@ pub fn loss_lifted() {
         let target = Target::Cuts(vec![(0, 1)]);
         let impaired = planned(&NETWORK_DEGRADED, target, LONG, "loss = \"25%\"");
         let seen = lost(fixture, impaired, lift).await;
-        assert!(seen.ends_with("; some datagrams should be lost"), "{seen}");
+        assert!(
+            seen.ends_with("; some probe datagrams should have been lost, but none were"),
+            "{seen}"
+        );
     });
 }
 
@@ -151,7 +154,7 @@ pub fn port() {
             "the store has no port `raft`; available ports: grpc"
         );
         let reason = never(fixture, of("grpc")).await;
-        let unused = "for 5 s, no packet was sent on port `grpc` over these links";
+        let unused = "the nodes sent no packet on port `grpc` over the affected links within 5 s";
         assert!(reason.ends_with(unused), "{reason}");
 
         let network = fixture.cluster.network();
@@ -224,7 +227,8 @@ pub fn withheld_responses() {
             "{reason}"
         );
         let reason = never(fixture, of(&NETWORK_HOLD, "Vote", LONG, "")).await;
-        let none = "for 10 s, no node responded to /store.Raft/Vote on these links";
+        let none =
+            "waited 10 s, but no response to /store.Raft/Vote was sent over the affected links";
         assert!(reason.ends_with(none), "{reason}");
     });
 }

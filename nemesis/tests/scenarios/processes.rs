@@ -53,8 +53,9 @@ pub fn kill_undone() {
         };
         let reason = lost(fixture, fault(&KILL, Target::Leader, LONG), revive).await;
         assert!(
-            reason
-                .starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
+            reason.starts_with(
+                "the fault lost its effect: n2 should be down (node status: running (pid "
+            ),
             "{reason}"
         );
     });

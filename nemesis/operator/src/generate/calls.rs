@@ -139,7 +139,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a call that is sent to a follower, but only if followers are required to reject that call.
+    /// Adds a call to a follower, provided that the rollout rules require followers to reject that call.
     fn call_follower(&mut self, step: &Step) -> bool {
         let mut aside = step.clone();
         if let Step::Call { leads, .. } = &mut aside {
@@ -206,8 +206,8 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Returns the model after a call whose response may be lost. A rotation is treated as applied, because the same
-    /// steps are allowed afterwards whether or not it was.
+    /// Returns the state of the model after a call whose response may be lost. A key rotation is assumed to have
+    /// succeeded, because its success does not affect which steps are allowed next.
     fn lost(&self, step: &Step) -> Option<Model> {
         let lost = after_lost(&self.model, step)?;
         match step {

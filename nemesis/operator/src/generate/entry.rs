@@ -65,7 +65,8 @@ pub(super) fn roll_to(
     planned(at, &ROLL, target, &roll)
 }
 
-/// Returns the entry for any step except a call, or `None` if a plan cannot express the step.
+/// Converts a model step into a plan entry. Returns `None` for an admin call, and for a step that a plan cannot
+/// express.
 pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> {
     let one = |node: &u16| Target::Nodes(vec![*node]);
     Some(match step {
@@ -129,7 +130,8 @@ fn joining_roll(change: MemberChange, setup: &Setup) -> Roll {
     }
 }
 
-/// Returns the flag changes between two setups, using the `encryption` shorthand where possible.
+/// Returns the flag changes that turn one node configuration into another, using the `encryption` shorthand where
+/// possible.
 pub(super) fn change(before: &Setup, after: &Setup) -> FlagChange {
     let switch = |on| if on { Switch::On } else { Switch::Off };
     let parts = |setup: &Setup| (setup.enabled, setup.kek, setup.sidecar);

@@ -37,7 +37,8 @@ impl ScheduleBuilder<'_> {
         }
         let hold = self.rng.between(holds);
         let over = self.at + hold;
-        // The steps run early in the fault, so that the snapshots include their log entries.
+        // Schedule the steps early in the fault, so that the other nodes' next snapshots include the steps' log
+        // entries.
         let steps_over = self.at + hold.min(HOLD.1);
         let target = Target::Nodes(vec![node]);
         self.schedule.push(PlannedFault {

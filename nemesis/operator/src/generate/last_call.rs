@@ -67,7 +67,8 @@ impl ScheduleBuilder<'_> {
         fits && self.model.is_safe_step(step)
     }
 
-    /// Returns the calls that resend earlier keys or epochs, and a second bootstrap.
+    /// Returns the calls that repeat an earlier one: a resent rotation, a resent epoch registration, or a second
+    /// bootstrap.
     fn repeated(&self) -> Vec<Step> {
         let mut steps = self.candidates(&[]);
         steps.retain(|step| match step {

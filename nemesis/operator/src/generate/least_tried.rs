@@ -12,7 +12,7 @@ const TRIES: usize = 8;
 
 impl ScheduleBuilder<'_> {
     /// With a probability of one half, adds the step whose outcome has been tested least often. Returns false if no
-    /// step was added. This is always the case if there are no outcome counts from earlier schedules.
+    /// step was added, which is always the case when no earlier schedules have been counted.
     pub(super) fn take_least_tried(&mut self, steps: &[(Kind, Step)], away: &[u16]) -> bool {
         if self.tried.is_empty() || !self.rng.once_in(2) {
             return false;
@@ -31,7 +31,7 @@ impl ScheduleBuilder<'_> {
         })
     }
 
-    /// Returns the steps that have an expected outcome, least tried first.
+    /// Returns the steps that have an expected outcome, sorted by how often that outcome has been tested, rarest first.
     pub(super) fn least_tried_first<T: Clone>(
         &mut self,
         steps: &[T],

@@ -18,8 +18,8 @@ const REWRITE: u64 = 1_300;
 const START: u64 = 1_300;
 /// The range of durations of a fault that is injected while a call is in flight.
 const HIT_HOLD: (u64, u64) = (500, 1_200);
-/// The range of durations of a KMS fault during which a node is restarted. Depending on the duration, the node either
-/// gives up on the KMS or is still waiting when the fault is healed.
+/// The minimum and maximum duration of a KMS fault that overlaps a node restart. Depending on the duration, the node
+/// either gives up on the KMS or is still waiting when the fault is healed.
 const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
 /// Generation stops after this many episodes (predefined sequences of steps) have been discarded because they did not
 /// fit into the remaining time.
@@ -124,7 +124,7 @@ impl Episodes<'_> {
             }
         }
         if rotations > 1 {
-            // Resend the request of the first rotation, whose key has been retired by now.
+            // Resend the first rotation request. The key that it created has been retired by now.
             self.send(CallRequest {
                 send: Send::Older,
                 ..CallRequest::once(rotate)
@@ -155,7 +155,7 @@ impl Episodes<'_> {
         }
     }
 
-    /// Rewraps the keys. With a KMS, this replaces the KEK and restarts a node without the old version.
+    /// Rewraps the keys. With a KMS, also rotates the KEK, destroys its old version, and then restarts a node.
     fn rewrap(&mut self) {
         let replaces_kek = self.has_kms && !self.without.contains(&Call::RewrapDeks);
         if replaces_kek {
@@ -199,8 +199,8 @@ impl Episodes<'_> {
         if restarts {
             self.restart(target);
         } else if kind.needs_kms {
-            // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the second
-            // call concurrently, because it would otherwise not start until the fault is over.
+            // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the rewrap
+            // while the rotation is in flight, because it would otherwise not start until the fault is over.
             self.call(Call::RotateStorage);
             self.call_during(Call::RotateStorage, Call::RewrapDeks);
         }

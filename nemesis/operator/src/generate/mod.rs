@@ -1,9 +1,9 @@
 //! Generates a schedule with operator steps. The steps come from a random walk through the rollout model. Faults are
 //! injected between steps, across several steps, or while a call is in flight.
 //!
-//! The generator assumes that each step has its first allowed outcome, and chooses the next step accordingly. The
-//! actual outcomes are checked at run time. The timing leaves enough slack for a two-core host, and a step that
-//! overruns delays the following steps.
+//! The model may allow several outcomes of a step. The generator assumes the first, which is the normal one, and
+//! chooses the next step accordingly. The actual outcomes are checked at run time. The timing leaves enough slack for a
+//! two-core host, and a step that overruns delays the following steps.
 
 mod calls;
 mod entry;
@@ -51,11 +51,11 @@ const POLL_INTERVAL: u64 = 500;
 /// The state of the cluster at the start of a schedule.
 #[derive(Clone, Debug)]
 pub struct InitialCluster {
-    /// The setup of each member, by node index. All members are voters.
+    /// The release and encryption flags of each member, by node index. All members are voters.
     pub setups: Vec<Setup>,
     /// The number of spare nodes that can be added.
     pub spares: u16,
-    /// Whether the 16-bit ID of the first spare collides with that of a member.
+    /// Whether the first spare node has the same 16-bit node ID as a member.
     pub collides: bool,
     /// The calls that the cluster has already accepted.
     pub calls: Vec<Call>,
@@ -88,8 +88,9 @@ impl InitialCluster {
 
 /// Generates a schedule of operator steps and faults for a run that lasts `duration`.
 ///
-/// `named` lists the fault kinds that each requested name stands for. If time allows, the schedule includes one kind
-/// for each name. No step destroys the cluster, and a majority is always up according to the rollout rules.
+/// `named` has one item for each fault name that the user requested, and lists the kinds that the name selects
+/// (`partition` selects several). If time allows, the schedule includes one kind for each name. No step permanently
+/// breaks the cluster, and the rollout rules always expect a majority of the nodes to be up.
 pub fn generate(
     seed: u64,
     duration: Duration,
@@ -147,15 +148,15 @@ struct ScheduleBuilder<'a> {
     /// The number of initial members.
     born: u16,
     beginning: &'a InitialCluster,
-    /// The step sequence that is still to be added, and the earliest time at which it may start.
+    /// The predefined step sequence, if it has not been added yet, and the earliest time at which it may start.
     aim: Option<Sequence>,
     aim_from: u64,
     /// The spare nodes that have been added to the cluster.
     joined: BTreeSet<u16>,
     /// Members whose files were modified.
     tampered: BTreeSet<u16>,
-    /// The fault kinds to choose from. `named` holds the kinds for each requested fault name, and `kinds` is the
-    /// flattened list. The kinds are used in shuffled rounds, and `round` holds those that remain in the current one.
+    /// The fault kinds to choose from. `named` groups them by the fault name that the user requested, and `kinds` lists
+    /// them all. `round` is a shuffled copy of `kinds` from which faults are taken, and is refilled when it is empty.
     named: Vec<Vec<&'static FaultKind>>,
     kinds: Vec<&'static FaultKind>,
     round: Vec<&'static FaultKind>,
@@ -295,8 +296,8 @@ impl ScheduleBuilder<'_> {
         false
     }
 
-    /// Returns a multiplier for the weight of a kind. There is little to test without keys, so steps that prepare the
-    /// bootstrap are preferred.
+    /// Returns a multiplier for the probability of choosing this kind of step. Until the cluster has keys, there is
+    /// little to test, so the upgrades and flag changes that a bootstrap requires are preferred.
     fn urgency(&self, kind: Kind) -> u64 {
         match kind {
             Kind::RollAll | Kind::Flags if !self.model.is_bootstrapped() => 4,
@@ -414,7 +415,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a step that restarts a node that is down, with a setup that lets it serve.
+    /// Adds a step that restarts a node that is down, with a release and flags that let it start successfully.
     fn repair(&mut self) -> bool {
         let steps = self.candidates(&[]).into_iter();
         let of_kind = steps.filter(|step| {

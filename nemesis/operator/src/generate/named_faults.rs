@@ -22,7 +22,7 @@ impl ScheduleBuilder<'_> {
         self.missing().len() as u64 * (HOLD.1 + FAULT_GAP.1)
     }
 
-    /// Checks whether the requested faults that have not been scheduled yet need all the remaining time.
+    /// Checks whether all the remaining time is needed for requested faults that are not in the schedule yet.
     pub(super) fn is_late(&self) -> bool {
         let missing = self.time_for_missing();
         missing > 0 && self.at + missing >= self.end
@@ -31,7 +31,7 @@ impl ScheduleBuilder<'_> {
     /// Returns a requested fault that has not been scheduled yet, or else the next one in a shuffled list of all
     /// enabled kinds. Returns `None` if no such fault is currently possible.
     pub(super) fn next_fault(&mut self) -> Option<&'static FaultKind> {
-        // Don't terminate a node that would not serve after a restart.
+        // Allow faults that terminate a node only if every member could restart successfully.
         let may_end = all_would_serve(&self.model);
         let missing = self.missing().concat();
         if !missing.is_empty() {

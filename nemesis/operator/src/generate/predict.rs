@@ -8,7 +8,7 @@ use keyquake_rollout::{Model, Observation, Outcome, Setup, Step};
 /// The predicted result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PredictedResult {
-    /// The started node serves, or the call or membership change is accepted.
+    /// The node starts and serves requests, or the call or membership change is accepted.
     Done,
     /// The node refuses to start or halts, or the call or membership change is rejected.
     Refused,
@@ -49,8 +49,8 @@ fn end_of(outcome: &Outcome) -> Option<PredictedResult> {
     }
 }
 
-/// Returns the state of the model after the step, assuming its first allowed outcome. Returns `None` if a node could
-/// halt at any time in that state, because later faults rely on their target being up.
+/// Returns the state of the model after the step, assuming its first allowed outcome. Returns `None` if the model then
+/// allows a running node to halt at any time, because later faults need their target node to be up.
 pub(super) fn after(model: &Model, step: &Step) -> Option<Model> {
     let mut next = model.clone();
     next.assume(step);
@@ -105,7 +105,7 @@ pub(super) fn all_up(model: &Model) -> bool {
     model.members().into_iter().all(|node| model.is_up(node))
 }
 
-/// Checks whether every member would serve again after a restart.
+/// Checks whether every member would serve requests again after a restart.
 pub(super) fn all_would_serve(model: &Model) -> bool {
     model
         .members()
@@ -113,7 +113,7 @@ pub(super) fn all_would_serve(model: &Model) -> bool {
         .all(|node| would_serve(model, node))
 }
 
-/// Checks whether a member would serve again after a restart.
+/// Checks whether a member would serve requests again after a restart.
 pub(super) fn would_serve(model: &Model, node: u16) -> bool {
     let Some(setup) = model.setup(node) else {
         return false;

@@ -102,7 +102,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Picks a release that downgrades no member and changes at least one.
+    /// Picks the target release of a rolling upgrade. It must change at least one member and downgrade none.
     fn next_release(&mut self, members: &[u16]) -> Option<Release> {
         let now: Vec<_> = members
             .iter()
@@ -129,8 +129,8 @@ fn all_rolled(model: &Model, release: Release) -> Option<Model> {
     rolled_model(model, &model.members(), release, None)
 }
 
-/// Returns the model after these nodes have been restarted on a release, if each is certain to serve and at least one
-/// of them changes.
+/// Returns the state of the model after these nodes have been restarted on a release. Returns `None` if any of them
+/// might fail to start, or if none of them would change.
 fn rolled_model(
     model: &Model,
     nodes: &[u16],
@@ -166,7 +166,8 @@ fn rolled_setup(before: &Setup, release: Release, encryption: Option<Switch>) ->
     }
 }
 
-/// Returns the model after a node starts with this setup, if the node is certain to serve.
+/// Returns the state of the model after a node starts with this release and these flags, or `None` if the node might
+/// fail to start.
 fn serves(model: &Model, node: u16, setup: Setup) -> Option<Model> {
     let step = start_step(model, node, setup);
     let certain = predict(model, &step) == Some(PredictedResult::Done) && model.is_safe_step(&step);

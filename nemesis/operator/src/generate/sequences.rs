@@ -1,5 +1,5 @@
-//! Generates step sequences that rarely occur by chance, such as rejoining members and restoring old files. Each seed
-//! attempts one sequence.
+//! Generates step sequences that rarely occur by chance, such as rejoining members and restoring old files. The seed
+//! selects the one sequence that the generator tries to add to a schedule.
 
 use keyquake_rollout::{KekFile, MemberChange, Outcome, Setup, Step, Tamper};
 
@@ -11,13 +11,13 @@ use super::{START, ScheduleBuilder, entry, repair_time};
 pub(super) enum Sequence {
     /// A spare is removed from the cluster and rejoins it.
     Return,
-    /// A spare joins as a learner and is promoted, and then another member is removed. The removed member rejoins,
-    /// because clients connect to it.
+    /// A spare joins as a learner and is promoted, and then another member is removed. The removed member is added
+    /// back, because clients still send requests to it.
     Replacement,
     /// A member is downgraded to a release that does not support the cluster's encryption phase, refuses to start, and
     /// returns to its previous release.
     Downgrade,
-    /// A member is given an older sidecar before it has applied a later rotation.
+    /// A member is restarted with an old copy of its sidecar, and keys are rotated while it is down.
     OlderSidecar,
 }
 
@@ -29,8 +29,8 @@ const ALL: [Sequence; 4] = [
 ];
 
 impl Sequence {
-    /// Returns the sequence for a seed. Other properties of a plan are each selected by one base-4 digit of the seed.
-    /// The sequence is selected by the sum of those digits, so that it does not correlate with any one property.
+    /// Selects a sequence from the sum of the seed's three lowest base-4 digits. Each of those digits alone already
+    /// selects another property of the plan, so using the sum avoids a correlation with any of them.
     pub(super) fn of(seed: u64) -> Self {
         let digits = [seed % 4, seed / 4 % 4, seed / 16 % 4];
         ALL[(digits.iter().sum::<u64>() % 4) as usize]
@@ -116,7 +116,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Checks whether a step starts a node on a release that predates the cluster's encryption phase. The model allows
-    /// any outcome for such a start, but also lists the error with which a startup guard may reject it.
+    /// any outcome in that case, but it also names the error that the node reports if it refuses to start.
     fn is_below_cutover(&self, step: &Step) -> bool {
         let outcomes = self.model.expect(step).outcomes;
         let has_name = |outcome: &Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -176,7 +176,7 @@ impl ScheduleBuilder<'_> {
         false
     }
 
-    /// Adds a node start, if its result is certain to be `end`.
+    /// Adds a step that starts a node, provided that the model predicts the result `end` with certainty.
     fn starts(
         &mut self,
         node: u16,

@@ -7,9 +7,9 @@ use super::predict::{PredictedResult, all_up};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// A node that is down is restarted and serves.
+    /// A node that is down is restarted successfully.
     Repair,
-    /// A node that is down is started, and must not serve.
+    /// A node that is down is started, and must refuse to start or halt.
     RefusedStart,
     /// All members are upgraded.
     RollAll,
@@ -19,9 +19,9 @@ pub(super) enum Kind {
     Upgrade,
     /// One node is started on an earlier release.
     Downgrade,
-    /// One node is restarted with the same setup.
+    /// One node is restarted with the same release and flags.
     Restart,
-    /// One node is restarted with different flags, and serves.
+    /// One node is restarted successfully with different flags.
     Flags,
     /// One node is restarted with flags that it must reject.
     RefusedFlags,
@@ -94,7 +94,7 @@ pub(super) const DURING_FAULT: [Kind; 8] = [
     Kind::Flags,
 ];
 
-/// Classifies a step with this predicted result, or returns `None` if schedules never include such a step. The
+/// Returns the kind of a step, given its predicted result, or `None` if schedules never include such a step. The
 /// initial members (the first `born` nodes) are never removed, because clients connect to them.
 pub(super) fn kind(model: &Model, step: &Step, end: PredictedResult, born: u16) -> Option<Kind> {
     Some(match step {
@@ -154,8 +154,8 @@ fn call_kind(
                 .then_some(Kind::Refused);
         }
     };
-    // According to the rollout rules, enabling storage encryption bootstraps the cluster if necessary, but this call
-    // does not carry the keys for a bootstrap.
+    // Skip this call until the cluster has keys. The rollout rules say that it would bootstrap the cluster implicitly,
+    // but the request does not contain the keys that a bootstrap needs.
     if call == Call::EnableStorageEnvelope
         && end == PredictedResult::Done
         && !model.is_bootstrapped()
@@ -166,7 +166,8 @@ fn call_kind(
     if call == Call::Bootstrap && end == PredictedResult::Done {
         let known = model.is_bootstrapped();
         return match (model.may_be_bootstrapped(), send) {
-            // After a lost response, resend the same request. New keys would be a second bootstrap.
+            // If the response to a bootstrap was lost, resend the same request. A request with new keys could bootstrap
+            // the cluster twice.
             (true, Send::Late) if !known => Some(Kind::Progress),
             (false, Send::Once) if halts_members(model, step) => Some(Kind::Halt),
             (false, Send::Once | Send::Twice) => Some(Kind::Progress),

@@ -65,7 +65,7 @@ fn end_of(log: &Path) -> io::Result<String> {
 /// line.
 pub fn find_exit_line(log: &str) -> Option<&str> {
     let (_, of_last) = log.rsplit_once(STARTED)?;
-    // The first line is the rest of the start marker.
+    // Skip the first line, which is keyquake's own start marker and not output of the node.
     let lines: Vec<&str> = of_last
         .lines()
         .skip(1)

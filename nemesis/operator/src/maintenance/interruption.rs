@@ -42,8 +42,8 @@ pub(super) async fn watch(
         Err(error) => error,
     };
     failed_at.get_or_init(Instant::now);
-    // It is safe to await `search` here. It can only return `None` after `failed_at` has been set, so if `faults` is
-    // `None`, it has not completed yet.
+    // `search` has not completed yet if `faults` is `None`, so it can be awaited again. It never returns `None` before
+    // `failed_at` is set.
     let faults = match faults {
         Some(faults) => Some(faults),
         None => search.await,
@@ -94,7 +94,7 @@ fn are_connected(faults: &[ActiveFault], one: u16, other: u16) -> bool {
     })
 }
 
-/// Checks whether a node is unaffected and connected to a majority of unaffected members.
+/// Checks whether a node can reach a majority of the members, with no fault affecting it or them.
 fn has_majority(faults: &[ActiveFault], members: &[u16], node: u16) -> bool {
     let is_connected = |member: &&u16| are_connected(faults, node, **member);
     members.iter().filter(is_connected).count() * 2 > members.len()
@@ -132,7 +132,7 @@ mod tests {
         for faults in [active(&KILL, &[2], &[]), isolated] {
             assert!(has_majority(&faults, &MEMBERS, 0));
             assert!(has_leader(&faults, &MEMBERS, 0, Some(1)));
-            // The same fault does affect the node that it targets. If that node is the leader, it affects all nodes.
+            // The fault does explain failed requests to its target node, and to every node if the target is the leader.
             assert!(!has_majority(&faults, &MEMBERS, 2));
             assert!(!has_leader(&faults, &MEMBERS, 0, Some(2)));
             assert!(!has_leader(&faults, &MEMBERS, 0, None));

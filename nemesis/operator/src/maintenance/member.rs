@@ -59,8 +59,8 @@ pub(super) fn check(
         Member::of(step).ok_or("the step does not specify a valid `change`")?;
     if roll != Roll::default() || !Expect::of(step).is_empty() {
         return Err(format!(
-            "`{change}` takes no other fields on a store defined by a store file; set the node's release in \
-             [cluster.releases]"
+            "`{change}` does not take a release, flags or `expect` if the store is defined by a store file; set the \
+             node's release in [cluster.releases]"
         ));
     }
     let has = |needed: &[MemberChange]| needed.iter().all(|one| members.has(*one));
@@ -79,7 +79,8 @@ pub(super) fn check(
     }
 }
 
-/// Adds a voter by letting it catch up as a learner first, so that the other members never wait for it.
+/// The changes that add a voter in two stages. The node first catches up as a learner, so that the other members never
+/// wait for it.
 const AS_LEARNER: [MemberChange; 2] = [MemberChange::AddLearner, MemberChange::Promote];
 
 struct ChangeMembers<'a> {
@@ -174,8 +175,8 @@ impl ChangeMembers<'_> {
         Ok(format!("{removed}; the node {stopped}{why}"))
     }
 
-    /// Adds the node to the cluster and then starts it, because these stores only admit nodes that are already
-    /// members.
+    /// Adds the node to the cluster and then starts it, because stores such as etcd let a node join only after it has
+    /// been added as a member.
     async fn add(&self, context: &Context<'_>, change: MemberChange) -> Result<String, String> {
         let spec = spec(context, self.node).await?;
         if self.rollout.was_removed(self.node) {
@@ -218,7 +219,7 @@ impl ChangeMembers<'_> {
 
     /// Waits until a new voter serves requests, and records the outcome.
     async fn serves(&self, context: &Context<'_>, seen: String) -> Result<String, String> {
-        // From now on, the node must serve.
+        // The node is now a member, so it is required to serve requests.
         self.rollout.joined(self.node);
         let started = Instant::now();
         let (observed, evidence) = match context.serves(self.node, started + HEAL_WITHIN).await {

@@ -1,5 +1,5 @@
-//! Operator steps for a store defined by a store file: key rotation, membership changes, and the tasks in the file.
-//! The rollout rules do not apply to these stores. Instead, a node must serve after every step.
+//! Operator steps for a store defined by a store file: key rotation, membership changes, and the tasks in the file. The
+//! rollout rules do not apply to these stores. Instead, every node must serve requests after every step.
 
 mod exit_log;
 mod interruption;
@@ -32,8 +32,8 @@ pub trait Maintenance: Send + Sync {
     /// Returns the names of the tasks in the store file, such as `compact`.
     fn tasks(&self) -> Vec<&str>;
 
-    /// Runs a task on a node and returns the response. `flight` tracks only the task's own request or command, not any
-    /// lookup request that is needed to prepare it.
+    /// Runs a task on a node and returns the response. `flight` is marked as in flight only during the task's own
+    /// request or command, not during any lookup that precedes it.
     async fn perform(
         &self,
         task: &str,

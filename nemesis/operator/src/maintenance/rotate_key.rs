@@ -13,7 +13,7 @@ use keyquake_rollout::Outcome;
 
 use super::{Maintenance, exit_log};
 
-/// The invariant that a restarted node must serve again.
+/// The invariant that a restarted node must serve requests again.
 const RESTART: Invariant = Invariant::RolRestart;
 
 pub static ROTATE_KEY: FaultKind = FaultKind {

@@ -82,7 +82,7 @@ impl Fault for Task<'_> {
                 .map_err(|error| error.to_string())?;
             let request = self.maintenance.perform(task, &spec, &self.flight);
             let result = interruption::watch(context, node, request).await;
-            // Mark the request as completed here, because it can't do so itself if it was cancelled.
+            // A cancelled request never marks itself as completed, so do it here.
             self.flight.mark_completed();
             match result {
                 Ok(response) => seen.push(format!("{id} responded to `{task}`: {response}")),

@@ -42,8 +42,8 @@ impl Rollout {
         self.state().calls > 0
     }
 
-    /// Records that a node halted at this entry although no rule explains the halt. If other nodes halted there too,
-    /// the entry is assumed to halt every replica on every start.
+    /// Records that a node halted at this log entry, although the rollout rules did not predict it. If other nodes
+    /// halted there too, the entry is assumed to halt every replica on every start.
     pub fn halted_by_itself(&self, node: u16, index: u64) {
         let mut state = self.state();
         let nodes = state.halted_at.entry(index).or_default();
@@ -113,7 +113,8 @@ mod tests {
         assert_eq!(start(&rollout), [Outcome::Serves]);
         assert!(rollout.majority_applies() && !rollout.explains(1));
         rollout.halted_by_itself(2, 17);
-        // This node has not halted, so it may not know that the entry was committed, and may still serve.
+        // The node that is started has not halted before. It may not know that entry 17 was committed, so it may still
+        // serve requests.
         assert_eq!(start(&rollout), [Outcome::Halts(None), Outcome::Serves]);
         assert!(!rollout.majority_applies() && rollout.explains(1));
     }

@@ -7,7 +7,7 @@ use keyquake_rollout::Setup;
 
 use super::Rollout;
 
-/// The first halt of a node with a given setup and disk.
+/// The first time that a node halted with its current release, flags and files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Halt {
     setup: Setup,
@@ -19,10 +19,10 @@ struct Halt {
 #[derive(Debug, Default)]
 pub(super) struct Halts(BTreeMap<u16, Halt>);
 
-/// How a halt compares with the first halt of the same node and setup.
+/// Whether a node halted at the same log entry as the first time that it halted with this release and these flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HaltComparison {
-    /// The node has not halted with this setup before.
+    /// The node has not halted with this release and these flags before.
     First,
     /// The node halted at the same entry.
     Same(u64),
@@ -59,7 +59,7 @@ impl Rollout {
         self.state().halts.halted(node, setup, index)
     }
 
-    /// Forgets where a node halted, because the node has since served or had its files modified.
+    /// Forgets where a node halted, because it has since started successfully or its files have been modified.
     pub(crate) fn forget_halt(&self, node: u16) {
         self.state().halts.0.remove(&node);
     }

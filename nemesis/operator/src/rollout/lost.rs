@@ -18,14 +18,15 @@ pub struct LostNode {
 }
 
 impl Rollout {
-    /// Records that a node refused to start or halted. Only the first such exit since the node last served is kept.
+    /// Records that a node refused to start or halted. If this happens repeatedly without a successful start in
+    /// between, only the first exit is kept.
     pub fn lose(&self, node: u16, fault: Option<u32>, line: &str) {
         let line = line.to_owned();
         let mut state = self.state();
         state.lost.entry(node).or_insert(LostNode { fault, line });
     }
 
-    /// Records that a node crashed with this last log line. It may serve again after a restart.
+    /// Records that a node crashed with this last log line. A restart may still succeed.
     pub fn crashed(&self, node: u16, line: &str) {
         let line = line.to_owned();
         let crash = LostNode { fault: None, line };
@@ -44,8 +45,8 @@ impl Rollout {
     /// The quorum is lost if the remaining voters are not a majority or have no leader, unless the rollout rules
     /// predict the outage.
     ///
-    /// `leads` indicates whether there is a leader. If there is none, crashed voters are included too. `is_changed`
-    /// reports whether a later step restarts a node with another release or different flags.
+    /// `leads` is true if the cluster has a leader. Without a leader, the result also includes voters that crashed.
+    /// `is_changed` reports whether a later step restarts a node with another release or different flags.
     pub fn lost_majority(
         &self,
         members: &[u16],

@@ -34,11 +34,11 @@ struct State {
     outage: bool,
     /// The nodes whose exits are being checked by steps, with the number of such steps.
     exit_checks: BTreeMap<u16, u32>,
-    /// Nodes that are down after an exit that has already been checked.
+    /// Nodes that are down, and whose exit has already been compared with the allowed outcomes.
     exited: BTreeSet<u16>,
-    /// Nodes that cannot recover with their current setup.
+    /// Nodes that cannot start successfully until their release, flags or files change.
     lost: BTreeMap<u16, LostNode>,
-    /// Nodes that crashed and might serve again after a restart.
+    /// Nodes that crashed, but might restart successfully.
     crashed: BTreeMap<u16, LostNode>,
     /// The entries at which nodes halted.
     halts: halts::Halts,
@@ -70,8 +70,8 @@ pub(crate) struct StepRule {
     pub(crate) because: String,
     /// The allowed outcomes of the members that the step affects.
     pub(crate) members: Members,
-    /// The model's expectation, from which the effects on other members are derived once the step's outcome is known.
-    /// `None` if the plan overrides the model.
+    /// The model's prediction for the step. Once the step's outcome is known, it determines what must happen to the
+    /// other members. `None` if the plan overrides the model.
     pub(crate) modelled: Option<Expectation>,
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn must_exit(outcomes: &[Outcome]) -> bool {
 }
 
 impl Rollout {
-    /// Creates a rollout. Without a model, only the plan specifies expected outcomes.
+    /// Creates a rollout. If there is no model, expected outcomes come only from the plan's `expect` fields.
     fn new(model: Option<Model>) -> Self {
         Self(Mutex::new(State {
             model,
@@ -218,7 +218,8 @@ impl Rollout {
                 _ => None,
             };
             rule.outcomes = starts.unwrap_or(&plan.outcomes).clone();
-            // A plan that expects a refusal is testing a startup guard, even if the model has no such guard.
+            // If the plan expects the node to refuse to start, check the outcome under ROL-REFUSE, even if the model
+            // does not predict a refusal.
             let refused = |outcome: &Outcome| matches!(outcome, Outcome::Refused(_));
             let is_start = matches!(step, Step::Start { .. });
             if is_start && rule.invariant == RESTART && rule.outcomes.iter().all(refused) {
@@ -264,12 +265,12 @@ impl Rollout {
         self.state().shown.contains(keys)
     }
 
-    /// Checks whether the model expects the cluster to be able to serve.
+    /// Checks whether the model expects a majority of the voters to be able to apply log entries.
     pub(crate) fn majority_applies(&self) -> bool {
         !self.state().outage && !self.is_halted()
     }
 
-    /// Checks whether a node that is down would serve if it were started with this setup.
+    /// Checks whether a node that is down would start successfully with this release and these flags.
     pub fn would_serve(&self, node: u16, setup: Setup) -> bool {
         let step = Step::Start {
             node,
@@ -282,8 +283,8 @@ impl Rollout {
             .is_none_or(|rule| !must_exit(&rule.outcomes))
     }
 
-    /// Checks whether a node's exit needs no separate report, because a step checks the exit as part of its outcome or
-    /// because the model allows the node to halt at any time.
+    /// Checks whether a node's exit is already accounted for, and so need not be reported. This is the case if a step
+    /// checks the exit itself, or if the model allows the node to halt at any time.
     pub fn explains(&self, node: u16) -> bool {
         let state = self.state();
         let may_halt = |model: &Model| model.may_halt(node);
@@ -337,12 +338,12 @@ impl Rollout {
     }
 }
 
-/// The start or end of an expected outage, that is, one that the rollout rules predict and that is not a violation.
+/// The start or end of an expected outage. The rollout rules predict such an outage, so it is not a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutageChange {
-    /// The rollout rules predict that no majority can serve.
+    /// The rollout rules predict that the cluster has no working majority.
     Starts,
-    /// A majority can serve again.
+    /// The cluster has a working majority again.
     Ends,
 }
 
@@ -379,7 +380,7 @@ impl From<Expectation> for StepRule {
     }
 }
 
-/// The invariant that a started node must serve.
+/// The invariant that a node must serve requests after it has been started.
 const RESTART: Invariant = Invariant::RolRestart;
 
 /// Returns the invariant for a step that has no rule in the model.

@@ -1,5 +1,5 @@
-//! Tracks epoch registration. A process registers its epoch shortly after it starts serving. If it is terminated before
-//! then, its epoch stays unregistered.
+//! Tracks whether nodes have registered their nonce epochs. A process adds its epoch to the writer registry shortly
+//! after it starts serving requests. If it is terminated before then, its epoch stays unregistered.
 
 use std::time::{Duration, Instant};
 

@@ -6,10 +6,11 @@ use keyquake_rollout::{Outcome, Step};
 use super::{Expect, Rollout, StepRule};
 
 impl Rollout {
-    /// Returns the rule for a call in the current state of the cluster, if that rule allows the observed outcome.
+    /// Recomputes the allowed outcomes of a call from the current state of the cluster. Returns `None` if they do not
+    /// include the observed outcome.
     ///
-    /// `leader` is the current leader. The call was addressed to the leader unless `named` is set, which means that the
-    /// plan named a node. `away` returns the members that were unreachable from a node both before and after the call.
+    /// `leader` is the current leader. `named` is set if the plan sent the call to a specific node instead of the
+    /// leader. `away` returns the members that were unreachable from a node both before and after the call.
     pub(crate) fn rule_after_change(
         &self,
         step: &Step,

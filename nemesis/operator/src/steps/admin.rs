@@ -55,7 +55,7 @@ impl CallRequest {
     }
 }
 
-/// The delay between a rejection and the check that it changed nothing.
+/// How long to wait after a call is rejected before checking that no keys changed.
 const SETTLE: Duration = Duration::from_millis(300);
 /// The delay before retrying a node that did not respond.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -80,7 +80,8 @@ struct AdminStep<'a> {
 enum CallResult {
     Nothing,
     Accepted(u64),
-    /// The call was rejected, or accepted without a log index, as expected.
+    /// The call had its expected outcome, and there is no log entry to wait for: it was rejected, or accepted without a
+    /// log index.
     Settled(String),
     Lost,
 }
@@ -171,7 +172,8 @@ impl AdminStep<'_> {
         (response, texts.join("; "))
     }
 
-    /// Returns the rule for the call in the current state of the cluster, if that rule allows the outcome.
+    /// Recomputes the allowed outcomes of the call from the current state of the cluster. Returns `None` if they do not
+    /// include the observed outcome.
     async fn rule_after_change(
         &self,
         context: &StepContext<'_>,
@@ -265,7 +267,8 @@ impl AdminStep<'_> {
         }
         let names = |node: u16| context.run.cluster.id(node).to_owned();
         let is_old = |keys: &KeyState| context.rollout.was_shown(keys);
-        // A node that is catching up passes through key states that are already outdated on the other nodes.
+        // If the nodes reported different keys before the call, a lagging node may still be applying earlier key
+        // changes. Give it time to catch up.
         let were_apart = before
             .values()
             .any(|keys| before.values().next() != Some(keys));

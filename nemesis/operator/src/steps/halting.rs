@@ -25,7 +25,7 @@ impl StepContext<'_> {
         let name = self.run.cluster.id(node);
         let index = reason.and_then(|reason| reason.index);
         let now = index.map_or_else(
-            || "did not log the entry's index this time".to_owned(),
+            || "did not log the entry at which it halted this time".to_owned(),
             |index| format!("now halted at entry {index}"),
         );
         let (outcome, evidence) = match self.rollout.halted(node, setup, index) {
@@ -41,7 +41,7 @@ impl StepContext<'_> {
             HaltComparison::Unstated => (
                 Outcome::Unknown,
                 format!(
-                    "{name} halted previously and {now}; it is unknown whether both halts were at the same entry"
+                    "{name} has halted before and {now}; it is unknown whether it halted at the same entry both times"
                 ),
             ),
         };

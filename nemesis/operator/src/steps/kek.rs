@@ -97,7 +97,7 @@ impl Fault for KekStep<'_> {
         let key = context.cluster.kms().ok_or("the cluster has no KMS")?.key();
         if !self.destroys {
             return Ok(format!(
-                "the KMS encrypts with version {}",
+                "the KMS now encrypts with version {} of the KEK",
                 key.rotate().await?
             ));
         }

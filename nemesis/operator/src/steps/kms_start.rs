@@ -1,4 +1,5 @@
-//! Adjusts the rule for a node's start to the state of the KMS, which the rollout model does not track.
+//! Adjusts the allowed outcomes of a node's start according to the state of the KMS, which the rollout model does not
+//! track.
 
 use keyquake_cluster::{Kms, KmsCounts, NodeSpec};
 use keyquake_invariants::Invariant;
@@ -47,8 +48,8 @@ impl<'a> KmsStart<'a> {
         })
     }
 
-    /// Adjusts the allowed outcomes in `rule` to what happened at the KMS during the start. Returns whether the start
-    /// tested a KMS invariant.
+    /// Adjusts the allowed outcomes in `rule` according to the state of the KMS while the node was starting. Returns
+    /// whether the start tested a KMS invariant.
     pub(super) async fn adjust(
         &self,
         context: &StepContext<'_>,

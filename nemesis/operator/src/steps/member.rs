@@ -89,7 +89,7 @@ pub(super) fn make<'a>(
 impl MemberStep<'_> {
     /// Performs the change and returns the response to its last request.
     async fn perform(&self, context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer {
-        // Check this first, so that a node is not removed from a store that cannot add it back.
+        // First check that the store supports joining, so that a node is not removed if it cannot be added back.
         let joining = if self.change.adds() {
             context.operator.joining(spec, self.change)
         } else {

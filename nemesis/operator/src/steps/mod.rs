@@ -98,7 +98,7 @@ const fn call(call: Call, shown_by: Option<&'static str>) -> CallKind {
 
 /// The outcomes that a plan expects of a step.
 const EXPECT: Field = Field::of::<Expect>("expect");
-/// The fields of steps that start a node.
+/// The plan fields that set the release and flags of a node that a step starts.
 const RELEASE: Field = Field::of::<String>("release");
 const ENCRYPTION: Field = Field::of::<Switch>("encryption");
 const FLAG: Field = Field::of::<Switch>("flag");

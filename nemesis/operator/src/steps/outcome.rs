@@ -66,7 +66,7 @@ impl StepContext<'_> {
         }
     }
 
-    /// Records in the model that a node serves again with unchanged files.
+    /// Records in the model that a node has restarted with unchanged files and is serving requests.
     pub(crate) fn mark_serving(&self, spec: &NodeSpec) {
         let Ok(setup) = self.operator.setup(spec) else {
             return;
@@ -109,7 +109,7 @@ impl StepContext<'_> {
         let mut texts = Vec::new();
         let started = Instant::now();
         for (&node, may) in consequences {
-            // A node that is already down can't exit. It is checked on its next start.
+            // Skip a node that was already down before the step. Its outcome is checked when it next starts.
             if !from.contains_key(&node) {
                 continue;
             }
@@ -128,7 +128,10 @@ impl StepContext<'_> {
                 Ok(None) if !has_to => continue,
                 Ok(None) => (
                     Outcome::Serves,
-                    format!("{name} was still up {} s later", HALT_WITHIN.as_secs()),
+                    format!(
+                        "{name} should have halted, but was still up after {} s",
+                        HALT_WITHIN.as_secs()
+                    ),
                 ),
             };
             if matches!(observed, Outcome::Halts(_)) {

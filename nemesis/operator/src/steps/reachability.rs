@@ -48,7 +48,7 @@ impl StepContext<'_> {
 fn can_respond(status: NodeStatus, is_held: bool) -> bool {
     match status {
         NodeStatus::Running { .. } => true,
-        // Without a fault, the node is paused only until its files have been copied, and then responds.
+        // If no fault paused the node, keyquake paused it briefly to copy its files, so it will respond soon.
         NodeStatus::Paused { .. } => !is_held,
         NodeStatus::NeverStarted | NodeStatus::Exited(_) => false,
     }

@@ -56,7 +56,7 @@ struct RollStep<'a> {
     nodes: Vec<u16>,
     change: Roll,
     expect: Expect,
-    /// The node index and pid of each new process, and whether it serves.
+    /// The node index and pid of each new process, and whether it is serving requests.
     started: Vec<(u16, u32, bool)>,
 }
 
@@ -75,7 +75,7 @@ pub(super) fn make<'a>(
 }
 
 impl RollStep<'_> {
-    /// Restarts one node. Returns its new pid, whether it serves, and the evidence.
+    /// Restarts one node. Returns its new pid, whether it is serving requests, and a description of the restart.
     async fn restart(
         &self,
         context: &StepContext<'_>,
@@ -172,14 +172,15 @@ impl Fault for RollStep<'_> {
                 }
                 NodeStatus::Exited(exit_status) if !serves => Ok(format!("{name} {exit_status}")),
                 status => Err(format!(
-                    "{name} should be running as pid {pid} (status: {status})"
+                    "{name} should be running as pid {pid} (node status: {status})"
                 )),
             }
         };
         join(self.started.iter().map(check_node).collect())
     }
 
-    /// Undoes nothing. A node that must not serve stays down until a later step.
+    /// Does nothing, because a `roll` step is never undone. A node that failed to start as expected stays down until a
+    /// later step restarts it.
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
         let mut seen = Vec::new();

@@ -63,7 +63,7 @@ impl SaveStep<'_> {
         };
         let thawed = cluster.thaw(frozen).await;
         let id = &spec.id;
-        let saved = saved.map_err(|error| format!("failed to copy {id}: {error}"))?;
+        let saved = saved.map_err(|error| format!("failed to copy the files of {id}: {error}"))?;
         thawed.map_err(|error| format!("failed to resume {id}: {error}"))?;
         context.rollout.saved(node);
         context.observe(&Step::Copy { node }, Outcome::Accepted, Default::default());

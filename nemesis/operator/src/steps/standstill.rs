@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RULE: &str =
     "a request that no replica can apply must be rejected with a named error before it is proposed";
 
-/// Returns the rule for a call that has no expected outcome.
+/// Returns the fallback rule for a call without an expected outcome: the call must not halt the cluster.
 pub(super) fn no_halt_rule() -> StepRule {
     StepRule {
         invariant: Invariant::RolGate,

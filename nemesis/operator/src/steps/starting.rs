@@ -1,4 +1,4 @@
-//! Starts a node and checks the outcome: the node serves, refuses to start, or halts.
+//! Starts a node and checks the outcome: the node serves requests, refuses to start, or halts.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::operator::DiskState;
 use crate::request::Roll;
 use crate::rollout::{Expect, StepRule, must_exit};
 
-/// How long to wait for a node to exit if it serves although the rules require it to exit.
+/// How long to wait for a node to exit if it is serving requests, but the rollout rules require it to exit.
 const EXIT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The parameters of a node start.
@@ -36,9 +36,9 @@ pub(crate) struct Start<'a> {
 pub(crate) struct Started {
     pub(crate) pid: u32,
     pub(crate) outcome: Outcome,
-    /// Whether a rule applied to the start, so that its outcome was checked.
+    /// Whether the outcome was checked, which requires the plan or the model to specify allowed outcomes.
     pub(crate) checked: bool,
-    /// A description for the history.
+    /// A description of the start, which is recorded in the history.
     pub(crate) evidence: String,
 }
 
@@ -69,8 +69,8 @@ impl Start<'_> {
         let status = context.run.cluster.status(node);
         let was = format!("{}, {status}", before.release);
         let spec = self.spec.clone().unwrap_or_else(|| before.clone());
-        // Don't undo the tampering if the node has served since then, because it has acknowledged writes that the
-        // restored files would not contain.
+        // Don't restore the original files if the node has run on the tampered ones, because it has acknowledged writes
+        // that the restored files would not contain.
         let stays = self.tampers.contains(&Tamper::Undone) && context.rollout.has_run_on_disk(node);
         let mut tampers = self.tampers.to_vec();
         tampers.retain(|what| !stays || *what != Tamper::Undone);
@@ -228,13 +228,14 @@ impl Start<'_> {
             setup,
             tampers: tampers.to_vec(),
             cloned: context.rollout.last_saved_other(self.node),
-            // A node that was terminated by a fault had been serving, unlike a node that halted or refused to start.
+            // Only a node that halted or refused to start was not serving requests. A node that a fault terminated was
+            // serving until then.
             was_serving: !context.rollout.has_exited(self.node),
         })
     }
 
-    /// Recomputes the rule for a node that is serving although it should have exited. The node may have resumed from an
-    /// earlier applied index than the model assumed, which can change the allowed outcomes.
+    /// Recomputes the allowed outcomes for a node that is serving requests but was expected to exit. The node may have
+    /// resumed from an earlier applied index than the model assumed, which can change the allowed outcomes.
     async fn rule_by_state(
         &self,
         context: &StepContext<'_>,

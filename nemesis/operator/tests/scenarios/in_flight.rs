@@ -19,7 +19,7 @@ pub fn when(trigger: Trigger) -> Option<When> {
 
 const AFTER: Duration = Duration::from_millis(30);
 
-/// Runs a rotation on this mock operator, and a kill 30 ms after the rotation is sent.
+/// Sends a key rotation through this mock operator, and kills a node 30 ms later.
 fn rotation_under_fire(mock: MockOperator<'static>) -> (Arc<Records>, Vec<bool>) {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {

@@ -1,5 +1,5 @@
-//! Tests operator steps on real processes: each step takes effect, and an ineffective step is detected. Also tests
-//! triggers that wait for steps.
+//! Tests operator steps on real processes: each step must take effect, and a step that has no effect must be reported.
+//! Also tests triggers that wait for steps.
 
 #[expect(dead_code, reason = "shared with scenarios that need more of it")]
 #[path = "../../../tests/scenarios/actors.rs"]

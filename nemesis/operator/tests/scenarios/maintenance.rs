@@ -16,8 +16,8 @@ use crate::in_flight::{evidence, when};
 use crate::operator::{admin, perform};
 use crate::stage::{Fixture, block_on};
 
-/// A mock store that passes its next key to nodes as a release name. Its `compact` task is the only one that succeeds,
-/// and its `hang` task never responds.
+/// A mock store that simulates a key rotation by restarting a node on another release. Its `compact` task is the only
+/// one that succeeds, and its `hang` task never responds.
 struct NextKey(&'static str);
 
 #[async_trait]
@@ -102,7 +102,8 @@ pub fn key_not_taken() {
         let before = [1, 2].map(|node| pid(&fixture, node));
         let step = fault(&ROTATE_KEY, Target::All, 0);
         let records = maintained(&fixture, BROKEN, step).await;
-        // The failure is recorded as an outcome, so the step itself counts as effective.
+        // The step did restart n1, so it is recorded as having taken effect. That n1 then failed to start is recorded
+        // separately, as an outcome.
         assert_eq!(records.states(), HELD);
         assert_eq!(
             outcomes(&records),

@@ -25,7 +25,7 @@ pub struct MockOperator<'a> {
     pub takes: Duration,
     /// Whether the responses to its calls are lost.
     pub loses: bool,
-    /// Given how many times a node has been started, returns the entry at which it reports a halt.
+    /// Maps the number of times that a node has been started to the log index at which the node reports a halt.
     pub halts_at: Option<fn(u64) -> u64>,
     /// The change that a start makes to the disk, if any; `Err` if the disk can't be read.
     pub disk: Result<Option<&'static str>, &'static str>,
@@ -58,7 +58,7 @@ pub const IDLE: MockOperator<'static> = MockOperator {
     tampers: None,
 };
 
-/// A rollout without a model, so only plans specify expected outcomes. It still tracks the exits of nodes.
+/// A rollout without a model, so expected outcomes come only from the plan. It still tracks the exits of nodes.
 static NO_MODEL: LazyLock<Rollout> = LazyLock::new(Rollout::default);
 
 const NO_MEMBERS: Answer = Answer {

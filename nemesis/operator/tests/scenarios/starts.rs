@@ -10,8 +10,8 @@ use crate::actors::{BROKEN, serving};
 use crate::operator::{IDLE, MockOperator, expecting, perform_with, roll, roll_to};
 use crate::stage::block_on;
 
-/// Starts n1 `times` times with a binary that exits immediately, as the plan expects. Returns all outcomes except those
-/// of the starts themselves.
+/// Starts n1 `times` times with a binary that exits immediately, and expects the outcome `expected` each time. Returns
+/// the results of the follow-up checks, such as whether the disk changed.
 fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<String> {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -37,7 +37,7 @@ fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<Str
     })
 }
 
-/// Returns the outcomes of a refused start that made this change to its disk.
+/// Makes n1 refuse to start and report this change to its disk. Returns the results of the follow-up checks.
 fn refused(disk: Result<Option<&'static str>, &'static str>) -> Vec<String> {
     ends(1, MockOperator { disk, ..IDLE }, Outcome::Refused(None))
 }
@@ -70,8 +70,8 @@ pub fn halts_elsewhere() {
             "{prefix}changed: n1 previously halted at entry {first}, but now halted at entry {now}"
         )
     };
-    // The fixture's initial, successful start counts as start 1. The rollout still remembers n1's halts from the cases
-    // above.
+    // `starts` includes the fixture's initial start, so the first halt is at entry 17. That matches the halts in the
+    // cases above, which the shared rollout still remembers.
     let elsewhere = [same, another(17), another(18)];
     assert_eq!(halts(|starts| 15 + starts), elsewhere);
 }

@@ -143,7 +143,8 @@ pub fn roll_undone() {
     });
 }
 
-/// Sends a call through a mock operator that returns the given results for sending the call and for applying it.
+/// Runs an `admin` step on a mock operator. `call` is the mock's response, and `applied` is its result for the check
+/// that the nodes applied the call.
 fn call(
     call: Result<u64, &'static str>,
     applied: Result<&'static str, &'static str>,

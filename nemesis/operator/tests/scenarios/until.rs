@@ -43,7 +43,7 @@ pub fn steps_precede_snapshot() {
             ..IDLE
         };
         let snapshots = async {
-            // Take snapshots well before the step and well after it.
+            // Make n1 and n2 report new snapshots twice: well before the step, and well after it.
             for (wait_ms, last_log) in [(400, 140), (1_200, 300)] {
                 tokio::time::sleep(Duration::from_millis(wait_ms)).await;
                 watch.is_at(0, at(false, last_log, last_log - 10));

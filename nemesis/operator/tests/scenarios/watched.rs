@@ -47,7 +47,7 @@ fn run_schedule(
     })
 }
 
-/// Returns the delay in milliseconds between a trigger and its fault, and the rest of the evidence.
+/// Splits a fault's evidence into the delay after its trigger, in milliseconds, and the remaining text.
 fn offset(records: &Records, fault: u32) -> (f64, String) {
     let text = evidence(records, fault, FaultStep::Effective);
     let (ms, rest) = text.split_once(" ms after ").unwrap();
@@ -216,11 +216,11 @@ pub fn between_missed() {
     assert!(!effective);
     assert_eq!(
         missed(&records, 1),
-        "rotate-storage: all members (n1, n2, n3) applied it within one polling round of the first member"
+        "rotate-storage: all members (n1, n2, n3) applied the call at nearly the same time, so none was seen to lag"
     );
     let (records, effective) = between(Ok(7), |_| ());
     assert!(!effective);
-    let why = "rotate-storage: no member applied it in time";
+    let why = "rotate-storage: timed out waiting for a member to apply the call";
     assert_eq!(missed(&records, 1), why);
     let (records, effective) = between(Err("there is no leader"), |_| ());
     assert!(!effective);

@@ -73,7 +73,7 @@ impl ImpairedLinks {
             if Instant::now() > deadline {
                 let seconds = USED_WITHIN.as_secs();
                 return Err(format!(
-                    "for {seconds} s, no packet was sent on port `{port}` over these links"
+                    "the nodes sent no packet on port `{port}` over the affected links within {seconds} s"
                 ));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -156,7 +156,7 @@ impl Fault for ImpairedLinks {
     }
 }
 
-/// Returns the number of the store's port with this name.
+/// Looks up one of the store's ports by name, and returns its port number.
 pub fn port_of(node: &NodeSpec, name: &str) -> Result<u16, String> {
     let ports = &node.addresses.ports;
     ports.get(name).copied().ok_or_else(|| {

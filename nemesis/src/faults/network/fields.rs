@@ -53,7 +53,7 @@ pub(super) struct Settings {
     pub(super) impairment: Impairment,
     pub(super) way: Option<Way>,
     pub(super) with: With,
-    /// The name that the store gives the port.
+    /// The name of the affected port, such as `grpc`, if the fault is limited to one port.
     pub(super) port: Option<String>,
     /// The gRPC method, if the fault only affects responses to that method.
     pub(super) answers_to: Option<String>,
@@ -77,7 +77,7 @@ pub(super) enum With {
     All,
 }
 
-/// The connections that are affected.
+/// Selects the affected connections by whether they were opened before or during the fault.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Age {

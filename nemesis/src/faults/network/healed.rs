@@ -20,8 +20,8 @@ pub(super) async fn verify_open(
     was: &Impairment,
 ) -> Result<String, String> {
     const DATAGRAMS: u32 = 10;
-    // A busy host delays datagrams too, but intermittently and on all links. So compare with the other links, and
-    // accept a link once it has been fast in any round.
+    // A busy host delays datagrams too, but intermittently and on all links. So compare each link's latency with that
+    // of the unaffected links, and treat the link as healed after one measurement without the injected delay.
     let mut late = links.to_vec();
     late.retain(|_| !was.delay.is_zero());
     let deadline = Instant::now() + OPEN_WITHIN;

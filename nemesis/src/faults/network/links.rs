@@ -1,4 +1,5 @@
-//! Resolves a target to links. All clients share one endpoint, whose index follows that of the last node.
+//! Resolves a fault's target to network links. A link connects two endpoints. Each node is an endpoint, and all clients
+//! share one more, which is numbered after the last node.
 
 use super::fields::{Settings, Way, With};
 use crate::fault::ResolvedTarget;
@@ -31,7 +32,7 @@ pub(super) fn links(resolved: &ResolvedTarget<'_>, settings: &Settings) -> Vec<(
 pub(super) fn check(target: &Target) -> Result<(), String> {
     match target {
         Target::Groups(groups) if between(groups).is_empty() => Err(format!(
-            "`{target}` selects no links, because any two of its nodes share a group"
+            "the target `{target}` selects no links, because every pair of its nodes appears together in some group"
         )),
         _ => Ok(()),
     }
@@ -100,7 +101,7 @@ mod tests {
         let ring = of(&[&[0, 1], &[1, 2], &[2, 3], &[3, 4], &[4, 0]]);
         assert_eq!(ring.len(), 10);
         let one = Target::Groups(vec![vec![0, 1, 2], vec![1, 2]]);
-        assert!(check(&one).unwrap_err().contains("share a group"));
+        assert!(check(&one).unwrap_err().contains("selects no links"));
         assert_eq!(
             hit(&Target::Cuts(vec![(2, 0)]), &[], Settings::default()),
             [(2, 0)]

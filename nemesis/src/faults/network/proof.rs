@@ -12,12 +12,12 @@ const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 const SILENT_FOR: Duration = Duration::from_millis(50);
 /// The time between two bursts of datagrams.
 const PAUSE: Duration = Duration::from_millis(10);
-/// An effect that should hit one datagram in `n` is considered absent after `TRIES * n` unaffected datagrams. The
-/// chance of a false alarm is about one in a million.
+/// If an impairment should affect one in `n` datagrams, it is reported as missing once `TRIES * n` datagrams have
+/// arrived unaffected. The chance of a false alarm is about one in a million.
 const TRIES: f64 = 14.0;
 /// The size of a datagram's IP and UDP headers, in bytes.
 const HEADERS: usize = 28;
-/// The time that one burst takes on a bandwidth-limited link.
+/// How long one burst of probe datagrams should take to cross a bandwidth-limited link.
 const BURST: Duration = Duration::from_millis(20);
 
 /// Verifies that `links` are impaired and that all other links work.
@@ -103,7 +103,9 @@ impl Proof<'_> {
             .find(|(_, figures)| figures.arrived == 0)
             .map(|(link, _)| {
                 let name = link_name(*link, self.clients);
-                Unconfirmed::NotYet(format!("{name} should deliver every packet"))
+                Unconfirmed::NotYet(format!(
+                    "{name} should be unaffected, but delivered no probe datagrams"
+                ))
             });
         of_link
             .or_else(|| self.check_random_effects(&hit))
@@ -129,8 +131,12 @@ impl Proof<'_> {
                 figures.slowest >= late
             };
             return match (has_rest, has_phase) {
-                (false, _) => not_yet("should intermittently deliver packets without delay"),
-                (true, false) => not_yet("should be intermittently impaired"),
+                (false, _) => {
+                    not_yet("should be flapping, but never delivered a probe without delay")
+                }
+                (true, false) => {
+                    not_yet("should be flapping, but never delayed or dropped a probe")
+                }
                 (true, true) => None,
             };
         }
@@ -144,7 +150,7 @@ impl Proof<'_> {
             };
         }
         if figures.arrived == 0 {
-            return not_yet("should deliver some packets");
+            return not_yet("should be delivering packets, but no probe has arrived");
         }
         if figures.fastest < delay.saturating_sub(jitter) {
             return refuted("should have a higher latency");
@@ -179,8 +185,8 @@ impl Proof<'_> {
         }
         let sum = |of: fn(&LinkFigures) -> u32| hit.iter().map(|(_, one)| of(one)).sum::<u32>();
         let (arrived, lost) = (sum(|one| one.arrived), sum(|one| one.lost));
-        // Count only datagrams that have arrived, because the others are still in flight. One that appears lost may
-        // just have been overtaken by later ones.
+        // The sample size is the number of datagrams that have arrived. Don't rule out reordering while a datagram
+        // appears lost, because it may still arrive out of order.
         let in_order = if lost == 0 { arrived } else { 0 };
         [
             // A receiver drops packets with a bad checksum, and UDP has no resets, so both appear as losses.
@@ -191,7 +197,7 @@ impl Proof<'_> {
         .into_iter()
         .find(|(share, seen, ..)| *share > 0.0 && *seen == 0)
         .map(|(share, _, decided, what)| {
-            let text = format!("some datagrams should be {what}");
+            let text = format!("some probe datagrams should have been {what}, but none were");
             if f64::from(decided) * share > TRIES && self.impairment.flap.is_none() {
                 Unconfirmed::Refuted(text)
             } else {

@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::rng::SeededRng;
 use crate::target::Target;
 
-/// Single effects, and combinations that work well together. All are equally likely.
+/// The impairments to choose from, each with the same probability. An item is a single impairment or a combination.
 const EFFECTS: [&[(&str, &[&str])]; 9] = [
     &[("delay", DELAYS), ("jitter", JITTERS)],
     &[("delay", DELAYS), ("jitter", JITTERS), ("loss", LOSSES)],

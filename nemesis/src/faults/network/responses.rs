@@ -123,7 +123,7 @@ impl Fault for DelayedResponses {
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "for {} s, no node responded to {} on these links",
+                    "waited {} s, but no response to {} was sent over the affected links",
                     HIT_WITHIN.as_secs(),
                     self.method
                 ));

@@ -92,7 +92,11 @@ fn refuting_random_loss_needs_many_datagrams() {
         arrived: 141,
         ..healthy_link()
     };
-    refutes(loss.clone(), many, "some datagrams should be lost");
+    refutes(
+        loss.clone(),
+        many,
+        "some probe datagrams should have been lost, but none were",
+    );
     let on_their_way = LinkFigures {
         arrived: 10,
         ..many
@@ -121,7 +125,11 @@ fn overtaken_datagram_may_still_arrive() {
         arrived: 60,
         ..healthy_link()
     };
-    refutes(reorder.clone(), many, "some datagrams should be reordered");
+    refutes(
+        reorder.clone(),
+        many,
+        "some probe datagrams should have been reordered, but none were",
+    );
     let some_missing = LinkFigures {
         arrived: 50,
         lost: 10,
@@ -177,6 +185,6 @@ fn detects_blocked_link_outside_the_target() {
     };
     let none = LinkFigures::default();
     let doubt = proof.doubt(&[((0, 1), none), ((2, 0), none)], SILENT_FOR);
-    let text = "clients→n1 should deliver every packet".to_owned();
+    let text = "clients→n1 should be unaffected, but delivered no probe datagrams".to_owned();
     assert_eq!(doubt, Some(Unconfirmed::NotYet(text)));
 }
