@@ -27,8 +27,8 @@ pub fn main_with(runner: Arc<dyn RunBackend>, clock: Arc<dyn Clock>) -> ExitCode
 
 /// Runs the command that the arguments of this process specify.
 pub fn main() -> ExitCode {
-    // An ignored SIGCHLD is inherited from the parent (some window managers ignore it, and so does every shell
-    // started from them). The kernel would then discard the exit status of each child.
+    // Restore the default action for SIGCHLD. If the parent ignores it, as some window managers and their shells do,
+    // this process inherits that, and the kernel discards the exit status of each child.
     reset(Signal::SIGCHLD);
     if let Some(code) = crate::serve(std::env::args_os()) {
         return code;

@@ -53,7 +53,7 @@ pub fn exit_code(outcome: Result<Done, Failure>) -> ExitCode {
     };
     if let Some(reason) = terminal::lost_output() {
         eprintln!("keyquake: failed to write all output to stdout: {reason}");
-        // Losing the output is a failure, unless the verdict is also stored in a run directory.
+        // A failed write to stdout makes the command fail, unless the verdict is also stored in a run directory.
         if code == 0 && !matches!(outcome, Ok(Done::Stored(_))) {
             code = 4;
         }

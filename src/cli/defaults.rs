@@ -110,8 +110,8 @@ impl Defaults {
         Ok(defaults)
     }
 
-    /// Returns a note for each default that may have caused an error. A default qualifies if the error mentions its
-    /// value or its option, and the option is not among the command-line arguments in `args`.
+    /// Returns a note for each setting in the configuration file that may have caused an error. A setting is included
+    /// if the error mentions its value or its option, and the option is not among the command-line arguments in `args`.
     pub fn named_in(&self, error: &str, args: &[String]) -> Vec<String> {
         let is_given = |name: &str| {
             let option = format!("--{name}");

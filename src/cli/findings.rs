@@ -138,8 +138,8 @@ pub struct ReplayArgs {
     /// Run this release on all nodes (default: the releases in the plan)
     #[arg(long, value_name = "RELEASE")]
     pub release: Option<String>,
-    /// Switch each trial to a different seed at this time in the run, and count the trials that still reproduce the
-    /// finding; requires --exact
+    /// Replay the run up to this time, continue each trial from there with a different seed, and count the trials that
+    /// still reproduce the finding; requires --exact
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "exact")]
     pub from: Option<std::time::Duration>,
     #[command(flatten)]

@@ -61,7 +61,7 @@ pub struct Cli {
 }
 
 impl Command {
-    /// Returns whether the command is independent of the repository's defaults.
+    /// Returns whether the command ignores the defaults in `.config/keyquake.toml`.
     fn ignores_defaults(&self) -> bool {
         matches!(
             self,
@@ -215,7 +215,8 @@ pub struct RunArgs {
         "clients", "protocol", "target", "scenario", "release", "encryption", "bug", "network", "first_port", "cas", "without",
         "snapshot_every", "groups", "leaders_apart", "kms"])]
     pub plan: Option<PathBuf>,
-    /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
+    /// Whether `--system` is on the command line. An explicit `--system` overrides the store in a plan, but the default
+    /// from `.config/keyquake.toml` does not.
     #[arg(skip)]
     pub is_system_given: bool,
     /// Run in an emulated VM with this seed, which makes the run reproducible byte for byte; this seed is independent

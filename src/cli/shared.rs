@@ -28,8 +28,8 @@ impl ProgramArgs {
         self.binary.is_empty() && self.image.is_empty()
     }
 
-    /// Returns the binaries and images from the command line, or else the repository's defaults if they are for this
-    /// store.
+    /// Returns the binaries and images from the command line. If there are none, falls back to those in
+    /// `.config/keyquake.toml`, provided that the file names this store.
     pub fn for_store(&self, system: SystemName, runtime: RuntimeName) -> anyhow::Result<Programs> {
         let defaults = defaults();
         if !self.is_empty() || defaults.system != Some(system) {

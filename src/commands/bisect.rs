@@ -38,7 +38,8 @@ struct Build {
 pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     let mut builds = builds(args).map_err(input)?;
     if args.fixed {
-        // To find the last build with the finding, reverse the builds and search for the first.
+        // The search finds the first build in the list that has the finding. With `--fixed`, the newest such build is
+        // needed, so reverse the list.
         builds.reverse();
     }
     let mut session = open_session(&args.repeat, args.trials, NO_LIMIT)?;

@@ -40,14 +40,14 @@ use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
-/// A campaign file, without the values that this host cannot run.
+/// A parsed campaign file, with the faults and other options that this host does not support removed.
 struct GivenCampaign<'a> {
     path: &'a Path,
     file: CampaignFile,
     fixed: Vec<FixedTrial>,
     known: KnownFile,
     programs: Programs,
-    /// All values configured in the file, including those that this host cannot run.
+    /// All option values in the file, including those that this host does not support.
     configured: Untried,
     job: Option<SharedJob>,
 }
@@ -211,7 +211,7 @@ fn open_setup(
 }
 
 /// Runs trials until the time is up. Returns the summary, along with a separate error if some of this shard's results
-/// could not be uploaded to the share.
+/// could not be uploaded to the `--share` location.
 fn run_trials(
     mut nightly: CampaignQueue<'_>,
     side_by_side: Option<u32>,
@@ -270,7 +270,7 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
 /// Returns whether a random trial may use disks that this process must mount. Container disks are excluded, because
 /// they are mounted where the container engine can see them.
 fn may_mount(combine: &Combine, power: bool) -> bool {
-    // If the file names no faults, trials only use those that the host supports.
+    // If the campaign file lists no faults, trials use only the faults that the host supports.
     let is_possible = power || !combine.faults.is_empty();
     let needs_mounts = |kind: &&FaultKind| kind.needs_disks || kind.needs_power;
     is_possible

@@ -65,7 +65,7 @@ pub fn write_files<'a>(
     Ok(written)
 }
 
-/// Renders the counterexample as SVG. The inner error means that the certificate has no counterexample.
+/// Renders the counterexample as SVG. Returns `Ok(Err(reason))` if the certificate has no counterexample.
 fn render_svg(
     path: &Path,
     format: Option<Format>,
@@ -82,8 +82,9 @@ fn render_svg(
     }
 }
 
-/// Prints a verdict. JSON output includes the fields in `more`, and text output includes `lines` below the findings.
-/// `keys` gives each finding's key as EDN, because [`Finding`](keyquake_judge::Finding) can hold only numeric keys.
+/// Prints a verdict. `more` holds extra fields for the JSON output, and `lines` holds extra lines to print below the
+/// findings in the text output. `keys` gives each finding's key as EDN, because [`Finding`](keyquake_judge::Finding)
+/// can hold only numeric keys.
 pub fn print_verdict(
     verdict: &InvariantVerdict,
     keys: &[Option<String>],

@@ -83,8 +83,7 @@ fn registers(history: &Path, format: Option<Format>, dir: &Path) -> Result<(), F
     registers.write(history, format, |key| paths[key].clone())
 }
 
-/// Returns the output file of each key. Keys that differ only in characters not allowed in file names get a numeric
-/// suffix.
+/// Returns the output file of each key. If two keys map to the same file name, a numeric suffix tells the files apart.
 fn paths<'a>(keys: &'a BTreeSet<String>, dir: &Path) -> HashMap<&'a str, PathBuf> {
     let is_plain = |ch: &char| ch.is_alphanumeric() || "-_.".contains(*ch);
     let mut taken = HashSet::new();

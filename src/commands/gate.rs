@@ -61,7 +61,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         )));
     }
     let baseline = match &rules.baseline {
-        // With `--save-baseline`, a missing file is expected, because the first gate run creates it.
+        // With `--save-baseline`, the baseline file may be missing, because the first gate run creates it.
         Some(baseline) if baseline.exists() || !args.save_baseline => Baseline::read(baseline),
         _ => Ok(Baseline::default()),
     };
@@ -186,7 +186,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let untried = if shard.is_unsharded() {
         queue.untried
     } else {
-        // Don't report untested values for a single shard, because other shards may have covered them.
+        // Don't report which configured options this shard left untested, because other shards may have tested them.
         Untried::default()
     };
     let command = command(&args, path);
@@ -427,7 +427,7 @@ fn dry_run(
     print!("{dry_run}");
     if takes > file.gate.limit {
         println!(
-            "the gate's time limit (`limit`) is {}, so not all trials will run",
+            "not all trials will run, because they need longer than the gate's time limit (`limit`) of {}",
             humantime::format_duration(file.gate.limit)
         );
     }

@@ -17,7 +17,8 @@ use crate::cli::HistoryArgs;
 use crate::cli::model_names::{canonical, unknown_model};
 use crate::exit::{Done, Failure, input};
 
-/// The value of `--model`. It is parsed once for all histories, because every failed name lookup computes suggestions.
+/// The value of `--model`. It is parsed once instead of once per history, because looking up a name in the wrong model
+/// family computes spelling suggestions, which is slow.
 pub struct ModelArg<'a> {
     name: &'a str,
     family: Family,

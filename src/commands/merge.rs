@@ -34,7 +34,7 @@ struct Merged<'a> {
     verdict: Verdict,
     /// The jobs that determine the verdict.
     jobs: Vec<&'a CampaignSummary>,
-    /// The objects in the share that could not be read, and the runs that are missing from it.
+    /// The uploaded files that could not be read, and the runs that are missing from the upload location.
     missing: Vec<String>,
 }
 
@@ -109,7 +109,8 @@ fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, F
         let error = anyhow!("unknown job {job} in {name}");
         return Err(input(keyquake_plan::names::unknown(error, job, &names)));
     }
-    // An unreadable object without a known job may belong to any job, so it makes the verdict inconclusive.
+    // If an uploaded file is unreadable and its job is unknown, any job may be missing results, so the verdict is
+    // inconclusive.
     let homeless = found
         .damaged
         .iter()

@@ -42,7 +42,8 @@ pub fn merged_job(
         let error = anyhow!("unknown job {job} in {}", args.place);
         return Err(input(unknown(error, job, &names)));
     }
-    // If the share has both campaigns and a replay, merge the campaigns, because replays are only occasional.
+    // If both campaigns and replays have uploaded results, default to the campaigns, because merging them is the common
+    // case.
     if *kind == JobKind::Replay && has_campaigns {
         return Ok(campaigns);
     }
@@ -50,7 +51,8 @@ pub fn merged_job(
     Ok((*kind, job))
 }
 
-/// Returns the job that this process belongs to, or else the latest job.
+/// Returns the job that matches the current scheduler job (such as a CI pipeline), or the latest job if there is no
+/// scheduler.
 fn own_or_latest(share: &str, jobs: &[String], has_campaigns: bool) -> anyhow::Result<String> {
     let latest = jobs.last().map_or("", String::as_str);
     ensure!(

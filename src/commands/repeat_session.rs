@@ -24,8 +24,8 @@ pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Se
     )?)
 }
 
-/// Selects the binaries given in the options. Falls back to the run's binaries or, for a saved plan, to the
-/// repository's defaults.
+/// Selects the binaries given in the options. Without such options, uses the binaries of the original run or, for a
+/// saved plan, those in `.config/keyquake.toml`.
 pub fn select_binaries(session: &mut Session, args: &RepeatArgs) -> Result<(), Failure> {
     let cluster = &session.subject.plan.cluster;
     let of_run = if args.programs.is_empty() {

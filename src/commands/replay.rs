@@ -1,5 +1,5 @@
-//! `keyquake replay`: measures how often a finding reproduces, and checks the result against a saved plan's
-//! expectation.
+//! `keyquake replay`: measures how often a finding reproduces, and, for a saved plan, checks that the result is the one
+//! that the plan expects.
 
 use anyhow::{anyhow, ensure};
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
@@ -145,7 +145,7 @@ fn check_share(args: &ReplayArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Adds advice on how to reproduce a finding on a host that does not have its run.
+/// Extends the error with advice for a shard whose host does not have the run that produced the finding.
 fn with_advice(failure: Failure, args: &ReplayArgs) -> Failure {
     match (failure, &args.share.share) {
         (Failure::Input(error), Some(_)) if !args.repeat.subject.ends_with(".toml") => {
@@ -168,8 +168,8 @@ fn before(id: &str, known: Frequency, times: u32, is_given: bool) -> String {
         _ => "",
     };
     format!(
-        "the plan reproduced {id} in {} of {} trials; {times} trials{most} have a {missed:.0} % chance of missing \
-         such a bug",
+        "this plan previously reproduced {id} in {} of {} trials; at that rate, {times} trials{most} have a \
+         {missed:.0} % chance of missing the bug",
         known.shown(),
         known.trials()
     )

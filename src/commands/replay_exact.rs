@@ -118,7 +118,7 @@ fn branches(
         return Ok(Done::Fine);
     }
     println!(
-        "{id}  {what}\nreproduced in {} of {} runs that switched to a new seed at the time given by --from",
+        "{id}  {what}\nreproduced in {} of {} runs, each of which continued from the --from time with a different seed",
         tally.shown, tally.trials
     );
     if let Some(run) = run {

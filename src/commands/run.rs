@@ -143,7 +143,7 @@ fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow
     let unnamed = plan.unnamed_releases(binaries);
     let has_fallback = binaries.all().any(|(release, _)| release.is_none());
     let is_acceptable = if is_scenario {
-        // A scenario tests upgrades, so one build must not silently stand in for several releases.
+        // A scenario tests upgrades between releases, so the default binary may be used for at most one of them.
         has_fallback && unnamed.len() == 1
     } else {
         // If only one release is missing, let the run report it, because that error also names the step that needs it.
@@ -155,8 +155,8 @@ fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow
     plan.reject_missing_releases(&unnamed)
 }
 
-/// Builds the error for a host that does not allow mounts. It is used by commands without a plan file, where the user
-/// can't fix the problem by editing the plan. `instead` describes what to do instead.
+/// Builds the error for a host that does not allow mounts, for commands that have no plan file that the user could
+/// edit. `instead` is the workaround to suggest.
 pub fn without_mounts(error: EnterError, instead: &str) -> anyhow::Error {
     match error {
         EnterError::NoMounts { detail, hint } => anyhow!(

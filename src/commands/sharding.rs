@@ -27,8 +27,8 @@ pub fn shared_job(
     job.map_err(input)
 }
 
-/// Opens the share that a job uploads to, and checks that the job's name is not taken by a job of another kind. This
-/// function starts threads.
+/// Opens the `--share` location that a job uploads to, and checks that the job's name is not taken by a job of another
+/// kind. This function starts threads.
 pub fn open_share_store(job: &SharedJob, kind: JobKind) -> Result<ShareStore, Failure> {
     let share_store = ShareStore::open(&job.location).map_err(input)?;
     job.check_name(&share_store, kind).map_err(input)?;

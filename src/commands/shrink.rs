@@ -53,7 +53,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         let hints = hints(&session.subject, session.trials.side_by_side, found.trials);
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
-            "{id} reproduced in {found} with the full plan, so the plan cannot be shrunk. Try:\n  {}",
+            "cannot shrink the plan, because the full plan reproduced {id} in {found}. Try:\n  {}",
             hints.join("\n  ")
         )));
     }

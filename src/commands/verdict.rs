@@ -13,7 +13,8 @@ use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
 use crate::cli::results_root;
 use crate::exit::Done;
 
-/// The maximum number of findings, and of reasons for inconclusive invariants, that the short form prints.
+/// The maximum number of findings that the short form prints. The same limit applies to the reasons why invariants are
+/// inconclusive.
 const SHOWN: usize = 3;
 /// The maximum number of characters of an explanation in the short form.
 const TEXT: usize = 230;
@@ -162,14 +163,16 @@ fn headline(screen: &mut Screen, summary: &Summary, with_details: bool) {
     }
 }
 
-/// Prints the causes, and the invariants grouped by verdict. Each valid invariant in `described` gets its own line.
+/// Prints the findings, and then the invariants grouped by verdict. Each valid invariant in `described` gets its own
+/// line.
 fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &str)]) {
     causes(screen, summary, SHOWN, TEXT);
     screen.blank();
     for verdict in [Verdict::Violated, Verdict::Inconclusive, Verdict::Valid] {
         let of_verdict = |line: &&InvariantLine| line.verdict == verdict;
         let lines: Vec<&InvariantLine> = summary.invariants.iter().filter(of_verdict).collect();
-        // Only inconclusive invariants need their reason here, because the causes already explain the violated ones.
+        // Only inconclusive invariants need their reason here, because the findings above already explain the violated
+        // ones.
         let (detailed, named) = match verdict {
             Verdict::Inconclusive => lines.split_at(lines.len().min(SHOWN)),
             _ => (&[][..], &lines[..]),

@@ -69,8 +69,8 @@ impl StepLines {
                 Some(format!("{} had no effect: {reason}", step.title()))
             }
             StepChange::Healed if self.kills.remove(&event.step) => {
-                // A node that halts on startup is also reported as healed, so check its outcome to see whether it
-                // actually restarted.
+                // A kill is reported as healed even if the node halts on startup, so check the node's outcome to see
+                // whether it restarted successfully.
                 let outcomes = self.outcomes.get(&event.step);
                 let has_stopped = outcomes.is_some_and(|all| all.iter().any(Observed::has_stopped));
                 let verb = if has_stopped {

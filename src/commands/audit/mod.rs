@@ -28,7 +28,7 @@ pub fn audit(args: AuditArgs) -> Result<Done, Failure> {
         }
         Err(error) => return Err(input(error)),
     };
-    // Open the registry first, so that an error is reported before a long audit.
+    // Open the `--nonces` file first, so that an error is reported before a long audit.
     let registry = args
         .nonces
         .as_deref()

@@ -114,7 +114,7 @@ async fn try_configuration(
     setting: &str,
 ) -> anyhow::Result<()> {
     let started = Instant::now();
-    let failed = || format!("check failed with {setting}");
+    let failed = || format!("the store check failed with {setting} enabled");
     let three = TestCluster::start(name, binaries, 3, options)
         .await
         .with_context(failed)?;

@@ -87,12 +87,12 @@ fn result(action: &Action) -> String {
         } => format!("value {value} was found"),
         Action::Cas { swapped, .. } => {
             if *swapped {
-                "it was set".to_owned()
+                "the compare-and-set succeeded".to_owned()
             } else {
-                "it was not set".to_owned()
+                "the compare-and-set changed nothing".to_owned()
             }
         }
-        Action::Write { .. } | Action::Swap { .. } => "it was written".to_owned(),
+        Action::Write { .. } | Action::Swap { .. } => "the value was written".to_owned(),
         Action::Txn { steps } => {
             let lists = steps.iter().filter_map(|step| match step {
                 Step::Read { list, .. } => Some(words::list(list.as_deref().unwrap_or_default())),
