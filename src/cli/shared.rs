@@ -106,6 +106,9 @@ mod tests {
             assert!(error.starts_with("invalid --binary"), "{error}");
         }
         let error = read(&["6a=/x"], &["6a=name"]).unwrap_err().to_string();
-        assert!(error.contains("already applies to release 6a"), "{error}");
+        assert!(
+            error.contains("was already given for release 6a"),
+            "{error}"
+        );
     }
 }

@@ -26,7 +26,7 @@ fn rejects_a_release_without_a_usable_binary() {
         ),
         (
             &[&both[..], &["--binary", &old]].concat(),
-            &["specify at most one per release"],
+            &["pass at most one for each release"],
         ),
     ] {
         let output = scene.run(&[&["run", "--plan", &plan], args].concat());

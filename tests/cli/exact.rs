@@ -50,7 +50,9 @@ fn exact_run_rejects_containers_and_invalid_seeds() {
     let refused = run_keyquake(&scene, &args);
     assert_eq!(refused.code, 2);
     assert!(
-        refused.stderr.contains("runs nodes as processes only"),
+        refused
+            .stderr
+            .contains("exact runs do not support containers"),
         "{}",
         refused.stderr
     );

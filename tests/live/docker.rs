@@ -134,7 +134,7 @@ fn a_release_without_an_image_is_rejected_before_the_run() {
     assert!(
         output
             .stderr
-            .contains("another option already applies to release 6a"),
+            .contains("a binary or image was already given for release 6a"),
         "{}",
         output.stderr
     );
@@ -166,7 +166,7 @@ mod slow {
         let output = scene.run(&["run", "--json", "--plan", &plan]);
         assert_eq!(output.code, 3, "{}", output.stderr);
         assert_eq!(output.json()["stats"]["faults"]["effective"], 3);
-        let missed = "no node responded to /keyquake.node.Forward/Unknown on these links";
+        let missed = "no response to /keyquake.node.Forward/Unknown was sent";
         let report = std::fs::read_to_string(scene.run_dir().join("report.html"));
         assert!(report.expect("a report").contains(missed));
     }

@@ -230,7 +230,8 @@ fn a_missing_response_of_a_python_adapter_fails_the_check() {
     fs::write(dir.join("liar.toml"), can).expect("written");
     let output = store_check(&scene, "liar.toml");
     assert_eq!(output.code, 1, "{}{}", output.stdout, output.stderr);
-    let expected = "expected: it was not set; observed: there was no response within 5s";
+    let expected =
+        "expected: the compare-and-set changed nothing; observed: there was no response within 5s";
     assert!(output.stdout.contains(expected), "{}", output.stdout);
 }
 

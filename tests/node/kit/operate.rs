@@ -21,12 +21,13 @@ const CONCURRENT_READS: usize = 16;
 
 /// Returns whether a call may be retried, because the leader changed or the outcome is unknown.
 fn is_transient(status: &Status) -> bool {
-    const TEXTS: [&str; 6] = [
+    const TEXTS: [&str; 7] = [
         "not leader",
         "VerifyLeader",
         "raced",
         "leadership",
         "not yet registered",
+        "not registered yet",
         "stale-DEK",
     ];
     let unknown = [Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled];

@@ -56,9 +56,9 @@ struct Unexplained<'a> {
 /// Adds a finding for every committed key change. Used when no node was ever able to propose one.
 fn impossible(all: &mut AuditState<'_>, id: Invariant, anomaly: Anomaly) {
     for one in committed(all) {
-        let entry = one.entry;
         let text = format!(
-            "the key change {entry:?} was committed, but no node was ever able to propose it"
+            "a key change was committed at log index {}, but no node was ever able to propose it",
+            one.index
         );
         all.findings.add(id, anomaly, one.location, text);
     }
@@ -98,9 +98,9 @@ fn gate(all: &mut AuditState<'_>) -> Basis {
         };
         for one in refused {
             let text = format!(
-                "the key change {:?} was committed, but the admin requests that were accepted or indeterminate can \
+                "a key change was committed at log index {}, but the accepted and indeterminate admin requests \
                  explain at most {may} of the changes of this kind in the log",
-                one.entry
+                one.index
             );
             let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());
             all.findings.add(GATE.id, anomaly, location, text);

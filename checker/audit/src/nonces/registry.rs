@@ -119,9 +119,10 @@ impl NonceRegistry {
             let format = reading.open_table(ABOUT)?.get(FORMAT)?.map(|it| it.value());
             return Ok(match format {
                 Some(FORMAT_NOW) => Ok(()),
-                format => Err(format!(
-                    "its format version is {format:?}, but this version of keyquake requires {FORMAT_NOW}"
+                Some(format) => Err(format!(
+                    "its format version is {format}, but this version of keyquake requires {FORMAT_NOW}"
                 )),
+                None => Err("it has no format version".to_owned()),
             });
         }
         let writing = self.database.begin_write()?;

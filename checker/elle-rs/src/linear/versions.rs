@@ -90,14 +90,20 @@ impl Versions {
             let is_old =
                 reported.version < latest || reported.changes && reported.version == latest;
             let is_twice = reported.changes && !created.insert(reported.version);
-            if is_old || is_twice {
-                return Some(format!(
-                    "the values are linearizable, but their versions are not: either an operation returned version {} \
-                     although version {latest} had been returned before it started, or two updates created the same \
-                     version",
-                    reported.version
-                ));
-            }
+            let version = reported.version;
+            let problem = if is_old {
+                format!(
+                    "an operation returned version {version}, although version {latest} had been returned before it \
+                     started"
+                )
+            } else if is_twice {
+                format!("two updates created version {version}")
+            } else {
+                continue;
+            };
+            return Some(format!(
+                "the values are linearizable, but their versions are not: {problem}"
+            ));
         }
         None
     }

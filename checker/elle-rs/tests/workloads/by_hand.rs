@@ -96,7 +96,7 @@ fn conflicting_concurrent_last_reads_are_undecided() {
     expect(
         Model::EventualSet,
         "undecided",
-        "any of 2 overlapping reads could be the last",
+        "the last 2 reads overlap",
         lines,
     );
     expect(

@@ -258,7 +258,7 @@ fn members(
     };
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
-            let text = format!("member {node} (counting from 0) is unreachable");
+            let text = format!("member n{} is unreachable", node + 1);
             add(found, invariant, UNREACHABLE, !active, text);
         } else if nodes.is_tainted(node) {
             add(
@@ -269,7 +269,7 @@ fn members(
                 "a member's state is unknown",
             );
         } else if !capable(&nodes.setup(node), stage) {
-            let text = format!("member {node} (counting from 0) is not encryption-capable");
+            let text = format!("member n{} is not encryption-capable", node + 1);
             add(found, invariant, NOT_CAPABLE, !active, text);
         }
     }
