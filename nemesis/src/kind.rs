@@ -144,6 +144,12 @@ impl FaultKind {
         kinds
     }
 
+    /// Checks whether a fault of this kind stops a node's process, as a kill, pause, restart or power loss does. A
+    /// correct store survives such a fault on any set of nodes, no matter how brief the fault is.
+    pub fn stops_nodes(&self) -> bool {
+        self.isolates.is_some() && !self.needs_links
+    }
+
     pub fn may_terminate_nodes(&self) -> bool {
         (self.explains)(Ending::Unknown)
     }

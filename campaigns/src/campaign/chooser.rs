@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
-use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
-use keyquake_operator::{CATALOGUE, Leaders, Release};
+use keyquake_nemesis::SeededRng;
+use keyquake_operator::{Leaders, Release};
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
@@ -12,7 +12,7 @@ use keyquake_trials::plan_features::features;
 use keyquake_trials::{Coverage, Features, Shard};
 use toml::{Table, Value};
 
-use super::available::unpromised;
+use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
 use super::kms::{KekSource, needs_kms};
 use super::named::{Named, NamedKind};
@@ -81,7 +81,11 @@ impl<'a> Chooser<'a> {
         for sample in 0..SAMPLES {
             self.turn += 1;
             let narrowed = lifecycle.as_ref().filter(|_| sample % 4 == 0);
-            let choice = self.choice(narrowed.unwrap_or(&self.file.combine), sample % 2 == 0);
+            let mix = FaultMix {
+                operates: sample % 2 == 0,
+                stops_nodes: false,
+            };
+            let choice = self.choice(narrowed.unwrap_or(&self.file.combine), mix);
             match self.plan(&choice, &BTreeMap::new()) {
                 Ok(plan) => {
                     coverage.is_possible(&features(&plan));
@@ -111,14 +115,12 @@ impl<'a> Chooser<'a> {
         let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
-        // Decide whether the trial has operator steps before generating candidates. Plans with operator steps cover
-        // more combinations, so a plan without them would never get the best score.
-        let operates = !self.rng.once_in(4);
+        let mix = FaultMix::random(&mut self.rng);
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
-        // Also decide in advance whether to test the key lifecycle. Its plans have fewer distinct steps, so they would
-        // never get the best score either.
+        // Decide in advance whether to test the key lifecycle. Its plans have fewer distinct steps, so they would
+        // never get the best score.
         let lifecycle = for_lifecycle(&self.file.combine)
-            .filter(|_| operates && self.rng.once_in(LIFECYCLE_EVERY));
+            .filter(|_| mix.operates && self.rng.once_in(LIFECYCLE_EVERY));
         let combine = lifecycle.as_ref().unwrap_or(&self.file.combine);
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
@@ -127,7 +129,7 @@ impl<'a> Chooser<'a> {
             if candidate >= CANDIDATES && best.is_some() {
                 break;
             }
-            let choice = self.choice(combine, operates);
+            let choice = self.choice(combine, mix);
             match self.plan(&choice, &tried) {
                 Ok(plan) => {
                     let features = features(&plan);
@@ -171,9 +173,8 @@ impl<'a> Chooser<'a> {
         Ok(plan)
     }
 
-    /// Picks a random value from each list in `combine`. Includes operator steps if `operates` is set and `faults`
-    /// lists `operator`.
-    fn choice(&mut self, combine: &Combine, operates: bool) -> Choice {
+    /// Picks a random value from each list in `combine`, and faults according to `mix`.
+    fn choice(&mut self, combine: &Combine, mix: FaultMix) -> Choice {
         let release = pick(&mut self.rng, &combine.release);
         let protocol = pick(&mut self.rng, &combine.protocol);
         let target = pick(&mut self.rng, &combine.target);
@@ -182,22 +183,18 @@ impl<'a> Chooser<'a> {
         let selected = variant.clone().filter(|name| name != DEFAULT_VARIANT);
         let kek_source = pick_kek_source(&mut self.rng, combine, release.as_deref());
         let kms = kek_source.and_then(|source| source.0);
-        let faults = promised(self.file, selected.as_deref()).into_iter();
-        let (operator, mut others): (Vec<_>, Vec<_>) = faults.partition(|name| name == OPERATOR);
+        let mut listed = promised(self.file, selected.as_deref());
         // Drop the KMS faults from a trial without a KMS. If the campaign file lists no KMS at all, keep them, so that
         // they are reported as unusable.
-        if kms.is_none() && combine.has_kms() && others.iter().any(|name| needs_kms(name)) {
-            others.retain(|name| !needs_kms(name));
+        if kms.is_none() && combine.has_kms() && listed.iter().any(|name| needs_kms(name)) {
+            listed.retain(|name| !needs_kms(name));
             // An empty list would select all faults.
-            if others.is_empty() && operator.is_empty() {
-                others.push(NONE.to_owned());
+            if listed.is_empty() {
+                listed.push(NONE.to_owned());
             }
         }
-        let mut faults = some(&mut self.rng, &others, 3);
-        // Operator steps expect every node to serve requests, so they can't be combined with file damage.
-        let allows_steps = !faults.iter().any(|name| name == FILE_DAMAGE.name);
-        let operates = !operator.is_empty() && allows_steps && (operates || others.is_empty());
-        faults.extend(operator.into_iter().filter(|_| operates));
+        let faults = mix.pick(&mut self.rng, listed);
+        let operates = faults.iter().any(|name| name == OPERATOR);
         let workload = some(&mut self.rng, &combine.workload, 4);
         let mut levels = combine.encryption.clone();
         levels.retain(|level| kms.is_none() || *level != Encryption::Off);
@@ -292,36 +289,6 @@ fn pick_kek_source(
         return Some(KekSource::FILE);
     }
     pick(rng, &combine.kms)
-}
-
-/// Returns the faults in the campaign file, except those that the store promises to survive in its default
-/// configuration but not in this variant.
-fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
-    let mut excluded = unpromised(file.system, variant);
-    // Keep the faults that even the default variant does not promise to survive, because the user listed them
-    // deliberately.
-    for name in unpromised(file.system, None).keys() {
-        excluded.remove(name);
-    }
-    let is_promised = |kind: &&FaultKind| !excluded.contains_key(kind.name);
-    let mut names = file.combine.faults.clone();
-    if names.is_empty() && !excluded.is_empty() {
-        let kinds = file.combine.fault_kinds().into_iter();
-        names.extend(kinds.map(|kind| kind.name.to_owned()));
-    }
-    let was_empty = names.is_empty();
-    names.retain(|name| {
-        CATALOGUE
-            .family(name)
-            .unwrap_or_default()
-            .iter()
-            .all(is_promised)
-    });
-    // An empty list would select all faults.
-    if names.is_empty() && !was_empty {
-        names.push(NONE.to_owned());
-    }
-    names
 }
 
 /// Replaces the start time of the first fault that has a duration with the trigger `when`.

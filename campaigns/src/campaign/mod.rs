@@ -10,6 +10,7 @@ pub mod bug_report;
 pub mod chooser;
 pub mod dry_run;
 pub mod example;
+mod fault_mix;
 pub mod file;
 pub mod fixed;
 pub mod inconclusive;

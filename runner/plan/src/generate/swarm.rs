@@ -132,12 +132,6 @@ fn healed_at(episode: &[PlannedFault]) -> u64 {
     (end.as_millis() as u64).next_multiple_of(100)
 }
 
-/// Checks whether a fault of this kind stops a node's process, as a kill, pause, restart or power loss does. A correct
-/// store survives such a fault on any set of nodes, no matter how brief the fault is.
-fn stops_nodes(kind: &FaultKind) -> bool {
-    kind.isolates.is_some() && !kind.needs_links
-}
-
 struct Swarm {
     rng: SeededRng,
     nodes: u16,
@@ -160,7 +154,7 @@ impl Swarm {
         match pattern {
             Pattern::Single => Some(self.single(at, kind)),
             Pattern::Quorum => {
-                let kind = Some(kind).filter(|kind| stops_nodes(kind))?;
+                let kind = Some(kind).filter(|kind| kind.stops_nodes())?;
                 let count = self.pick(&[self.nodes / 2 + 1, self.nodes])?;
                 let target = self.nodes_of(count);
                 Some(vec![self.fault(at, HOLD, kind, target)])
@@ -195,13 +189,13 @@ impl Swarm {
     /// Appends a brief fault that starts soon after the episode is healed.
     fn followed_by_hit(&mut self, mut episode: Vec<PlannedFault>) -> Option<Vec<PlannedFault>> {
         let at = healed_at(&episode) + self.rng.between(SOON);
-        let kind = self.kind_that(stops_nodes)?;
+        let kind = self.kind_that(FaultKind::stops_nodes)?;
         episode.push(self.fault_on_some(at, BRIEF, kind)?);
         Some(episode)
     }
 
     fn overlap(&mut self, at: u64, kind: &'static FaultKind) -> Option<Vec<PlannedFault>> {
-        let inner_kind = self.kind_that(stops_nodes)?;
+        let inner_kind = self.kind_that(FaultKind::stops_nodes)?;
         let inner_at = at + BRIEF.0 + self.rng.between(HOLD) / 200 * 100;
         let (target, inner) = if kind.needs_links || kind.needs_clocks {
             let target = target(&mut self.rng, kind, self.nodes);
@@ -228,7 +222,7 @@ impl Swarm {
             return vec![step];
         }
         let is_sudden = |kind: &FaultKind| kind.isolates == Some(Isolation::Sudden);
-        let leaves_node_up = |kind: &FaultKind| !kind.terminates_nodes && !stops_nodes(kind);
+        let leaves_node_up = |kind: &FaultKind| !kind.terminates_nodes && !kind.stops_nodes();
         let kind = self.kind_that(|kind| {
             let fits = kind.targets.left_out.is_none() && (kind.targets.fits)(&step.target);
             fits && (is_sudden(kind) || leaves_node_up(kind))
@@ -261,7 +255,8 @@ impl Swarm {
     ) -> Option<PlannedFault> {
         let count = 1 + self.rng.below(self.nodes.into()) as u16;
         let target = self.nodes_of(count);
-        stops_nodes(kind).then(|| self.fault(at, hold, kind, target))
+        kind.stops_nodes()
+            .then(|| self.fault(at, hold, kind, target))
     }
 
     fn fault(

@@ -1,0 +1,126 @@
+//! Picks the faults of one trial from those that the campaign file lists.
+
+use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
+use keyquake_operator::CATALOGUE;
+use keyquake_plan::untried::{NONE, OPERATOR};
+
+use super::available::unpromised;
+use super::file::CampaignFile;
+
+/// The maximum number of faults that a trial picks, excluding `operator`.
+const FAULTS_MAX: u64 = 3;
+/// The maximum number of a trial's faults that are reserved for faults that stop nodes.
+const STOPPING_MAX: u64 = 2;
+
+/// The classes of faults that a trial must include, if the campaign file lists them.
+///
+/// The mix is decided before candidate plans are compared by coverage. Otherwise, every trial would have operator
+/// steps, which add many combinations, and faults that stop nodes would be no more common than other faults.
+#[derive(Clone, Copy)]
+pub(super) struct FaultMix {
+    pub operates: bool,
+    /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
+    /// fault, and every schedule pattern that combines faults needs one.
+    pub stops_nodes: bool,
+}
+
+impl FaultMix {
+    pub fn random(rng: &mut SeededRng) -> FaultMix {
+        FaultMix {
+            operates: !rng.once_in(4),
+            stops_nodes: !rng.once_in(3),
+        }
+    }
+
+    /// Returns one to three of the `listed` faults, followed by `operator` if the trial has operator steps.
+    pub fn pick(self, rng: &mut SeededRng, listed: Vec<String>) -> Vec<String> {
+        let (operator, others): (Vec<_>, Vec<_>) =
+            listed.into_iter().partition(|name| name == OPERATOR);
+        let mut rest = rng.shuffled(&others);
+        let mut faults = Vec::new();
+        if self.stops_nodes {
+            let count = 1 + rng.below(STOPPING_MAX) as usize;
+            faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(count));
+        }
+        let count = 1 + rng.below(FAULTS_MAX) as usize;
+        rest.truncate(count.saturating_sub(faults.len()));
+        faults.append(&mut rest);
+        // Operator steps expect every node to serve requests, so they can't be combined with file damage.
+        let allows_steps = !faults.iter().any(|name| name == FILE_DAMAGE.name);
+        if allows_steps && (self.operates || others.is_empty()) {
+            faults.extend(operator);
+        }
+        faults
+    }
+}
+
+fn stops_nodes(name: &str) -> bool {
+    CATALOGUE
+        .family(name)
+        .is_ok_and(|kinds| kinds.iter().any(|kind| kind.stops_nodes()))
+}
+
+/// Returns the faults in the campaign file, except those that the store promises to survive in its default
+/// configuration but not in this variant.
+pub(super) fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String> {
+    let mut excluded = unpromised(file.system, variant);
+    // Keep the faults that even the default variant does not promise to survive, because the user listed them
+    // deliberately.
+    for name in unpromised(file.system, None).keys() {
+        excluded.remove(name);
+    }
+    let is_promised = |kind: &&FaultKind| !excluded.contains_key(kind.name);
+    let mut names = file.combine.faults.clone();
+    if names.is_empty() && !excluded.is_empty() {
+        let kinds = file.combine.fault_kinds().into_iter();
+        names.extend(kinds.map(|kind| kind.name.to_owned()));
+    }
+    let was_empty = names.is_empty();
+    names.retain(|name| {
+        CATALOGUE
+            .family(name)
+            .unwrap_or_default()
+            .iter()
+            .all(is_promised)
+    });
+    // An empty list would select all faults.
+    if names.is_empty() && !was_empty {
+        names.push(NONE.to_owned());
+    }
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn picks(stops_nodes: bool, listed: &str) -> Vec<Vec<String>> {
+        let mut rng = SeededRng::new([1; 32], 1);
+        let mix = FaultMix {
+            operates: false,
+            stops_nodes,
+        };
+        let mut pick = || mix.pick(&mut rng, listed.split(' ').map(str::to_owned).collect());
+        (0..200).map(|_| pick()).collect()
+    }
+
+    #[test]
+    fn includes_a_fault_that_stops_nodes_and_still_reaches_all_others() {
+        let listed = "kill restart partition clock disk-slow slow-cpu";
+        let has_stop = |faults: &Vec<String>| faults.iter().any(|name| stops_nodes(name));
+        let all = picks(true, listed);
+        assert!(all.iter().all(has_stop));
+        assert!(all.iter().all(|faults| faults.len() <= 3));
+        assert_eq!(BTreeSet::from_iter(all.concat()).len(), 6);
+        assert!(!picks(false, listed).iter().all(has_stop));
+    }
+
+    #[test]
+    fn picks_only_listed_faults() {
+        for listed in ["clock", "operator"] {
+            assert!(picks(true, listed).iter().all(|one| *one == [listed]));
+        }
+    }
+}
