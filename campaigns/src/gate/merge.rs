@@ -47,8 +47,8 @@ pub fn merge(
     Ok(report)
 }
 
-/// Builds the report of a job from the status uploads (sessions) of its shards, oldest first. The plans and rules of
-/// the gate are taken from the latest session.
+/// Builds the report of a job from `sessions`, which has one record per shard process, oldest first. The plans and
+/// rules of the gate are taken from the latest record.
 fn merged_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
     let PlannedShards {
         job,

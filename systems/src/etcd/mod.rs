@@ -77,7 +77,7 @@ struct Connector {
     /// One watcher per node.
     watchers: Vec<Arc<Watcher>>,
     canary: Canary,
-    /// Whether the keys that each transaction in [inserts] checks in its condition have been written.
+    /// Whether the setup keys have been written. Each transaction in [inserts] is conditional on their existence.
     has_others: Arc<AtomicBool>,
     log: OnceLock<RevisionLog>,
     /// Signals each write of the `watch` workload to the extra watchers.

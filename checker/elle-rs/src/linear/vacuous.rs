@@ -21,7 +21,7 @@ fn undecided(reports: &[PartReport], reason: String) -> PartReport {
     }
 }
 
-/// What the responses for an object reveal, which determines whether a valid verdict proves anything.
+/// Summarizes the responses for one object. If none of them reveals its state, the history is trivially linearizable.
 #[derive(Default)]
 struct ResponseSummary {
     /// Whether any operation was acknowledged.

@@ -16,8 +16,8 @@ const SNAPSHOTS_EVERY: [Option<u64>; 4] = [None, Some(200), Some(500), Some(3_00
 /// Runs shorter than this use only the register and list workloads. The others would complete too few operations to
 /// check.
 const LONG_ENOUGH: Duration = Duration::from_secs(10);
-/// The number of additional workloads that vary with the seed. With more of them, the workloads would starve each
-/// other.
+/// How many workloads the seed selects in addition to those that every plan has. With more of them, the workloads would
+/// starve each other.
 const FURTHER: usize = 2;
 /// The operations per second of the register workload that uses a second protocol. This is enough to observe a stale
 /// value.

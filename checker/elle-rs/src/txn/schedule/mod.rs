@@ -3,10 +3,10 @@
 //!
 //! A *state* is a node of the graph: a transaction or, if starts and commits are separate, one start or commit. The
 //! search schedules the states in topological order. It schedules a write only after all reads of the version that the
-//! write replaces, and prefers the write that completed first. If no state can be scheduled, the most recent blocking
-//! write must have been scheduled too early. That write is undone along with everything after it, and is placed after
-//! the state that it blocked. If this does not help, increasingly long stretches of the order are redone in different
-//! ways (`retry`).
+//! write replaces, and prefers the write that completed first. If no state can be scheduled, some write was scheduled
+//! too early and now blocks a state. The most recent such write is undone along with everything after it, and is placed
+//! after the blocked state. If this does not help, `retry` undoes increasingly long parts of the order and reschedules
+//! them.
 //!
 //! Any order that the search finds explains the history. Failing to find one proves nothing, so the decision is then
 //! left to [`complete`].
