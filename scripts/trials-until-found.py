@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""Counts the trials until the example campaign finds a seeded bug.
+
+    scripts/trials-until-found.py DIR [BUG...]
+
+Without bug names, a fixed random sample is used. Each bug gets its own campaign in DIR. Its file
+is the output of `keyquake campaign --example`, plus a line that enables the bug.
+"""
+
+import argparse
+import concurrent.futures
+import dataclasses
+import json
+import pathlib
+import random
+import signal
+import statistics
+import subprocess
+import time
+import zlib
+
+PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "release" / "keyquake"
+SAMPLE_SEED = 54
+SAMPLE_SIZE = 30
+
+
+@dataclasses.dataclass
+class Search:
+    """The result of the campaign for one bug. Trials are numbered from 1."""
+
+    bug: str
+    triggered_in: int | None = None
+    found_in: int | None = None
+    violated: list[str] = dataclasses.field(default_factory=list)
+
+    def row(self) -> str:
+        cells = [self.triggered_in or "-", self.found_in or "-", ", ".join(self.violated)]
+        return f"| `{self.bug}` | {' | '.join(map(str, cells))} |"
+
+
+def output(program: pathlib.Path, *args: str) -> str:
+    return subprocess.check_output([program, *args], text=True)
+
+
+def finished_trials(results: pathlib.Path) -> list[pathlib.Path]:
+    return sorted(note.parent for note in results.glob("[0-9]*/trial.json"))
+
+
+def run_campaign(bug: str, options: argparse.Namespace) -> list[pathlib.Path]:
+    """Runs trials one at a time until one has a finding, and returns their directories."""
+    directory: pathlib.Path = options.directory / bug
+    directory.mkdir(parents=True)
+    example = output(options.program, "campaign", "--example")
+    file, results = directory / "campaign.toml", directory / "runs"
+    file.write_text(example.replace("\n[combine]\n", f'\n[combine]\nbug = ["{bug}"]\n'))
+    command = [options.program, "campaign", file, "--results", results, "--until-found"]
+    command += ["--parallel", "1", "--time", "8h", "--seed", str(zlib.crc32(bug.encode()))]
+    with (
+        (directory / "output").open("w") as log,
+        subprocess.Popen(command, stdout=log, stderr=log) as campaign,
+    ):
+        while campaign.poll() is None and len(finished_trials(results)) < options.trials:
+            time.sleep(1)
+        campaign.send_signal(signal.SIGINT)
+    if not finished_trials(results):
+        raise SystemExit(f"the campaign for {bug} ran no trial; see {directory / 'output'}")
+    return finished_trials(results)[: options.trials]
+
+
+def search(bug: str, options: argparse.Namespace) -> Search:
+    result = Search(bug)
+    for number, trial in enumerate(run_campaign(bug, options), start=1):
+        if any(b"took effect" in log.read_bytes() for log in trial.glob("logs/*.log")):
+            result.triggered_in = result.triggered_in or number
+        verdict = trial / "verdict.json"
+        invariants = json.loads(verdict.read_text())["invariants"] if verdict.exists() else []
+        result.violated = [one["id"] for one in invariants if one["verdict"] == "violated"]
+        if result.violated:
+            result.found_in = number
+            break
+    print(result.row(), flush=True)
+    return result
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("directory", type=pathlib.Path)
+    parser.add_argument("bugs", nargs="*")
+    parser.add_argument("--trials", type=int, default=20, help="maximum number of trials per bug")
+    parser.add_argument("--parallel", type=int, default=5, help="number of concurrent campaigns")
+    parser.add_argument("--program", type=pathlib.Path, default=PROGRAM)
+    options = parser.parse_args()
+    names = sorted(bug["name"] for bug in json.loads(output(options.program, "bugs", "--json")))
+    bugs = options.bugs or random.Random(SAMPLE_SEED).sample(names, SAMPLE_SIZE)
+    print("| bug | triggered in trial | found in trial | violated |\n|---|---|---|---|")
+    with concurrent.futures.ThreadPoolExecutor(options.parallel) as pool:
+        searches = list(pool.map(lambda bug: search(bug, options), bugs))
+    found = sum(one.found_in is not None for one in searches)
+    # A bug that was not found counts as needing more trials than any other.
+    median = statistics.median(one.found_in or float("inf") for one in searches)
+    print(f"\n{found} of {len(searches)} found; median number of trials: {median}")
+
+
+if __name__ == "__main__":
+    main()
