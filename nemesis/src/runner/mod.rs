@@ -11,6 +11,7 @@ mod resolve_target;
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -26,6 +27,10 @@ use crate::planned::PlannedFault;
 use crate::record::{FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::{Fired, Watcher, When};
+
+/// After this many faults have failed to heal, no further entry starts. The run can no longer be valid, and each
+/// further fault would probably wait for the same broken node until it timed out.
+const FAILED_HEALS_MAX: u32 = 2;
 
 /// The store-specific components that a schedule needs to query and restart nodes.
 #[derive(Clone, Copy)]
@@ -62,6 +67,7 @@ pub async fn run(
         watcher: probes.watcher,
         progress: &progress,
         started: Instant::now(),
+        failed_heals: AtomicU32::new(0),
         sink,
         active,
     };
@@ -98,6 +104,7 @@ struct Runner<'a> {
     watcher: &'a dyn Watcher,
     progress: &'a ScheduleProgress<'a>,
     started: Instant,
+    failed_heals: AtomicU32,
     sink: &'a dyn FaultSink,
     active: &'a ActiveFaults,
 }
@@ -128,7 +135,7 @@ impl Runner<'_> {
         reached
     }
 
-    /// Runs one entry. Returns `None` if the run was stopped before the entry started.
+    /// Runs one entry. Returns `None` if the run was stopped, or too many faults failed to heal, before it started.
     async fn entry(&self, number: usize, mut stop: watch::Receiver<bool>) -> Option<FaultOutcome> {
         let _guard = self.progress.guard(number);
         let ready = tokio::select! {
@@ -136,7 +143,14 @@ impl Runner<'_> {
             _ = stop.wait_for(|&stop| stop) => return None,
             ready = self.ready(number) => ready,
         };
-        Some(self.perform(number, ready, &mut stop).await)
+        if self.failed_heals.load(Ordering::Relaxed) >= FAILED_HEALS_MAX {
+            return None;
+        }
+        let outcome = self.perform(number, ready, &mut stop).await;
+        if !outcome.healed {
+            self.failed_heals.fetch_add(1, Ordering::Relaxed);
+        }
+        Some(outcome)
     }
 
     fn context_of(&self, fault: u32) -> Context<'_> {

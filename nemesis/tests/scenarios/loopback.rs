@@ -30,10 +30,20 @@ pub async fn perform_with(
     health: &dyn Health,
     planned: PlannedFault,
 ) -> (Arc<Records>, ScheduleReport) {
+    run_with(fixture, leader, health, &[planned]).await
+}
+
+/// Runs a schedule with this leader and these health checks.
+pub async fn run_with(
+    fixture: &Fixture,
+    leader: Leads,
+    health: &dyn Health,
+    schedule: &[PlannedFault],
+) -> (Arc<Records>, ScheduleReport) {
     let records = Records::new();
     let (_go_on, stop) = watch::channel(false);
     let report = run(
-        &[planned],
+        schedule,
         Arc::clone(&fixture.cluster),
         probes(&leader, health),
         records.as_ref(),

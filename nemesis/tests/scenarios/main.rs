@@ -32,6 +32,7 @@ const ANYWHERE: &[Scenario] = &[
     (
         "detects_killed_node_that_never_serves_again",
         processes::kill_not_healed,
+        processes::schedule_stops_after_two_failed_heals,
     ),
     ("pause_takes_effect", processes::pause_takes_effect),
     ("detects_pause_of_dead_node", processes::pause_of_the_dead),

@@ -1,12 +1,12 @@
 //! Tests the `kill` and `pause` faults.
 
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{FaultStep, KILL, PAUSE, Target};
+use keyquake_nemesis::{FaultStep, KILL, PAUSE, PlannedFault, Target};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::actors::{Leads, NeverHealthy, fault, pid};
-use crate::loopback::{perform_with, play};
+use crate::loopback::{perform_with, play, run_with};
 use crate::outcomes::{LONG, holds, lost, never};
 use crate::stage::until;
 
@@ -79,6 +79,15 @@ pub fn kill_not_healed() {
             reason.ends_with("but is not serving requests: connection refused"),
             "{reason}"
         );
+    });
+}
+
+pub fn schedule_stops_after_two_failed_heals() {
+    play(2, async |fixture| {
+        let schedule =
+            [0, 100, 200, 300].map(|at| PlannedFault::held(at, 50, &KILL, Target::Nodes(vec![1])));
+        let (_, report) = run_with(fixture, Leads(Some(0)), &NeverHealthy, &schedule).await;
+        assert_eq!((report.faults.len(), report.not_reached), (2, 2));
     });
 }
 
