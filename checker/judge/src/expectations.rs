@@ -65,6 +65,9 @@ pub struct Expectations {
     pub former_leaders_answer: bool,
     /// Whether followers may serve stale reads at any time.
     pub has_stale_followers: bool,
+    /// Whether the store follows the rules of the encryption rollout. In other stores, the outcome `halts` only means
+    /// that a running node did not become ready.
+    pub has_rollout: bool,
     pub key_groups: KeyGroups,
 }
 
@@ -167,6 +170,7 @@ impl Expectations {
             changes_at_leader_only: false,
             former_leaders_answer: false,
             has_stale_followers: false,
+            has_rollout: true,
             key_groups: KeyGroups::default(),
         }
     }

@@ -75,7 +75,7 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     invariants.push(survey.checks.clone().conclude(&frame));
     invariants.push(nonempty::check(&frame, expectations));
     let mut named = consequences::operations(&invariants);
-    if !named.is_empty() {
+    if expectations.has_rollout && !named.is_empty() {
         named.extend(survey.last_change);
         let mut open: FxHashSet<u32> = FxHashSet::default();
         let events = history.select(|op| match op.kind {

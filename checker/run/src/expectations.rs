@@ -86,6 +86,7 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         changes_at_leader_only: system.changes_at_leader_only(),
         former_leaders_answer: system.reads_late_at_former_leaders(),
         has_stale_followers: system.reads_late_at_followers(),
+        has_rollout: system.has_rollout(),
         key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
         workload_starts: plan

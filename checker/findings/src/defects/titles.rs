@@ -110,7 +110,14 @@ fn verb(outcome: &Outcome) -> (String, String) {
 
 fn of_exit(defect: &Defect<'_>) -> String {
     let finding = defect.finding;
+    let line = finding.said.as_deref().unwrap_or_default();
+    let text = || json_message(line).unwrap_or_else(|| message(line));
+    let error = error_name(line).map_or_else(|| excerpt(&text()), str::to_owned);
     let event = match finding.circumstances() {
+        Some(FindingFacts::Step {
+            observed: Outcome::Halts(_),
+            ..
+        }) if error.is_empty() => "Node stops serving",
         Some(FindingFacts::Step {
             observed: Outcome::Halts(_),
             ..
@@ -118,9 +125,6 @@ fn of_exit(defect: &Defect<'_>) -> String {
         _ if finding.anomaly == Anomaly::Exit => "Node exits",
         _ => "Node fails to restart",
     };
-    let line = finding.said.as_deref().unwrap_or_default();
-    let text = || json_message(line).unwrap_or_else(|| message(line));
-    let error = error_name(line).map_or_else(|| excerpt(&text()), str::to_owned);
     let frame = finding
         .mechanism
         .as_ref()

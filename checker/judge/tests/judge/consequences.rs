@@ -1,7 +1,7 @@
 //! Anomalies that clients observe during an operator step are attributed to that step.
 
 use elle_rs::history::{Event, FaultStep, Kind};
-use keyquake_judge::Verdict;
+use keyquake_judge::{Expectations, Verdict};
 
 use crate::build::{
     History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
@@ -123,7 +123,7 @@ fn a_barrier_that_never_ends_is_a_finding_of_the_barrier() {
 }
 
 /// Checks a history in which a member halts, and `node` then serves a stale read.
-fn halted(node: u16, started_anew: bool) -> keyquake_judge::Judgement {
+fn halted(node: u16, started_anew: bool) -> History {
     let mut history = History::new();
     history.ok(write(1, 10));
     history.outcome(HALT, &["halts"], "halts ErrKEKNotConfigured");
@@ -148,13 +148,26 @@ fn halted(node: u16, started_anew: bool) -> keyquake_judge::Judgement {
         history.ok(write(2, 100 + history.events.len() as u64));
     }
     history.ok(read(1, Some(10)));
-    history.check()
+    history
+}
+
+#[test]
+fn a_store_without_a_rollout_has_no_halted_members() {
+    let result = halted(2, false).check_with(&Expectations {
+        has_rollout: false,
+        ..small_expectations()
+    });
+    assert_violated(&result, "LIN", &["stale-read"]);
+    assert_valid(&result, HALT);
 }
 
 #[test]
 fn a_stale_read_from_a_halted_member_is_attributed_to_the_halt() {
-    assert_violated(&halted(2, false), HALT, &["stale-read"]);
-    assert_valid(&halted(1, false), HALT);
-    assert_valid(&halted(2, true), HALT);
-    assert_eq!(on(&halted(1, false), "LIN").verdict, Verdict::Violated);
+    assert_violated(&halted(2, false).check(), HALT, &["stale-read"]);
+    assert_valid(&halted(1, false).check(), HALT);
+    assert_valid(&halted(2, true).check(), HALT);
+    assert_eq!(
+        on(&halted(1, false).check(), "LIN").verdict,
+        Verdict::Violated
+    );
 }
