@@ -502,7 +502,7 @@ mod tests {
         }
         match completion(&increment(None), BytesFrame::Integer(i64::MIN)) {
             Completion::Corrupt { note, .. } => {
-                assert!(note.contains("is at -9223372036854775808"))
+                assert!(note.contains("decreased to -9223372036854775808"))
             }
             other => panic!("{other:?}"),
         }
