@@ -24,6 +24,14 @@ const CLOSED_FOR: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a process's final lines may take to reach the log after the process exits.
 const LOG_DELAY: Duration = Duration::from_millis(300);
+/// The exit status of a Go program that panicked.
+const GO_PANIC: Ending = Ending::Code(2);
+const SEGFAULT: Ending = Ending::Signal(11);
+
+/// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
+fn is_go_segfault(log: &str) -> bool {
+    log.contains("[signal SIGSEGV: segmentation violation")
+}
 
 /// A node that has stopped serving although its process is still running.
 struct NodeStall {
@@ -66,8 +74,9 @@ impl RunningCluster {
                 return;
             };
             let faults = self.active.now();
+            let cause = self.exit_cause(node, exit_status).await;
             let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
-            let is_by_fault = of_node.any(|fault| (fault.kind.explains)(exit_status));
+            let is_by_fault = of_node.any(|fault| (fault.kind.explains)(cause));
             if is_by_fault || self.is_explained(node).await {
                 continue;
             }
@@ -75,6 +84,20 @@ impl RunningCluster {
             if !self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason) {
                 return;
             }
+        }
+    }
+
+    /// Returns the exit status, or SIGSEGV if the Go runtime turned that signal into an exit code. A disk fault allows
+    /// a node to exit deliberately, but not to crash with a segmentation fault.
+    async fn exit_cause(&self, node: u16, exit_status: Ending) -> Ending {
+        if exit_status != GO_PANIC {
+            return exit_status;
+        }
+        let spec = self.cluster.spec(node).await.ok();
+        sleep(LOG_DELAY).await;
+        match spec.and_then(|spec| log_until(&spec, exit_status)) {
+            Some(log) if is_go_segfault(&log) => SEGFAULT,
+            _ => exit_status,
         }
     }
 

@@ -235,6 +235,38 @@ fn a_missing_response_of_a_python_adapter_fails_the_check() {
     assert!(output.stdout.contains(expected), "{}", output.stdout);
 }
 
+/// Returns the ROL-RESTART verdict for a node that prints `line` and exits like a Go panic when its disk is full.
+fn restart_verdict_after_a_full_disk(line: &str) -> String {
+    require_binary("redis-server");
+    let scene = Scene::new();
+    let script = format!(
+        "redis-server --bind $1 --port $2 --protected-mode no --dir $3 --appendonly yes & \
+         while head -c 8192 /dev/zero >> $3/probe; do sleep 0.1; done; \
+         kill -9 $!; wait; echo '{line}' >&2; exit 2"
+    );
+    let store = format!(
+        "format = 1\nname = \"my-redis\"\nports = [\"resp\"]\nclients = {{ speaks = \"redis\" }}\n\
+         [start]\nprogram = \"sh\"\n\
+         command = [\"{{binary}}\", \"-c\", \"{script}\", \"node\", \"{{ip}}\", \"{{resp}}\", \"{{data}}\"]\n"
+    );
+    scene.file("redis.toml", &store);
+    let args = "run --system ./redis.toml --nodes 1 --faults full-disk --time 6s --seed 1 --json";
+    let output = scene.run(&Vec::from_iter(args.split(' ')));
+    verdict_of(&output.json(), "ROL-RESTART").to_string()
+}
+
+#[test]
+fn a_redis_node_may_panic_on_a_full_disk() {
+    let verdict = restart_verdict_after_a_full_disk("panic: no space left on device");
+    assert_eq!(verdict, "valid");
+}
+
+#[test]
+fn a_redis_node_must_not_segfault_on_a_full_disk() {
+    let line = "[signal SIGSEGV: segmentation violation code=0x1 addr=0x0 pc=0xadf49a]";
+    assert_eq!(restart_verdict_after_a_full_disk(line), "violated");
+}
+
 mod slow {
     use super::*;
 
