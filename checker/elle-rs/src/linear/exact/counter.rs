@@ -90,9 +90,13 @@ fn out_of_bounds(
         if (least..=most).contains(&seen) {
             return None;
         }
+        let expected = if least == most {
+            least.to_string()
+        } else {
+            format!("between {least} and {most}")
+        };
         let explanation = format!(
-            "{} is impossible: given the earlier and concurrent additions, the counter must have been between {least} \
-             and {most}",
+            "{} is impossible: given the earlier and concurrent additions, the counter must have been {expected}",
             describe.operation(id)
         );
         Some(broken(
