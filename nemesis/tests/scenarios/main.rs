@@ -32,6 +32,9 @@ const ANYWHERE: &[Scenario] = &[
     (
         "detects_killed_node_that_never_serves_again",
         processes::kill_not_healed,
+    ),
+    (
+        "schedule_stops_after_two_failed_heals",
         processes::schedule_stops_after_two_failed_heals,
     ),
     ("pause_takes_effect", processes::pause_takes_effect),
