@@ -6,7 +6,7 @@ use std::time::Duration;
 use elle_rs::history::{Event, ExitEvent};
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, LogTail, NodeStatus};
-use keyquake_operator::{ExitReason, find_exit_line, log_until};
+use keyquake_operator::{ExitReason, find_exit_line, is_go_segfault, log_until};
 use keyquake_record::{EventFacts, ExitFacts};
 use tokio::time::{Instant, sleep};
 
@@ -27,11 +27,6 @@ const LOG_DELAY: Duration = Duration::from_millis(300);
 /// The exit status of a Go program that panicked.
 const GO_PANIC: Ending = Ending::Code(2);
 const SEGFAULT: Ending = Ending::Signal(11);
-
-/// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
-fn is_go_segfault(log: &str) -> bool {
-    log.contains("[signal SIGSEGV: segmentation violation")
-}
 
 /// A node that has stopped serving although its process is still running.
 struct NodeStall {
@@ -74,30 +69,25 @@ impl RunningCluster {
                 return;
             };
             let faults = self.active.now();
-            let cause = self.exit_cause(node, exit_status).await;
-            let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
-            let is_by_fault = of_node.any(|fault| (fault.kind.explains)(cause));
-            if is_by_fault || self.is_explained(node).await {
+            let fault_explains = |cause| {
+                let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
+                of_node.any(|fault| (fault.kind.explains)(cause))
+            };
+            let is_by_fault = fault_explains(exit_status);
+            // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go programs
+            // use the same exit code for both, so only the log distinguishes them.
+            let may_hide_segfault = exit_status == GO_PANIC && !fault_explains(SEGFAULT);
+            if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
                 continue;
             }
-            let reason = self.exit_reason(node, exit_status).await;
+            let log = self.exit_log(node, exit_status).await;
+            if is_by_fault && !log.as_deref().is_some_and(is_go_segfault) {
+                continue;
+            }
+            let reason = log.and_then(|log| self.exit_reason(&log));
             if !self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason) {
                 return;
             }
-        }
-    }
-
-    /// Returns the exit status, or SIGSEGV if the Go runtime turned that signal into an exit code. A disk fault allows
-    /// a node to exit deliberately, but not to crash with a segmentation fault.
-    async fn exit_cause(&self, node: u16, exit_status: Ending) -> Ending {
-        if exit_status != GO_PANIC {
-            return exit_status;
-        }
-        let spec = self.cluster.spec(node).await.ok();
-        sleep(LOG_DELAY).await;
-        match spec.and_then(|spec| log_until(&spec, exit_status)) {
-            Some(log) if is_go_segfault(&log) => SEGFAULT,
-            _ => exit_status,
         }
     }
 
@@ -165,14 +155,18 @@ impl RunningCluster {
         self.rollout.explains(node)
     }
 
-    /// Returns the reason for this exit according to the node's log.
-    async fn exit_reason(&self, node: u16, exit_status: Ending) -> Option<ExitReason> {
+    /// Returns the log of the process that has just exited.
+    async fn exit_log(&self, node: u16, exit_status: Ending) -> Option<String> {
         let spec = self.cluster.spec(node).await.ok()?;
         sleep(LOG_DELAY).await;
-        let log = log_until(&spec, exit_status)?;
+        log_until(&spec, exit_status)
+    }
+
+    /// Returns the reason for an exit according to the log of the process.
+    fn exit_reason(&self, log: &str) -> Option<ExitReason> {
         match &self.operator {
             Some(operator) => operator.reason_in(&Vec::from_iter(log.lines().map(str::to_owned))),
-            None => find_exit_line(&log).map(|line| ExitReason {
+            None => find_exit_line(log).map(|line| ExitReason {
                 name: None,
                 halted: false,
                 index: None,

@@ -35,7 +35,7 @@ pub use keyquake_rollout::{
 };
 pub use maintenance::{
     Maintained, Maintenance, MemberRequests, ROTATE_KEY, TASK, check_step, exit_line,
-    find_exit_line, log_until,
+    find_exit_line, is_go_segfault, log_until,
 };
 pub use operator::{
     Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,

@@ -82,6 +82,11 @@ pub fn find_exit_line(log: &str) -> Option<&str> {
     found.or(lines.last()).copied()
 }
 
+/// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
+pub fn is_go_segfault(log: &str) -> bool {
+    log.contains("[signal SIGSEGV: segmentation violation")
+}
+
 /// Returns the node's own output in a log line, without the timestamp and the stream name.
 fn strip_log_prefix(line: &str) -> Option<&str> {
     let (_seconds, line) = line.trim_start().split_once(' ')?;

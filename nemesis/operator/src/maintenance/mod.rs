@@ -14,7 +14,7 @@ use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
 use crate::request::Member;
 use crate::rollout::Rollout;
 
-pub use exit_log::{exit_line, find_exit_line, log_until};
+pub use exit_log::{exit_line, find_exit_line, is_go_segfault, log_until};
 pub use member::MemberRequests;
 pub use rotate_key::ROTATE_KEY;
 pub use task::TASK;
