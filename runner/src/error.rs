@@ -112,11 +112,26 @@ pub fn with_causes(error: &anyhow::Error) -> String {
     text
 }
 
+/// Makes the paths in a message relative to the run directory, so that they stay valid when that directory is moved.
+pub fn with_relative_paths(message: &str, run_dir: &Path) -> String {
+    let run_dir = std::path::absolute(run_dir).unwrap_or_else(|_| run_dir.to_owned());
+    message.replace(&format!("{}/", run_dir.display()), "")
+}
+
 #[cfg(test)]
 mod tests {
     use anyhow::anyhow;
 
     use super::*;
+
+    #[test]
+    fn stored_messages_omit_the_run_directory() {
+        let message = "see its log /runs/now/7/logs/n1.log, or /runs/now/77/plan.toml";
+        assert_eq!(
+            with_relative_paths(message, Path::new("/runs/now/7")),
+            "see its log logs/n1.log, or /runs/now/77/plan.toml"
+        );
+    }
 
     #[test]
     fn omits_repeated_causes() {

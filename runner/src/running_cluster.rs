@@ -1,6 +1,7 @@
 //! The cluster while the workloads and the nemesis run. The nemesis uses it to query nodes and to record events.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -20,6 +21,7 @@ use keyquake_workloads::Recorder;
 use tokio::sync::watch;
 
 use super::environment::Environment;
+use super::error::with_relative_paths;
 use super::evidence::Requests;
 use super::info::known_releases;
 use crate::observer::{Observer, StepChange, StepEvent};
@@ -42,6 +44,7 @@ pub struct RunningCluster {
     /// The digest of each release's binary or image.
     pub releases: BTreeMap<String, String>,
     pub keeper: LeaderKeeper,
+    run_dir: PathBuf,
     times_apart: Mutex<Vec<TimeApart>>,
     outages: Mutex<NodeOutages>,
 }
@@ -57,6 +60,7 @@ impl RunningCluster {
         RunningCluster {
             plan: environment.plan.clone(),
             specs: specs.clone(),
+            run_dir: environment.folder.path().to_owned(),
             cluster,
             leader: Arc::new(LeaderWatch::start(
                 system.clone(),
@@ -191,7 +195,8 @@ impl Health for RunningCluster {
             return Ok(());
         }
         let ready = self.system.ready(spec, deadline.into()).await;
-        ready.map_err(|error| error.to_string())
+        // The text is stored in the history, and the run directory may be moved later.
+        ready.map_err(|error| with_relative_paths(&error.to_string(), &self.run_dir))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use keyquake_runner::with_causes;
+use keyquake_runner::{with_causes, with_relative_paths};
 
 use super::engine::FinishedTrial;
 use super::read::read_finished;
@@ -23,7 +23,10 @@ pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
     let (dir, failed, run) = match run {
         Ok(run) => (run.folder.path().to_owned(), None, Some(run)),
         Err(error) => match &error.folder {
-            Some(dir) => (dir.clone(), Some(error.to_string()), None),
+            Some(dir) => {
+                let reason = with_relative_paths(&error.to_string(), dir);
+                (dir.clone(), Some(reason), None)
+            }
             None => return Err(error.to_string()),
         },
     };
