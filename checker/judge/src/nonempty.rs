@@ -111,8 +111,15 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
             .map(fault_number)
             .collect();
         if !missing.is_empty() {
+            // The nemesis skips the rest of its schedule if faults fail to heal, so a longer run would not help.
+            let mut stages = faults.values().flat_map(|(_, taken)| taken);
+            let advice = if stages.any(|stage| *stage == FaultStep::HealFailed) {
+                "see the node logs"
+            } else {
+                "let the run finish"
+            };
             problems.push(format!(
-                "the run ended before planned {} {} could be injected; let the run finish",
+                "the run ended before planned {} {} could be injected; {advice}",
                 if missing.len() == 1 {
                     "fault"
                 } else {
