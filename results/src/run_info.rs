@@ -189,8 +189,8 @@ impl RunInfo {
         }
     }
 
-    /// Returns a label such as "seeded bug stale-read", or `None` if no bug is enabled. The label tells readers that
-    /// the run's violations were injected deliberately.
+    /// Returns a label such as "seeded bug stale-read", or `None` if no bug is enabled. The label shows that the
+    /// run's violations were injected deliberately.
     pub fn seeded_bugs(&self) -> Option<String> {
         let names = self.bugs.join(", ");
         match self.bugs.len() {

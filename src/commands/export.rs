@@ -83,7 +83,7 @@ fn registers(history: &Path, format: Option<Format>, dir: &Path) -> Result<(), F
     registers.write(history, format, |key| paths[key].clone())
 }
 
-/// Returns the output file of each key. If two keys map to the same file name, a numeric suffix tells the files apart.
+/// Returns the output file of each key. If two keys map to the same file name, a numeric suffix distinguishes them.
 fn paths<'a>(keys: &'a BTreeSet<String>, dir: &Path) -> HashMap<&'a str, PathBuf> {
     let is_plain = |ch: &char| ch.is_alphanumeric() || "-_.".contains(*ch);
     let mut taken = HashSet::new();

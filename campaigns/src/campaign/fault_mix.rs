@@ -20,7 +20,7 @@ const STOPPING_MAX: u64 = 2;
 pub(super) struct FaultMix {
     pub operates: bool,
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
-    /// fault, and every schedule pattern that combines faults needs one.
+    /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
 }
 

@@ -2,8 +2,8 @@
 //! down.
 //!
 //! The effect of a fault follows from its kind and from the recorded list of links that it cuts. Only the availability
-//! probe records when an operator step takes a process down. The checks that use the workloads' histories lack this
-//! information, so they do not require availability while a step is in progress.
+//! probe records when an operator step takes a process down. The checks that use the workloads' histories don't have
+//! this information, so they do not require availability while a step is in progress.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

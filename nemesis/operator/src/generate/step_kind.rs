@@ -154,8 +154,8 @@ fn call_kind(
                 .then_some(Kind::Refused);
         }
     };
-    // Skip this call until the cluster has keys. The rollout rules say that it would bootstrap the cluster implicitly,
-    // but the request does not contain the keys that a bootstrap needs.
+    // Skip this call until the cluster has keys. Under the rollout rules it would bootstrap the cluster implicitly, but
+    // the request does not contain the keys that a bootstrap needs.
     if call == Call::EnableStorageEnvelope
         && end == PredictedResult::Done
         && !model.is_bootstrapped()
