@@ -14,6 +14,7 @@ use toml::{Table, Value};
 
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
+use super::focus::{FocusRound, for_lifecycle, overdue, prefer_small_cluster};
 use super::kms::{KekSource, needs_kms};
 use super::named::{Named, NamedKind};
 
@@ -21,8 +22,9 @@ use super::named::{Named, NamedKind};
 const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
-/// Of the trials that have operator steps, one in this many tests the key lifecycle, if the campaign file allows it.
-const LIFECYCLE_EVERY: u64 = 3;
+/// For a store with the encryption rollout, one in this many trials may use any cluster size. The others use a small
+/// cluster, because most of the rollout's rules concern a single member.
+const ANY_SIZE_EVERY: u64 = 3;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -50,6 +52,7 @@ pub struct Chooser<'a> {
     turn: usize,
     /// The campaign file values that appear in the plans chosen so far.
     planned: BTreeSet<Named>,
+    round: FocusRound,
 }
 
 impl<'a> Chooser<'a> {
@@ -69,6 +72,7 @@ impl<'a> Chooser<'a> {
             shard,
             turn: shard.number() as usize - 1,
             planned: BTreeSet::new(),
+            round: FocusRound::default(),
         }
     }
 
@@ -115,20 +119,24 @@ impl<'a> Chooser<'a> {
         let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
-        let mix = FaultMix::random(&mut self.rng);
+        let focus = self.round.next(&mut self.rng);
+        let mix = FaultMix::random(&mut self.rng, focus.operates());
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
-        // Decide in advance whether to test the key lifecycle. Its plans have fewer distinct steps, so they would
-        // never get the best score.
-        let lifecycle = for_lifecycle(&self.file.combine)
-            .filter(|_| mix.operates && self.rng.once_in(LIFECYCLE_EVERY));
-        let combine = lifecycle.as_ref().unwrap_or(&self.file.combine);
+        let overdue = overdue(&self.file.combine, &self.planned);
+        let mut narrowed = focus.narrow(&self.file.combine, &overdue);
+        let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
+        if has_rollout && !self.rng.once_in(ANY_SIZE_EVERY) {
+            prefer_small_cluster(&mut narrowed, &overdue);
+        }
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
-            // Keep generating until one plan is valid. If few values in the campaign file are compatible with each
-            // other, the first `CANDIDATES` plans may all be invalid.
-            if candidate >= CANDIDATES && best.is_some() {
-                break;
-            }
+            // If few values in the campaign file are compatible with each other, the first `CANDIDATES` plans may all
+            // be invalid. Then use all values, until one plan is valid.
+            let combine = match best {
+                _ if candidate < CANDIDATES => &narrowed,
+                None => &self.file.combine,
+                Some(_) => break,
+            };
             let choice = self.choice(combine, mix);
             match self.plan(&choice, &tried) {
                 Ok(plan) => {
@@ -254,23 +262,6 @@ impl<'a> Chooser<'a> {
             .collect();
         Choice { shape, when, named }
     }
-}
-
-/// Narrows `combine` to the values that a test of the key lifecycle needs: release 9, an encryption level other than
-/// `off`, and a single Raft group. Returns `None` if `combine` has no such combination or does not list `operator`.
-fn for_lifecycle(combine: &Combine) -> Option<Combine> {
-    let mut narrowed = combine.clone();
-    narrowed
-        .release
-        .retain(|release| release == Release::R9.as_str());
-    narrowed
-        .encryption
-        .retain(|level| *level != Encryption::Off);
-    narrowed.groups.retain(|groups| *groups == 1);
-    let has_operator = combine.faults.iter().any(|name| name == OPERATOR);
-    let has_one_group = combine.groups.is_empty() || !narrowed.groups.is_empty();
-    let has_keys = !narrowed.release.is_empty() && !narrowed.encryption.is_empty();
-    (has_operator && has_one_group && has_keys).then_some(narrowed)
 }
 
 /// Picks a value of `kms`. Releases other than 9 use the KEK file, if it is listed.

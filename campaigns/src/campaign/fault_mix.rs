@@ -25,9 +25,9 @@ pub(super) struct FaultMix {
 }
 
 impl FaultMix {
-    pub fn random(rng: &mut SeededRng) -> FaultMix {
+    pub fn random(rng: &mut SeededRng, operates: bool) -> FaultMix {
         FaultMix {
-            operates: !rng.once_in(4),
+            operates,
             stops_nodes: !rng.once_in(3),
         }
     }

@@ -13,6 +13,7 @@ pub mod example;
 mod fault_mix;
 pub mod file;
 pub mod fixed;
+mod focus;
 pub mod inconclusive;
 pub mod kms;
 pub mod merge;

@@ -1,0 +1,193 @@
+//! Divides a campaign's trials among the kinds of test that its file allows.
+//!
+//! The kind is decided before candidate plans are compared by coverage. Coverage alone prefers the plans with the most
+//! features, such as five nodes with several Raft groups. Those trials are the most expensive, and they can't test the
+//! rollout.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use keyquake_nemesis::SeededRng;
+use keyquake_operator::Release;
+use keyquake_plan::Encryption;
+use keyquake_plan::untried::OPERATOR;
+
+use super::file::Combine;
+use super::named::{Named, NamedKind};
+
+/// The smallest cluster that tolerates the failure of a node.
+const TOLERANT_NODES: u16 = 3;
+
+/// The kind of test that a trial concentrates on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Focus {
+    /// Operator steps in a single Raft group: the encryption rollout, or the maintenance tasks of a store file.
+    Steps,
+    /// Operator steps that rewrap, rewrite and retire keys.
+    Lifecycle,
+    /// Operator steps in several Raft groups.
+    GroupSteps,
+    /// Only faults, in a single Raft group.
+    Faults,
+    /// Only faults, in several Raft groups.
+    GroupFaults,
+}
+
+/// The number of trials of each kind in one round. The rollout has by far the most rules to test.
+const ROUND: [(Focus, usize); 5] = [
+    (Focus::Steps, 5),
+    (Focus::Lifecycle, 2),
+    (Focus::GroupSteps, 2),
+    (Focus::Faults, 2),
+    (Focus::GroupFaults, 1),
+];
+
+/// The kinds that remain in the current round. Unlike independent random choices, rounds give a short campaign its
+/// share of each kind.
+#[derive(Default)]
+pub(super) struct FocusRound(Vec<Focus>);
+
+impl FocusRound {
+    pub fn next(&mut self, rng: &mut SeededRng) -> Focus {
+        if self.0.is_empty() {
+            self.0 = ROUND.map(|(focus, count)| vec![focus; count]).concat();
+        }
+        rng.one_of(&mut self.0).expect("a round is not empty")
+    }
+}
+
+impl Focus {
+    /// Returns whether the trial has operator steps, if the campaign file lists them.
+    pub fn operates(self) -> bool {
+        !matches!(self, Focus::Faults | Focus::GroupFaults)
+    }
+
+    /// Removes the values of `combine` that don't suit this kind of test, unless they are [`overdue`].
+    pub fn narrow(self, combine: &Combine, overdue: &BTreeSet<Named>) -> Combine {
+        if self == Focus::Lifecycle {
+            return for_lifecycle(combine).unwrap_or_else(|| Focus::Steps.narrow(combine, overdue));
+        }
+        let mut narrowed = combine.clone();
+        let wants_groups = matches!(self, Focus::GroupSteps | Focus::GroupFaults);
+        // Leader placements can only be tried with several groups.
+        if wants_groups || !overdue.iter().any(|named| named.kind == NamedKind::Leaders) {
+            let suits = |groups: &u16| (*groups > 1) == wants_groups;
+            prefer(&mut narrowed.groups, NamedKind::Groups, overdue, suits);
+        }
+        if self == Focus::Steps && has_operator(combine) {
+            // With keys, the steps on release 9 would test the lifecycle instead.
+            let suits = |release: &String| !is_release_9(release);
+            prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
+        }
+        narrowed
+    }
+}
+
+/// Returns the settings that the next trial may use regardless of its focus.
+///
+/// A verdict is inconclusive until every value of the campaign file has been tried. So once all faults are `planned`,
+/// the remaining settings don't wait for a trial of the right kind, which a short gate might never have.
+pub(super) fn overdue(combine: &Combine, planned: &BTreeSet<Named>) -> BTreeSet<Named> {
+    let mut faults = Named::all(NamedKind::Fault, &combine.faults);
+    if !faults.all(|fault| planned.contains(&fault)) {
+        return BTreeSet::new();
+    }
+    Named::all(NamedKind::Nodes, &combine.nodes)
+        .chain(Named::all(NamedKind::Groups, &combine.groups))
+        .chain(Named::all(NamedKind::Leaders, &combine.leaders))
+        .chain(Named::all(NamedKind::Release, &combine.release))
+        .filter(|named| !planned.contains(named))
+        .collect()
+}
+
+/// Narrows `combine` to its smallest cluster that tolerates a failure. A single node has no replication to test, and
+/// additional nodes make a trial more expensive.
+pub(super) fn prefer_small_cluster(combine: &mut Combine, overdue: &BTreeSet<Named>) {
+    let sizes = combine.nodes.iter().copied();
+    let smallest = sizes.filter(|nodes| *nodes >= TOLERANT_NODES).min();
+    let suits = |nodes: &u16| Some(*nodes) == smallest;
+    prefer(&mut combine.nodes, NamedKind::Nodes, overdue, suits);
+}
+
+/// Removes the values that are neither suitable nor overdue. Does nothing if no value is suitable.
+fn prefer<T: Display>(
+    values: &mut Vec<T>,
+    kind: NamedKind,
+    overdue: &BTreeSet<Named>,
+    suits: impl Fn(&T) -> bool,
+) {
+    if values.iter().any(&suits) {
+        values.retain(|value| suits(value) || overdue.contains(&Named::new(kind, value)));
+    }
+}
+
+/// Narrows `combine` to the values that a test of the key lifecycle needs: release 9, an encryption level other than
+/// `off`, and a single Raft group. Returns `None` if `combine` has no such combination or does not list `operator`.
+pub(super) fn for_lifecycle(combine: &Combine) -> Option<Combine> {
+    let mut narrowed = combine.clone();
+    narrowed.release.retain(|release| is_release_9(release));
+    narrowed
+        .encryption
+        .retain(|level| *level != Encryption::Off);
+    narrowed.groups.retain(|groups| *groups == 1);
+    let has_one_group = combine.groups.is_empty() || !narrowed.groups.is_empty();
+    let has_keys = !narrowed.release.is_empty() && !narrowed.encryption.is_empty();
+    (has_operator(combine) && has_one_group && has_keys).then_some(narrowed)
+}
+
+fn is_release_9(release: &str) -> bool {
+    release == Release::R9.as_str()
+}
+
+fn has_operator(combine: &Combine) -> bool {
+    combine.faults.iter().any(|name| name == OPERATOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn combine(text: &str) -> Combine {
+        toml::from_str(text).unwrap()
+    }
+
+    #[test]
+    fn each_round_has_every_kind() {
+        let (mut round, mut rng) = (FocusRound::default(), SeededRng::new([1; 32], 1));
+        for _ in 0..3 {
+            let kinds = Vec::from_iter((0..12).map(|_| round.next(&mut rng)));
+            for (focus, count) in ROUND {
+                assert_eq!(kinds.iter().filter(|one| **one == focus).count(), count);
+            }
+            assert_eq!(kinds.iter().filter(|one| one.operates()).count(), 9);
+        }
+    }
+
+    fn narrow(focus: Focus, all: &Combine, planned: &BTreeSet<Named>) -> String {
+        let overdue = overdue(all, planned);
+        let mut narrowed = focus.narrow(all, &overdue);
+        prefer_small_cluster(&mut narrowed, &overdue);
+        let (nodes, groups, releases) = (narrowed.nodes, narrowed.groups, narrowed.release);
+        format!("{nodes:?} {groups:?} {}", releases.join(" "))
+    }
+
+    #[test]
+    fn keeps_untried_settings_once_all_faults_are_planned() {
+        let all = combine(
+            "nodes = [1, 3, 5]\ngroups = [1, 3]\nrelease = [\"9\", \"6f\"]\nfaults = [\"operator\"]",
+        );
+        let mut planned = BTreeSet::from([Named::new(NamedKind::Nodes, 1)]);
+        assert_eq!(narrow(Focus::Steps, &all, &planned), "[3] [1] 6f");
+        assert_eq!(narrow(Focus::GroupFaults, &all, &planned), "[3] [3] 9 6f");
+        planned.insert(Named::new(NamedKind::Fault, OPERATOR));
+        assert_eq!(narrow(Focus::Steps, &all, &planned), "[3, 5] [1, 3] 9 6f");
+    }
+
+    #[test]
+    fn keeps_a_list_without_suitable_values() {
+        let all =
+            combine("nodes = [1, 2]\ngroups = [2, 3]\nrelease = [\"9\"]\nfaults = [\"operator\"]");
+        let planned = BTreeSet::new();
+        assert_eq!(narrow(Focus::Lifecycle, &all, &planned), "[1, 2] [2, 3] 9");
+    }
+}
