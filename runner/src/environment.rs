@@ -260,6 +260,9 @@ impl Environment {
         };
         for change in changes {
             let step = keys::step(operator.as_ref(), *change).await?;
+            if self.plan.cluster.groups > 1 {
+                keys::wait_for_all(operator.as_ref(), &step, self.plan.cluster.nodes).await?;
+            }
             if let Some(info) = &mut self.info.encryption {
                 info.steps.push(step);
             }

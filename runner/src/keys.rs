@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use keyquake_cluster::node_name;
 use keyquake_operator::{Call, CallRequest, InFlight, Operator, Outcome};
 use keyquake_plan::Encryption;
 use keyquake_results::{EncryptionInfo, KeyStep};
@@ -39,6 +40,27 @@ pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeySt
             result.evidence
         ),
     }
+}
+
+/// Waits until each of the first `nodes` nodes has applied a key change.
+///
+/// The change is an entry in the log of the first Raft group. A node applies the entries of its other groups
+/// independently, so until it has applied the change, it would store their values in plaintext.
+pub async fn wait_for_all(
+    operator: &dyn Operator,
+    step: &KeyStep,
+    nodes: u16,
+) -> anyhow::Result<()> {
+    for node in 0..nodes {
+        if let Err(reason) = operator.applied(step.applied_index, &[node]).await {
+            anyhow::bail!(
+                "the cluster could not be prepared: {} did not apply {}; see its log: {reason}",
+                node_name(node),
+                step.change
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Summarizes the initial key changes on one line, such as
