@@ -105,14 +105,13 @@ impl Episodes<'_> {
         };
         let rotations = 1 + self.rng.below(2);
         (0..rotations).for_each(|_| self.call(rotate));
-        if self.rng.once_in(2) {
-            let mistake = self.rng.one_of(&mut vec![
-                None,
-                Some(Mistake::ActiveKey),
-                Some(Mistake::UnknownKey),
-            ]);
+        // Without a mistake, the request is invalid because the data has not been rewritten yet.
+        for mistake in [None, Some(Mistake::ActiveKey), Some(Mistake::UnknownKey)] {
+            if self.rng.once_in(2) {
+                continue;
+            }
             self.send(CallRequest {
-                mistake: mistake.flatten(),
+                mistake,
                 ..CallRequest::once(retire)
             });
         }
