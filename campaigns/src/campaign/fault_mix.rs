@@ -6,6 +6,7 @@ use keyquake_plan::untried::{NONE, OPERATOR};
 
 use super::available::unpromised;
 use super::file::CampaignFile;
+use super::kms::needs_kms;
 
 /// The maximum number of faults that a trial picks, excluding `operator`.
 const FAULTS_MAX: u64 = 3;
@@ -41,6 +42,10 @@ impl FaultMix {
         if self.stops_nodes {
             let count = 1 + rng.below(STOPPING_MAX) as usize;
             faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(count));
+        }
+        // KMS faults are listed only in trials that use a KMS, and only they test what is different about such a trial.
+        if rest.iter().any(|name| needs_kms(name)) && !rng.once_in(3) {
+            faults.extend(rest.extract_if(.., |name| needs_kms(name)).take(1));
         }
         let count = 1 + rng.below(FAULTS_MAX) as usize;
         rest.truncate(count.saturating_sub(faults.len()));
@@ -115,6 +120,14 @@ mod tests {
         assert!(all.iter().all(|faults| faults.len() <= 3));
         assert_eq!(BTreeSet::from_iter(all.concat()).len(), 6);
         assert!(!picks(false, listed).iter().all(has_stop));
+    }
+
+    #[test]
+    fn most_trials_with_a_kms_have_a_kms_fault() {
+        let all = picks(true, "kill restart partition clock disk-slow slow-cpu kms");
+        let has_kms = |faults: &&Vec<String>| faults.contains(&"kms".to_owned());
+        assert!((120..180).contains(&all.iter().filter(has_kms).count()));
+        assert!(all.iter().all(|faults| faults.len() <= 3));
     }
 
     #[test]
