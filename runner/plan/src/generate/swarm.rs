@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
 use keyquake_nemesis::{
-    FILE_DAMAGE, FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When,
-    confine_damage,
+    CLOCK, FILE_DAMAGE, FaultKind, Isolation, NETWORK_DEGRADED, PlannedFault, SeededRng, Target,
+    Trigger, When, confine_damage,
 };
 use keyquake_operator::{ROTATE_KEY, TASK};
 
@@ -46,7 +46,13 @@ enum Pattern {
     Absence,
     /// Brief faults follow each other quickly.
     Burst,
+    /// A fault that leaves nodes running lasts longer than a store may take to recover.
+    Sustained,
 }
+
+/// The faults that use [`Pattern::Sustained`] half of the time, whatever the other patterns of the trial are. In
+/// production, wrong clocks and bad links usually last a long time.
+static SUSTAINABLE: [&FaultKind; 2] = [&CLOCK, &NETWORK_DEGRADED];
 
 const PATTERNS: [Pattern; 6] = [
     Pattern::Single,
@@ -90,8 +96,12 @@ pub fn generate(
             (Some(steps), _) => swarm.step(at, steps),
             (None, true) => break,
             (None, false) => {
-                let pattern = swarm.pick(&patterns).unwrap_or(Pattern::Single);
                 let kind = kinds.next().expect("there are kinds");
+                let pattern = if SUSTAINABLE.contains(&kind) && swarm.rng.once_in(2) {
+                    Pattern::Sustained
+                } else {
+                    swarm.pick(&patterns).unwrap_or(Pattern::Single)
+                };
                 let episode = swarm.episode(at, pattern, kind);
                 episode
                     .filter(|episode| healed_at(episode) <= end)
@@ -170,6 +180,10 @@ impl Swarm {
                 let target = self.rng.one_node(order);
                 let first = vec![self.fault(at, LONG, kind, target)];
                 Some(self.followed_by_hit(first.clone()).unwrap_or(first))
+            }
+            Pattern::Sustained => {
+                let target = target(&mut self.rng, kind, self.nodes);
+                Some(vec![self.fault(at, LONG, kind, target)])
             }
             Pattern::Burst => {
                 let mut episode = vec![self.fault_on_some(at, BRIEF, kind)?];
@@ -318,6 +332,17 @@ mod tests {
                 let end = validate(&schedule, nodes, 0).unwrap();
                 assert!(end <= Duration::from_millis(last_heal(time)), "{seed}");
             }
+        }
+    }
+
+    #[test]
+    fn wrong_clocks_and_bad_links_are_often_sustained() {
+        for kind in SUSTAINABLE {
+            let is_sustained = |seed: &u64| {
+                let schedule = generate(*seed, TIME, 3, &[kind], None);
+                schedule.iter().any(|fault| fault.hold.as_secs() >= 9)
+            };
+            assert!((0..100).filter(is_sustained).count() > 75, "{kind}");
         }
     }
 
