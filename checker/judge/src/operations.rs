@@ -71,7 +71,7 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     let mut invariants = Vec::from_iter(verdicts);
     isolation::split_by_group(history, expectations, &mut invariants, &mut certified)?;
     invariants.extend(restart::check(&frame, expectations));
-    invariants.extend(rollout::check(&frame));
+    invariants.extend(rollout::check(&frame, &expectations.starved));
     invariants.push(survey.checks.clone().conclude(&frame));
     invariants.push(nonempty::check(&frame, expectations));
     let mut named = consequences::operations(&invariants);

@@ -19,7 +19,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     if run.events.is_empty() {
         return None;
     }
-    let started = Tally::of(run, ID.as_str());
+    let started = Tally::of(run, ID.as_str(), &expectations.starved);
     let mut findings = started.findings;
     let mut restarts = started.allowed;
     let timeline = run.timeline;

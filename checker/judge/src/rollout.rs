@@ -4,14 +4,20 @@
 //! outcome is among the allowed ones.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{FindingFacts, StepOutcome, counted, fault_number};
+use keyquake_record::{FindingFacts, StarvedTime, StepOutcome, counted, fault_number};
+use keyquake_rollout::Outcome;
 
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Run, inconclusive, seconds, valid, violated};
 
+/// The error with which a store rejects a step if a member does not respond in time.
+const MEMBER_UNREACHABLE: &str = "member-unreachable";
+/// How long a member may still appear unreachable after a period of CPU starvation, while its connections recover.
+const RECONNECT_NS: u64 = 2_000_000_000;
+
 /// Returns one verdict for each invariant that a step tested, in order of first appearance.
-pub(crate) fn check(run: &Run<'_>) -> Vec<InvariantVerdict> {
+pub(crate) fn check(run: &Run<'_>, starved: &[StarvedTime]) -> Vec<InvariantVerdict> {
     let mut ids: Vec<&str> = Vec::new();
     for outcome in &run.timeline.outcomes {
         let id = outcome.event.invariant.as_str();
@@ -20,17 +26,24 @@ pub(crate) fn check(run: &Run<'_>) -> Vec<InvariantVerdict> {
             ids.push(id);
         }
     }
-    ids.into_iter().map(|id| one(run, id)).collect()
+    ids.into_iter().map(|id| one(run, id, starved)).collect()
 }
 
-fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
-    let tally = Tally::of(run, id);
+fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
+    let tally = Tally::of(run, id, starved);
     let outcomes = counted(
         tally.allowed + tally.unknown + tally.findings.len(),
         "outcome",
     );
     match (tally.findings.len(), tally.unknown) {
         (0, 0) => valid(id, format!("{outcomes} as expected: {}", tally.describe())),
+        (0, unknown) if unknown == tally.starved => inconclusive(
+            id,
+            format!(
+                "{unknown} of {outcomes} reported an unreachable member while the host was overloaded, so the store \
+                 may not be at fault. Repeat the run on a less loaded host"
+            ),
+        ),
         (0, unknown) => inconclusive(
             id,
             format!("Could not determine {unknown} of {outcomes}; see the list of faults"),
@@ -47,12 +60,14 @@ fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
 pub(crate) struct Tally {
     pub allowed: usize,
     pub unknown: usize,
+    /// How many of the unknown outcomes are rejections that CPU starvation can explain.
+    starved: usize,
     pub findings: Vec<Finding>,
     seen: Vec<(String, usize)>,
 }
 
 impl Tally {
-    pub(crate) fn of(run: &Run<'_>, id: &str) -> Tally {
+    pub(crate) fn of(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> Tally {
         let mut tally = Tally::default();
         let outcomes = run.timeline.outcomes.iter();
         for outcome in outcomes.filter(|outcome| outcome.event.invariant == id) {
@@ -60,6 +75,10 @@ impl Tally {
                 Some(true) => {
                     tally.allowed += 1;
                     tally.count(&outcome.event.observed);
+                }
+                Some(false) if is_starved_rejection(run, outcome, starved) => {
+                    tally.unknown += 1;
+                    tally.starved += 1;
                 }
                 Some(false) => tally.findings.push(unexpected(outcome)),
                 None => tally.unknown += 1,
@@ -89,6 +108,18 @@ impl Tally {
             .collect::<Vec<_>>()
             .join(", ")
     }
+}
+
+/// Checks whether a step was rejected because of an unreachable member while nodes were starved of CPU time.
+fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome, starved: &[StarvedTime]) -> bool {
+    let end_ns = outcome.event.time_ns;
+    let step = run.timeline.faults.get(&outcome.event.fault);
+    let start_ns = step.map_or(end_ns, |step| step.start_ns());
+    let overlaps = |time: &StarvedTime| {
+        time.from_ns <= end_ns && start_ns <= time.until_ns.saturating_add(RECONNECT_NS)
+    };
+    matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if name == MEMBER_UNREACHABLE)
+        && starved.iter().any(overlaps)
 }
 
 fn unexpected(outcome: &StepOutcome) -> Finding {

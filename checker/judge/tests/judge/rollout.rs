@@ -1,8 +1,11 @@
 //! ROL-*: the outcomes of operator steps.
 
-use keyquake_judge::Verdict;
+use keyquake_judge::{Expectations, Verdict};
+use keyquake_record::StarvedTime;
 
-use crate::build::{History, assert_valid, assert_violated, on, write};
+use crate::build::{
+    History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
+};
 
 const GATE: &str = "ROL-GATE";
 
@@ -63,6 +66,29 @@ fn inconclusive_if_an_outcome_is_unknown() {
         let result = check_outcomes(&[(&["accepted"], "accepted"), (expected, observed)]);
         let verdict = on(&result, GATE).verdict;
         assert_eq!(verdict, Verdict::Inconclusive, "{expected:?} {observed}");
+    }
+}
+
+#[test]
+fn cpu_starvation_explains_only_an_unreachable_member() {
+    let check = |observed: &str, from_ns: u64| {
+        let mut history = History::new();
+        history.ok(write(1, 10));
+        history.outcome(GATE, &["accepted"], observed);
+        let until_ns = from_ns + 1_000_000_000;
+        history.check_with(&Expectations {
+            starved: vec![StarvedTime { from_ns, until_ns }],
+            ..small_expectations()
+        })
+    };
+    let unreachable = "refused member-unreachable";
+    assert_inconclusive(&check(unreachable, 0), GATE, "overloaded");
+    let a_minute_later = 60_000_000_000;
+    for result in [
+        check(unreachable, a_minute_later),
+        check("refused key-in-use", 0),
+    ] {
+        assert_violated(&result, GATE, &["unexpected-outcome"]);
     }
 }
 
