@@ -183,11 +183,13 @@ fn plan_with_duration(
         plan.cluster.spares = operator::spares(cluster.nodes);
         plan.cluster.collide = variety::collides(seed, plan.cluster.spares);
     }
-    let may_lose_power = enabled.iter().any(|kind| kind.needs_power);
+    let is_slow = enabled
+        .iter()
+        .any(|kind| kind.needs_power || kind.needs_switch);
     let longest = if operator {
         Some(variety::LONGEST_COPIED)
     } else {
-        may_lose_power.then_some(variety::LONGEST_SYNCED)
+        is_slow.then_some(variety::LONGEST_SLOW)
     };
     if let Some(longest) = longest {
         let large = plan.workloads.iter_mut().filter(|one| one.large_values);
@@ -431,6 +433,43 @@ fn list(option: &str, args: &[String]) -> anyhow::Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_smaller_if_faults_slow_down_disks_or_links() {
+        let longest = |fault: &str| {
+            let plans = (0..16).map(|seed| {
+                let shape = PlanOptions {
+                    seed: Some(seed),
+                    time: None,
+                    cluster: ClusterPlan::new("reference".parse().unwrap(), 3),
+                    release: Vec::new(),
+                    workload: Vec::new(),
+                    faults: vec![fault.to_owned()],
+                    without: Vec::new(),
+                    rate: None,
+                    clients: None,
+                    protocol: None,
+                    target: None,
+                    cas: false,
+                };
+                let host = HostCapabilities {
+                    network: None,
+                    power: true,
+                };
+                plan(&shape, &Programs::default(), host).unwrap().plan
+            });
+            let large = plans
+                .flat_map(|plan| plan.workloads)
+                .filter(|one| one.large_values);
+            large.map(|one| one.longest_value).max().unwrap()
+        };
+        assert!(longest("kill") > variety::LONGEST_SLOW);
+        for fault in ["power-loss", "network-hold", "network-degraded"] {
+            assert_eq!(longest(fault), variety::LONGEST_SLOW, "{fault}");
+        }
+    }
+
     #[test]
     fn list_allows_blanks_and_trailing_comma_but_not_empty() {
         let list = |text: &str| {

@@ -27,9 +27,9 @@ const LARGE_RATE: f64 = 20.0;
 /// The maximum value size in bytes for plans with operator steps. The nodes' disks are copied as evidence after each
 /// step, and a run may keep only 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
-/// The maximum value size in bytes on disks that can lose power. These disks are slow, so a leader that writes larger
-/// values would stall long enough to be presumed dead.
-pub const LONGEST_SYNCED: u64 = 2 << 20;
+/// The maximum value size in bytes on disks that can lose power, and on links that pass through the packet switch. Both
+/// are slow, so larger values would stall a correct store.
+pub const LONGEST_SLOW: u64 = 2 << 20;
 /// The number of client connections that are closed without waiting for a response. Half of all plans have such
 /// connections.
 const QUITTERS: u32 = 300;
