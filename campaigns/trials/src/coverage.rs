@@ -217,7 +217,8 @@ impl Coverage {
             let tried = f64::from(of_feature.trials + 1) + started_by_others * frequency;
             RARE * (1.0 + finds) / tried.powi(2)
         });
-        let in_vain = yields().map(|of_feature| of_feature.in_vain.min(8));
+        // A single inconclusive trial is ignored. It is usually caused by host load, and it may have triggered a bug.
+        let in_vain = yields().map(|of_feature| of_feature.in_vain.saturating_sub(1).min(8));
         let chance = IN_VAIN.powi(in_vain.sum::<u32>() as i32);
         (pairs.sum::<f64>() + TRIPLE * triples + rare.sum::<f64>()) * chance
     }
@@ -395,6 +396,18 @@ mod tests {
             shards < one + PAIRS / 100 && 4 * shards < 3 * strangers,
             "uncovered pairs: {one} on one host, {shards} with shards, {strangers} on independent hosts"
         );
+    }
+
+    #[test]
+    fn one_inconclusive_trial_does_not_lower_the_score() {
+        let features: Features = ["a", "b"].into_iter().collect();
+        let mut coverage = Coverage::default();
+        coverage.is_possible(&features);
+        let before = coverage.worth(&features);
+        coverage.in_vain(&features);
+        assert!(coverage.worth(&features) >= before);
+        coverage.in_vain(&features);
+        assert!(coverage.worth(&features) < before);
     }
 
     #[test]
