@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -27,6 +27,9 @@ const BUSY_ABOVE: u64 = 35;
 /// A sampling window that lasts this long shows that keyquake itself was stopped, for example in a paused VM or a
 /// throttled control group. The delay counters don't advance during such a stop.
 const STOPPED_NS: u64 = 2 * WINDOW.as_nanos() as u64;
+/// The name prefixes of keyquake's threads that forward the nodes' packets and serve their disk requests. A node can't
+/// make progress while such a thread waits for a CPU, even if the node itself gets CPU time.
+const IO_THREADS: [&str; 2] = ["switch", "fuser"];
 
 /// Samples the scheduling delay of the nodes until it is dropped.
 pub struct DelayWatch {
@@ -76,7 +79,7 @@ async fn sample(running: Arc<RunningCluster>, windows: Arc<Mutex<DelayWindows>>)
 type Delays = HashMap<PathBuf, u64>;
 
 fn node_delays(running: &RunningCluster) -> Delays {
-    let mut delays = Delays::new();
+    let mut delays = io_delays();
     let faults = running.active.now();
     for node in 0..running.cluster.node_count() {
         // Skip nodes whose CPU time is limited by a fault. Their delays are intentional, and must not excuse slow
@@ -91,22 +94,47 @@ fn node_delays(running: &RunningCluster) -> Delays {
     delays
 }
 
-/// Adds the delays of all threads of a process and its descendants. Threads that have exited or can't be read are
-/// skipped.
+/// Returns the delays of the [`IO_THREADS`].
+fn io_delays() -> Delays {
+    let is_io = |thread: &PathBuf| {
+        let name = read(thread, "comm");
+        IO_THREADS.iter().any(|prefix| name.starts_with(prefix))
+    };
+    let io_threads = threads(std::process::id()).filter(is_io);
+    io_threads.filter_map(with_delay).collect()
+}
+
+/// Adds the delays of all threads of a process and its descendants.
 fn read_delays(pid: u32, delays: &mut Delays) {
-    let threads = fs::read_dir(format!("/proc/{pid}/task"))
-        .into_iter()
-        .flatten();
-    for thread in threads.flatten().map(|entry| entry.path()) {
-        let read = |file| fs::read_to_string(thread.join(file)).unwrap_or_default();
-        for child in read("children").split_whitespace().flat_map(str::parse) {
+    for thread in threads(pid) {
+        for child in read(&thread, "children")
+            .split_whitespace()
+            .flat_map(str::parse)
+        {
             read_delays(child, delays);
         }
-        // The fields are the CPU time, the delay, and the number of time slices.
-        if let Some(Ok(delay_ns)) = read("schedstat").split(' ').nth(1).map(str::parse) {
-            delays.insert(thread, delay_ns);
-        }
+        delays.extend(with_delay(thread));
     }
+}
+
+fn threads(pid: u32) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{pid}/task"));
+    entries
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+}
+
+/// Returns a thread and its delay, or `None` if the thread has exited.
+fn with_delay(thread: PathBuf) -> Option<(PathBuf, u64)> {
+    // The fields are the CPU time, the delay, and the number of time slices.
+    let delay_ns = read(&thread, "schedstat").split(' ').nth(1)?.parse().ok()?;
+    Some((thread, delay_ns))
+}
+
+fn read(thread: &Path, file: &str) -> String {
+    fs::read_to_string(thread.join(file)).unwrap_or_default()
 }
 
 /// Returns the longest time that any one thread waited between two samples. The sum over all threads would exceed the
@@ -153,6 +181,20 @@ impl DelayWindows {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn measures_the_switch_but_not_other_threads_of_keyquake() {
+        let is_measured = |name: &str| {
+            let thread = std::thread::Builder::new().name(name.to_owned());
+            let check = || {
+                let own = Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap());
+                io_delays().contains_key(&own)
+            };
+            thread.spawn(check).unwrap().join().unwrap()
+        };
+        assert!(is_measured("switch"));
+        assert!(!is_measured("trial"));
+    }
 
     #[test]
     fn merges_consecutive_windows_above_a_threshold() {
