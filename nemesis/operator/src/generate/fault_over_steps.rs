@@ -4,6 +4,7 @@ use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, Target, Until};
 use keyquake_rollout::Step;
 
 use super::predict::{after, after_down, start_step, would_serve};
+use super::step_kind::Kind;
 use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER};
 
 /// The time between the start of the fault and the first step, and between the last step and the end of the fault.
@@ -22,7 +23,7 @@ impl ScheduleBuilder<'_> {
         let every = self.beginning.snapshot_every;
         let cuts = every.is_some_and(|entries| entries <= SHORT_LOG);
         let until_snapshot =
-            cuts && kind.isolates == Some(Isolation::Sudden) && self.rng.once_in(2);
+            cuts && kind.isolates == Some(Isolation::Sudden) && !self.rng.once_in(4);
         let holds = if until_snapshot { UNTIL_SNAPSHOT } else { HOLD };
         let fits = self.at + TRANSFER + holds.1 <= self.end;
         let Some(node) = self.rng.one_of(&mut voters).filter(|_| enough && fits) else {
@@ -49,6 +50,10 @@ impl ScheduleBuilder<'_> {
             self.model = after_down(&self.model, node);
         }
         self.at += LEAD;
+        if until_snapshot {
+            // Start with a key change, which the node then learns of only from a snapshot.
+            self.step_of(&[Kind::Progress, Kind::Rotation], &[node]);
+        }
         while self.at + CALL <= steps_over && self.step(&[node]) {}
         // Leave the node time to recover before the next step.
         self.at = self.at.max(over) + self.rng.between(GAP);
