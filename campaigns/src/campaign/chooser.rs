@@ -12,7 +12,6 @@ use keyquake_trials::plan_features::features;
 use keyquake_trials::{Coverage, Features, Shard};
 use toml::{Table, Value};
 
-use super::corpus::Corpus;
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
 use super::focus::{FocusRound, for_lifecycle, overdue, prefer_small_cluster};
@@ -28,13 +27,12 @@ const SAMPLES: usize = 400;
 const ANY_SIZE_EVERY: u64 = 3;
 
 /// One random combination of the values in the campaign file.
-#[derive(Clone)]
-pub struct Choice {
-    pub(super) shape: PlanOptions,
+struct Choice {
+    shape: PlanOptions,
     /// A trigger that replaces the start time of a fault.
-    pub(super) when: Option<Table>,
+    when: Option<Table>,
     /// The values that were picked from the campaign file.
-    pub(super) named: BTreeSet<Named>,
+    named: BTreeSet<Named>,
 }
 
 /// A generated plan, and the values of the campaign file that it was generated from.
@@ -55,9 +53,6 @@ pub struct Chooser<'a> {
     /// The campaign file values that appear in the plans chosen so far.
     planned: BTreeSet<Named>,
     round: FocusRound,
-    pub(super) corpus: Corpus,
-    /// The values of the plan that was chosen last.
-    pub(super) last: Option<Choice>,
 }
 
 impl<'a> Chooser<'a> {
@@ -78,8 +73,6 @@ impl<'a> Chooser<'a> {
             turn: shard.number() as usize - 1,
             planned: BTreeSet::new(),
             round: FocusRound::default(),
-            corpus: Corpus::new(shard.seed(seed)),
-            last: None,
         }
     }
 
@@ -136,7 +129,6 @@ impl<'a> Chooser<'a> {
             prefer_small_cluster(&mut narrowed, &overdue);
         }
         let tried = coverage.outcomes();
-        let parent = self.corpus.parent();
         for candidate in 0..SAMPLES {
             // If few values in the campaign file are compatible with each other, the first `CANDIDATES` plans may all
             // be invalid. Then use all values, until one plan is valid.
@@ -145,10 +137,7 @@ impl<'a> Chooser<'a> {
                 None => &self.file.combine,
                 Some(_) => break,
             };
-            let mut choice = self.choice(combine, mix);
-            if let Some(parent) = &parent {
-                choice = self.corpus.mutate(parent, choice);
-            }
+            let choice = self.choice(combine, mix);
             match self.plan(&choice, &tried) {
                 Ok(plan) => {
                     let features = features(&plan);
@@ -158,8 +147,7 @@ impl<'a> Chooser<'a> {
                     let new = new.filter(|named| named.was_tried(&features));
                     let worth = (is_free, new.count(), coverage.worth(&features));
                     if best.as_ref().is_none_or(|(most, _)| worth > *most) {
-                        let named = choice.named.clone();
-                        self.last = Some(choice);
+                        let named = choice.named;
                         best = Some((worth, GeneratedPlan { plan, named }));
                     }
                 }

@@ -6,10 +6,8 @@
 
 pub mod available;
 pub mod backoff;
-mod behavior;
 pub mod bug_report;
 pub mod chooser;
-mod corpus;
 pub mod dry_run;
 pub mod example;
 mod fault_mix;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use keyquake_results::{Runs, counted};
+use keyquake_results::counted;
 use keyquake_runner::{StopToken, with_causes};
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
 use keyquake_trials::examine::{ExaminedTrial, examine};
@@ -17,8 +17,7 @@ use keyquake_trials::work_dir::keep;
 use keyquake_trials::{Coverage, Features, JobShard, TrialNote, TrialRecord, clock};
 
 use super::backoff::FailureBackoff;
-use super::behavior::observe;
-use super::chooser::{Choice, Chooser};
+use super::chooser::Chooser;
 use super::file::CampaignFile;
 use super::fixed::FixedTrials;
 use super::inconclusive::CampaignNotes;
@@ -46,8 +45,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct TrialReason {
     /// The faults and settings from the campaign file that the trial was generated from.
     pub named: BTreeSet<Named>,
-    /// The values that a random trial was generated from.
-    pub choice: Option<Choice>,
     /// The ID of the trial that this trial repeats.
     pub repeats: Option<String>,
     /// The path of the fixed plan, unless the trial is random.
@@ -188,7 +185,6 @@ impl CampaignQueue<'_> {
             None => {
                 let generated = self.chooser.next(&mut self.coverage, &self.avoid)?;
                 about.named = generated.named;
-                about.choice = self.chooser.last.take();
                 generated.plan
             }
         };
@@ -274,10 +270,6 @@ impl TrialQueue for CampaignQueue<'_> {
                 return Ok(());
             }
         };
-        if let Some(choice) = trial.about.choice.clone() {
-            let run = Runs::at("").find(&run_dir.to_string_lossy())?;
-            self.chooser.corpus.add(choice, observe(&run));
-        }
         if self.is_doubtful(&record) {
             record.note.counts = false;
             record.note.write(&run_dir)?;

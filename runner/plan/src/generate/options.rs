@@ -7,7 +7,6 @@ use crate::ClusterPlan;
 /// The constraints on a generated plan. The seed decides whatever is `None` or empty.
 ///
 /// Lists contain names as the user wrote them; generation validates them.
-#[derive(Clone)]
 pub struct PlanOptions {
     /// The seed; random by default.
     pub seed: Option<u64>,
