@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use keyquake_audit::MachineLoad;
 use keyquake_cluster::NodeStatus;
+use keyquake_plan::Plan;
 use keyquake_record::StarvedTime;
 use tokio::task::JoinHandle;
 
@@ -27,9 +28,6 @@ const BUSY_ABOVE: u64 = 35;
 /// A sampling window that lasts this long shows that keyquake itself was stopped, for example in a paused VM or a
 /// throttled control group. The delay counters don't advance during such a stop.
 const STOPPED_NS: u64 = 2 * WINDOW.as_nanos() as u64;
-/// The name prefixes of keyquake's threads that forward the nodes' packets and serve their disk requests. A node can't
-/// make progress while such a thread waits for a CPU, even if the node itself gets CPU time.
-const IO_THREADS: [&str; 2] = ["switch", "fuser"];
 
 /// Samples the scheduling delay of the nodes until it is dropped.
 pub struct DelayWatch {
@@ -79,7 +77,7 @@ async fn sample(running: Arc<RunningCluster>, windows: Arc<Mutex<DelayWindows>>)
 type Delays = HashMap<PathBuf, u64>;
 
 fn node_delays(running: &RunningCluster) -> Delays {
-    let mut delays = io_delays();
+    let mut delays = own_delays(&io_threads(&running.plan));
     let faults = running.active.now();
     for node in 0..running.cluster.node_count() {
         // Skip nodes whose CPU time is limited by a fault. Their delays are intentional, and must not excuse slow
@@ -94,14 +92,24 @@ fn node_delays(running: &RunningCluster) -> Delays {
     delays
 }
 
-/// Returns the delays of the [`IO_THREADS`].
-fn io_delays() -> Delays {
-    let is_io = |thread: &PathBuf| {
-        let name = read(thread, "comm");
-        IO_THREADS.iter().any(|prefix| name.starts_with(prefix))
+/// Returns the name prefixes of keyquake's threads that forward this plan's packets and serve its disk requests. A node
+/// can't make progress while such a thread waits for a CPU, even if the node itself gets CPU time.
+///
+/// Concurrent trials have threads of the same names. Those share this process's CPU time, so they starve together.
+fn io_threads(plan: &Plan) -> Vec<&'static str> {
+    let switch = plan.needs_switch().then_some("switch");
+    let disks = plan.needs_power().then_some("fuser");
+    switch.into_iter().chain(disks).collect()
+}
+
+/// Returns the delays of keyquake's own threads whose names start with one of the `prefixes`.
+fn own_delays(prefixes: &[&str]) -> Delays {
+    let is_named = |thread: &PathBuf| {
+        let starts_name = |prefix| read(thread, "comm").starts_with(prefix);
+        prefixes.iter().any(starts_name)
     };
-    let io_threads = threads(std::process::id()).filter(is_io);
-    io_threads.filter_map(with_delay).collect()
+    let named = threads(std::process::id()).filter(is_named);
+    named.filter_map(with_delay).collect()
 }
 
 /// Adds the delays of all threads of a process and its descendants.
@@ -183,17 +191,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn measures_the_switch_but_not_other_threads_of_keyquake() {
-        let is_measured = |name: &str| {
+    fn measures_only_the_io_threads_that_the_plan_uses() {
+        let is_measured = |name: &str, fault: &str| {
+            let plan = Plan::parse(&format!(
+                "format = 1\nseed = 1\ntime = '9s'\n\
+                 faults = [{{ at = '1s', for = '1s', target = 'n1', fault = {fault} }}]\n\
+                 [cluster]\nsystem = 'reference'\nnodes = 3\n[[workloads]]\nname = 'register'\n"
+            ));
+            let prefixes = io_threads(&plan.unwrap());
             let thread = std::thread::Builder::new().name(name.to_owned());
-            let check = || {
+            let check = move || {
                 let own = Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap());
-                io_delays().contains_key(&own)
+                own_delays(&prefixes).contains_key(&own)
             };
             thread.spawn(check).unwrap().join().unwrap()
         };
-        assert!(is_measured("switch"));
-        assert!(!is_measured("trial"));
+        assert!(is_measured("switch", "'network-hold'"));
+        assert!(is_measured("fuser-0", "'power-loss'"));
+        assert!(!is_measured("switch", "'power-loss'"));
+        assert!(!is_measured("trial", "'network-hold'"));
     }
 
     #[test]
