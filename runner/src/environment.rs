@@ -260,9 +260,6 @@ impl Environment {
         };
         for change in changes {
             let step = keys::step(operator.as_ref(), *change).await?;
-            if self.plan.cluster.groups > 1 {
-                keys::wait_for_all(operator.as_ref(), &step, self.plan.cluster.nodes).await?;
-            }
             if let Some(info) = &mut self.info.encryption {
                 info.steps.push(step);
             }
@@ -270,6 +267,9 @@ impl Environment {
             self.folder.write_run(&self.info)?;
         }
         if let Some(info) = &self.info.encryption {
+            if let Some(last) = info.steps.last().filter(|_| self.plan.cluster.groups > 1) {
+                keys::wait_for_all(operator.as_ref(), last, self.plan.cluster.nodes).await?;
+            }
             let steps = keys::summary(&info.steps);
             self.observer.note(&format!("encryption: {steps}"));
         }

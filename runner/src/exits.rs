@@ -74,7 +74,7 @@ impl RunningCluster {
                 of_node.any(|fault| (fault.kind.explains)(cause))
             };
             let is_by_fault = fault_explains(exit_status);
-            // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go programs
+            // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go binaries
             // use the same exit code for both, so only the log distinguishes them.
             let may_hide_segfault = exit_status == GO_PANIC && !fault_explains(SEGFAULT);
             if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
