@@ -17,6 +17,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 pub use raft_files::RaftFiles;
+use raft_files::newest_snapshot;
 
 use super::encryption::KeyFiles;
 use super::encryption::files::run_dir;
@@ -196,6 +197,12 @@ impl NodeFiles {
                 let lower = index.checked_sub(1).ok_or(
                     "the sidecar has no cutover index, because Raft log encryption is not enabled",
                 )?;
+                if newest_snapshot(&self.data)?.is_none_or(|snapshot| snapshot < index) {
+                    return Err(format!(
+                        "{id} has taken no snapshot since the cutover at index {index}, so it could not detect the \
+                         change; run the step later, or lower `snapshot-every`"
+                    ));
+                }
                 sidecar[field] = lower.into();
                 Ok(format!(
                     "lowered the sidecar's Raft log cutover index from {index} to {lower}"
@@ -236,7 +243,7 @@ impl NodeFiles {
     /// Modifies some fields of the sidecar and preserves the others.
     fn edit(
         &self,
-        change: impl FnOnce(&mut Value) -> Result<String, &'static str>,
+        change: impl FnOnce(&mut Value) -> Result<String, String>,
     ) -> Result<String, String> {
         let file = self.sidecar.display();
         let text = fs::read(&self.sidecar).map_err(|error| format!("{file}: {error}"))?;

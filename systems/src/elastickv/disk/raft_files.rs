@@ -69,6 +69,15 @@ impl RaftFiles {
     }
 }
 
+/// Returns the log index of the newest snapshot below a data directory. The file name is the index in hexadecimal.
+pub(super) fn newest_snapshot(data: &Path) -> Result<Option<u64>, String> {
+    let index = |path: &PathBuf| {
+        let name = path.file_name()?.to_str()?.strip_suffix(".fsm")?;
+        u64::from_str_radix(name, 16).ok()
+    };
+    Ok(paths(data)?.iter().filter_map(index).max())
+}
+
 impl fmt::Display for RaftFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes: usize = self.files.values().map(|(length, _)| length).sum();

@@ -163,6 +163,11 @@ fn sidecar_edits_change_only_one_field() {
         assert_eq!(run.sidecar("n1"), expected);
     }
     disk.tamper(&[Tamper::Undone], None).unwrap();
+    fs::create_dir(disk.data.join("fsm-snap")).unwrap();
+    fs::write(disk.data.join("fsm-snap/0000000000000008.fsm"), "").unwrap();
+    let error = disk.tamper(&[Tamper::SidecarCutover], None).unwrap_err();
+    assert!(error.contains("no snapshot since the cutover"), "{error}");
+    fs::write(disk.data.join("fsm-snap/000000000000000a.fsm"), "").unwrap();
     disk.tamper(&[Tamper::SidecarCutover], None).unwrap();
     assert_eq!(run.sidecar("n1")["raft_envelope_cutover_index"], 8);
     disk.tamper(&[Tamper::SidecarCorrupt], None).unwrap();
