@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use keyquake_nemesis::SeededRng;
-use keyquake_operator::{Leaders, Release};
+use keyquake_operator::Leaders;
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
@@ -14,7 +14,7 @@ use toml::{Table, Value};
 
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
-use super::focus::{FocusRound, for_lifecycle, overdue, prefer_small_cluster};
+use super::focus::{FocusRound, for_lifecycle, is_release_9, overdue, prefer_small_cluster};
 use super::kms::{KekSource, needs_kms};
 use super::named::{Named, NamedKind};
 
@@ -275,7 +275,7 @@ fn pick_kek_source(
     if combine.kms.is_empty() {
         return None;
     }
-    let is_older = release.is_some_and(|release| release != Release::R9.as_str());
+    let is_older = release.is_some_and(|release| !is_release_9(release));
     if is_older && combine.kms.contains(&KekSource::FILE) {
         return Some(KekSource::FILE);
     }

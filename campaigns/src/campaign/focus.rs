@@ -135,7 +135,7 @@ pub(super) fn for_lifecycle(combine: &Combine) -> Option<Combine> {
     (has_operator(combine) && has_one_group && has_keys).then_some(narrowed)
 }
 
-fn is_release_9(release: &str) -> bool {
+pub(super) fn is_release_9(release: &str) -> bool {
     release == Release::R9.as_str()
 }
 
