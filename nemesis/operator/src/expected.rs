@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use keyquake_nemesis::{PlannedFault, Target};
-use keyquake_rollout::{Model, Outcome, Send, Setup, Step, Tamper};
+use keyquake_rollout::{Call, KekFile, Model, Outcome, Send, Setup, SidecarPath, Step, Tamper};
 
 use crate::generate::InitialCluster;
 use crate::request::{CallRequest, Member, Roll};
@@ -62,7 +62,10 @@ pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
 /// Returns the label of a step, or `None` if the step has no expected outcome.
 fn name(model: &Model, step: &Step) -> Option<String> {
     Some(match step {
-        Step::Call { call, .. } => call.to_string(),
+        Step::Call { call, at, .. } => match missing_setting(&model.setup(*at)?) {
+            Some(setting) if *call == Call::Bootstrap => format!("{call} without {setting}"),
+            _ => call.to_string(),
+        },
         Step::Member { change, .. } => change.to_string(),
         Step::Start {
             node,
@@ -79,6 +82,17 @@ fn name(model: &Model, step: &Step) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// Names the encryption setting that a node lacks, if it has the other two.
+fn missing_setting(setup: &Setup) -> Option<&'static str> {
+    let has_kek = setup.kek != KekFile::Absent;
+    match (setup.enabled, has_kek, setup.sidecar != SidecarPath::Off) {
+        (false, true, true) => Some("the flag"),
+        (true, false, true) => Some("a KEK"),
+        (true, true, false) => Some("a sidecar path"),
+        _ => None,
+    }
 }
 
 struct Walk {
@@ -202,6 +216,7 @@ mod tests {
             replaces_since: Release::R5D,
             refuses_downgrades: true,
             snapshot_every: None,
+            snapshot_within: None,
             without: Vec::new(),
             tried: BTreeMap::new(),
         };

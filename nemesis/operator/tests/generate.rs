@@ -10,7 +10,7 @@ use keyquake_nemesis::{
 };
 use keyquake_operator::{
     CATALOGUE, Call, CallRequest, EpochChoice, InitialCluster, Member, MemberChange, Mistake, ROLL,
-    Release, Roll, SAVE, Setup, Switch, generate,
+    Release, Roll, SAVE, Setup, Switch, expected_outcomes, generate,
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeSeed};
 
@@ -59,6 +59,7 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
         replaces_since: Release::R5D,
         refuses_downgrades: true,
         snapshot_every: Some(500),
+        snapshot_within: None,
         without: Vec::new(),
         tried: BTreeMap::new(),
     }
@@ -311,6 +312,50 @@ fn calls_that_may_halt_the_store_come_last() {
         }
     }
     assert!(second > 2, "{second}");
+}
+
+#[test]
+fn changes_the_cutover_index_only_after_a_snapshot() {
+    let times = |snapshot_within| {
+        let initial = InitialCluster {
+            snapshot_within,
+            ..initial_clusters().pop().unwrap()
+        };
+        let entries = (0..40).flat_map(|seed| generate(seed, LONG, &KINDS, &initial));
+        let tampers = entries.filter(|planned| label(planned) == "tamper sidecar-cutover");
+        Vec::from_iter(tampers.map(|planned| planned.at.as_secs()))
+    };
+    assert_eq!(times(None), [] as [u64; 0]);
+    assert!(times(Some(20_000)).into_iter().min().unwrap() >= 20);
+}
+
+#[test]
+fn sends_a_bootstrap_to_the_least_tested_incomplete_setup() {
+    let outcome = |setting| format!("bootstrap without {setting}: refused proposer-not-configured");
+    let settings = ["the flag", "a KEK", "a sidecar path"];
+    for untested in settings {
+        let mut initial = beginning(vec![Setup::bare(Release::R6B); 3], &[]);
+        initial.tried = settings
+            .map(|setting| (outcome(setting), u32::from(setting != untested)))
+            .into();
+        let schedule = generate(1, LONG, &KINDS, &initial);
+        let outcomes = expected_outcomes(&schedule[..3], &initial);
+        assert!(outcomes.contains(&outcome(untested)), "{outcomes:?}");
+    }
+}
+
+#[test]
+fn rotates_both_keys_while_a_node_waits_for_a_snapshot() {
+    let initial = initial_clusters().pop().unwrap();
+    let mut faults = 0;
+    for schedule in (0..20).map(|seed| generate(seed, LONG, &KINDS, &initial)) {
+        for entries in schedule.windows(3).filter(|all| all[0].until.is_some()) {
+            let calls = BTreeSet::from_iter(entries[1..].iter().map(label));
+            assert!(calls.iter().eq(["rotate-raft once", "rotate-storage once"]));
+            faults += 1;
+        }
+    }
+    assert!(faults > 5, "{faults}");
 }
 
 #[test]

@@ -26,17 +26,7 @@ fn check_default_plans(name: SystemName) -> anyhow::Result<()> {
     for seed in 0..SEEDS {
         let options = PlanOptions {
             seed: Some(seed),
-            time: None,
-            cluster: ClusterPlan::new(name, 3),
-            release: Vec::new(),
-            workload: Vec::new(),
-            faults: Vec::new(),
-            without: Vec::new(),
-            rate: None,
-            clients: None,
-            protocol: None,
-            target: None,
-            cas: false,
+            ..PlanOptions::new(ClusterPlan::new(name, 3))
         };
         let generated = generate::plan(&options, &Programs::default(), host)?;
         // Check that the plan can be parsed again, because it embeds the store file and a replay must read it.

@@ -3,9 +3,9 @@
 use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, Target, Until};
 use keyquake_rollout::Step;
 
-use super::predict::{after, after_down, start_step, would_serve};
-use super::step_kind::Kind;
-use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER};
+use super::predict::{after, after_down, predict, start_step, would_serve};
+use super::step_kind::{Kind, kind};
+use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER, is_plain};
 
 /// The time between the start of the fault and the first step, and between the last step and the end of the fault.
 const LEAD: u64 = 400;
@@ -51,8 +51,7 @@ impl ScheduleBuilder<'_> {
         }
         self.at += LEAD;
         if until_snapshot {
-            // Start with a key change, which the node then learns of only from a snapshot.
-            self.step_of(&[Kind::Progress, Kind::Rotation], &[node]);
+            self.change_keys_without(node);
         }
         while self.at + CALL <= steps_over && self.step(&[node]) {}
         // Leave the node time to recover before the next step.
@@ -68,5 +67,22 @@ impl ScheduleBuilder<'_> {
             }
         }
         true
+    }
+
+    /// Rotates both keys, or else creates them, while a node is away. The node learns of them only from a snapshot.
+    fn change_keys_without(&mut self, away: u16) {
+        if !self.model.is_bootstrapped() {
+            self.step_of(&[Kind::Progress], &[away]);
+            return;
+        }
+        let mut rotations = self.candidates(&[away]);
+        rotations.retain(|step| {
+            let result = predict(&self.model, step);
+            let kind = result.and_then(|result| kind(&self.model, step, result, self.born));
+            kind == Some(Kind::Rotation) && is_plain(step)
+        });
+        while let Some(step) = self.rng.one_of(&mut rotations) {
+            self.take(Kind::Rotation, &step, &[away]);
+        }
     }
 }

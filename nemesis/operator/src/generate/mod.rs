@@ -6,8 +6,10 @@
 //! two-core host, and a step that overruns delays the following steps.
 
 mod calls;
+mod cutover;
 mod entry;
 mod fault_over_steps;
+mod incomplete_flags;
 mod last_call;
 mod least_tried;
 mod lifecycle;
@@ -68,6 +70,9 @@ pub struct InitialCluster {
     pub refuses_downgrades: bool,
     /// The number of entries between snapshots, if the plan sets it.
     pub snapshot_every: Option<u64>,
+    /// The time, in milliseconds, within which every node can be expected to take a snapshot. If this is `None`, steps
+    /// that need a snapshot are not generated.
+    pub snapshot_within: Option<u64>,
     /// The calls to omit from the schedule.
     pub without: Vec<Call>,
     /// How often each of the [`expected_outcomes`](crate::expected_outcomes) has been tried. Half of the steps are
@@ -112,6 +117,7 @@ pub fn generate(
         born,
         beginning,
         aim: Some(Sequence::of(seed)),
+        cutover_at: None,
         joined: BTreeSet::new(),
         tampered: BTreeSet::new(),
         kinds: possible(born, &named.concat()),
@@ -151,6 +157,8 @@ struct ScheduleBuilder<'a> {
     /// The predefined step sequence, if it has not been added yet, and the earliest time at which it may start.
     aim: Option<Sequence>,
     aim_from: u64,
+    /// The time by which Raft log encryption was enabled.
+    cutover_at: Option<u64>,
     /// The spare nodes that have been added to the cluster.
     joined: BTreeSet<u16>,
     /// Members whose files were modified.
@@ -175,9 +183,11 @@ impl ScheduleBuilder<'_> {
         if has_last_call {
             self.end = end.saturating_sub(TRANSFER + CALL + 2 * GAP.1);
         }
+        self.bootstrap_with_incomplete_flags();
         let mut steps = self.steps();
         // Reserve time at the end to restart the nodes that are down.
         while self.at + START + repair_time(&self.model) <= self.end {
+            self.note_cutover();
             if self.at >= self.aim_from && self.sequence() {
                 continue;
             }
@@ -307,6 +317,7 @@ impl ScheduleBuilder<'_> {
 
     fn candidates(&self, away: &[u16]) -> Vec<Step> {
         let mut steps = self.model.candidates();
+        steps.extend(self.cutover_tampers(&steps));
         let known = |setup: &Setup| self.beginning.releases.contains(&setup.release);
         let voters = self.model.voters().len();
         // If the response to a bootstrap was lost, resend the same request first, because other steps depend on

@@ -63,11 +63,15 @@ pub fn most_eventful(plans: impl Iterator<Item = Plan>) -> Option<Plan> {
     best.map(|(_, _, plan)| plan)
 }
 
-/// Estimates the events in a run of the plan. Assumes that all calls are accepted and that half of all operations are
-/// writes.
+/// Estimates the plan's write rate, assuming that half of all operations are writes.
+pub(super) fn writes_per_second(plan: &Plan) -> f64 {
+    let rates = plan.workloads.iter().map(|workload| workload.rate);
+    rates.sum::<f64>() / 2.0
+}
+
+/// Estimates the events in a run of the plan, assuming that all calls are accepted.
 pub fn expected_events(plan: &Plan) -> ExpectedEvents {
     let nodes = f64::from(plan.cluster.nodes.max(1));
-    let rate: f64 = plan.workloads.iter().map(|workload| workload.rate).sum();
     let mut has_keys = plan.cluster.encryption != Encryption::Off;
     let mut events = ExpectedEvents::default();
     let mut fault_until = Duration::ZERO;
@@ -97,7 +101,7 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
         };
         let is_away = !kind.step && (kind.isolates.is_some() || kind.needs_links);
         if restarts > 0.0 || is_away {
-            let missed = planned.hold.as_secs_f64() * rate / 2.0;
+            let missed = planned.hold.as_secs_f64() * writes_per_second(plan);
             let every = plan.cluster.snapshot_every;
             let cut = every.map_or(0.0, |entries| (missed / entries as f64).min(1.0));
             events.elections += leader;

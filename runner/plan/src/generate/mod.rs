@@ -20,7 +20,9 @@ use std::time::Duration;
 use anyhow::ensure;
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, hits_clients};
-use keyquake_operator::{CATALOGUE, Release, Scenario, UNNAMED_RELEASE, generate_lifecycle};
+use keyquake_operator::{
+    CATALOGUE, InitialCluster, Release, Scenario, UNNAMED_RELEASE, generate_lifecycle,
+};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
@@ -196,12 +198,11 @@ fn plan_with_duration(
         large.for_each(|one| one.longest_value = longest);
     }
     let initial_cluster = if walks_rollout {
-        Some(operator::initial_cluster(
-            &plan.cluster,
-            binaries,
-            without.clone(),
-            tried,
-        )?)
+        Some(InitialCluster {
+            // The estimate can be wrong, which makes a run inconclusive. That is acceptable only for one trial of many.
+            snapshot_within: operator::snapshot_within(&plan).filter(|_| purpose == Purpose::Trial),
+            ..operator::initial_cluster(&plan.cluster, binaries, without.clone(), tried)?
+        })
     } else {
         None
     };
@@ -441,17 +442,8 @@ mod tests {
             let plans = (0..16).map(|seed| {
                 let shape = PlanOptions {
                     seed: Some(seed),
-                    time: None,
-                    cluster: ClusterPlan::new("reference".parse().unwrap(), 3),
-                    release: Vec::new(),
-                    workload: Vec::new(),
                     faults: vec![fault.to_owned()],
-                    without: Vec::new(),
-                    rate: None,
-                    clients: None,
-                    protocol: None,
-                    target: None,
-                    cas: false,
+                    ..PlanOptions::new(ClusterPlan::new("reference".parse().unwrap(), 3))
                 };
                 let host = HostCapabilities {
                     network: None,

@@ -1,13 +1,15 @@
 //! Builds the initial cluster state that the rollout model needs to generate operator steps.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use keyquake_operator::{Call, InitialCluster, Release, Setup};
 
+use super::events::writes_per_second;
 use crate::names::unknown;
 use crate::untried::{NONE, OPERATOR};
-use crate::{ClusterPlan, Encryption, Programs};
+use crate::{ClusterPlan, Encryption, Plan, Programs};
 
 /// The values of `--faults` that do not name a single fault.
 pub(super) const SPECIAL_FAULT_NAMES: [&str; 5] = [OPERATOR, "partition", "network", "kms", NONE];
@@ -70,9 +72,20 @@ pub(super) fn initial_cluster(
         replaces_since: store.replaces_members_since(),
         refuses_downgrades: store.refuses_downgrades(),
         snapshot_every: cluster.snapshot_every,
+        snapshot_within: None,
         without,
         tried: tried.clone(),
     })
+}
+
+/// Estimates the time, in milliseconds, within which every node takes a snapshot. The estimate is generous, because the
+/// load may pause and the store may not keep up with it.
+pub(super) fn snapshot_within(plan: &Plan) -> Option<u64> {
+    const MARGIN: f64 = 4.0;
+    const MINIMUM_MS: u64 = 8_000;
+    let seconds = MARGIN * plan.cluster.snapshot_every? as f64 / writes_per_second(plan);
+    let seconds = Duration::try_from_secs_f64(seconds).ok()?;
+    Some(MINIMUM_MS.max(seconds.min(plan.time).as_millis() as u64))
 }
 
 /// Parses `--without`.

@@ -32,3 +32,23 @@ pub struct PlanOptions {
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
 }
+
+impl PlanOptions {
+    /// Returns options that constrain only the cluster.
+    pub fn new(cluster: ClusterPlan) -> PlanOptions {
+        PlanOptions {
+            seed: None,
+            time: None,
+            cluster,
+            release: Vec::new(),
+            workload: Vec::new(),
+            faults: Vec::new(),
+            without: Vec::new(),
+            rate: None,
+            clients: None,
+            protocol: None,
+            target: None,
+            cas: false,
+        }
+    }
+}
