@@ -10,6 +10,7 @@
 mod facts;
 mod finding_facts;
 pub mod legacy;
+mod long_copies;
 mod node;
 mod object_entry;
 mod observations;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::long_copies::{StoredCollection, with_long_copies};
 use crate::node::node_position;
 use crate::probes::ProbeLog;
 
@@ -19,7 +20,8 @@ pub struct Observations {
     /// The processes that exited with an error code. They are recorded only for stores that implement the encryption
     /// rollout.
     pub failed_processes: Vec<FailedProcess>,
-    /// The periods in which the store got almost no CPU time because the host was overloaded.
+    /// The periods in which the store got almost no CPU time because the host was overloaded. They include long pauses
+    /// for copies of a node's files.
     pub starved: Vec<StarvedTime>,
     /// The periods in which the host had less CPU time than the store needed. They include the starved periods.
     pub busy: Vec<StarvedTime>,
@@ -61,6 +63,7 @@ pub struct StarvedTime {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Stored {
+    collections: Vec<StoredCollection>,
     leaders: Vec<StoredLeader>,
     leaders_apart: Vec<TimeApart>,
     machine: Option<StoredLoad>,
@@ -169,8 +172,9 @@ impl Observations {
                 .iter()
                 .filter_map(StoredProcess::failed)
                 .collect(),
-            starved,
-            busy,
+            // Runs of earlier versions recorded only the starved periods.
+            busy: with_long_copies([busy, starved.clone()].concat(), &stored.collections),
+            starved: with_long_copies(starved, &stored.collections),
             probes: stored.probes,
         }
     }

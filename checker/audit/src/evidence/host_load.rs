@@ -10,7 +10,7 @@ pub struct MachineLoad {
     pub source: String,
     /// The percentage of the run during which the most delayed thread of a node was waiting for a CPU.
     pub waiting_percent: u64,
-    /// The periods in which a node's thread spent more than 80% of the time waiting for a CPU, oldest first.
+    /// The periods in which a node's thread spent more than 50% of the time waiting for a CPU, oldest first.
     pub starved: Vec<StarvedTime>,
     /// The periods in which a node's thread spent more than 35% of the time waiting for a CPU. Empty in runs recorded
     /// by earlier versions.
