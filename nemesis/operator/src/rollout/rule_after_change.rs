@@ -1,11 +1,31 @@
 //! Re-evaluates a call against the state of the cluster after the call. While the call is in flight, the leader may
 //! change and an unreachable member may become reachable again.
 
+use std::time::{Duration, Instant};
+
+use keyquake_nemesis::HEAL_WITHIN;
 use keyquake_rollout::{Outcome, Step};
 
 use super::{Expect, Rollout, StepRule};
 
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 impl Rollout {
+    /// Waits until the model knows the outcome of each member's start. A starting member may already respond to the
+    /// leader, but the model counts it as down until it serves clients.
+    pub(crate) async fn wait_for_starts(&self, is_running: impl Fn(u16) -> bool) {
+        let has_starting_member = || {
+            self.state().model.as_ref().is_some_and(|model| {
+                let mut members = model.members().into_iter();
+                members.any(|node| !model.is_up(node) && is_running(node))
+            })
+        };
+        let deadline = Instant::now() + HEAL_WITHIN;
+        while has_starting_member() && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Recomputes the allowed outcomes of a call from the current state of the cluster. Returns `None` if they do not
     /// include the observed outcome.
     ///
@@ -138,8 +158,8 @@ mod tests {
         assert!(!is_explained(&[2]));
     }
 
-    #[test]
-    fn restarted_member_counts_as_reachable() {
+    #[tokio::test]
+    async fn starting_member_counts_as_reachable() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
         let seen = |outcome| Observation {
             outcome,
@@ -157,6 +177,7 @@ mod tests {
             let now = rollout.rule_after_change(&step, &plan, &accepted, leader, |_| vec![]);
             now.is_some()
         };
+        rollout.wait_for_starts(|node| node != 2).await;
         assert!(!explains());
         let start = Step::Start {
             node: 2,
@@ -165,7 +186,14 @@ mod tests {
             cloned: None,
             was_serving: true,
         };
-        rollout.observe(&start, &seen(Outcome::Serves));
-        assert!(explains());
+        let call = async {
+            rollout.wait_for_starts(|_| true).await;
+            assert!(explains());
+        };
+        let start = async {
+            tokio::time::sleep(3 * POLL_INTERVAL).await;
+            rollout.observe(&start, &seen(Outcome::Serves));
+        };
+        tokio::join!(call, start);
     }
 }

@@ -183,6 +183,8 @@ impl AdminStep<'_> {
     ) -> Option<(StepRule, Step)> {
         let leader = context.run.leader.leader().await;
         let now = context.reachability();
+        let is_running = |node| context.run.cluster.status(node).is_up();
+        context.rollout.wait_for_starts(is_running).await;
         // Include only members that were unreachable both before and after the call. Any other member may have been
         // reachable while the call was in flight.
         let away = |at: u16| {
