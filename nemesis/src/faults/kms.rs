@@ -153,7 +153,8 @@ impl FailingKms {
 
     /// Records whether a node survived the fault.
     async fn record_survival(context: &Context<'_>, node: u16) {
-        let (name, status) = (context.cluster.id(node), context.cluster.status(node));
+        let name = context.cluster.id(node);
+        let status = context.cluster.thawed_status(node).await;
         let observed = match status {
             NodeStatus::Running { .. } => "serves",
             NodeStatus::Exited(Ending::Code(_)) => "halts",

@@ -164,9 +164,10 @@ impl Fault for RollStep<'_> {
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
-        let check_node = |&(node, pid, serves): &(u16, u32, bool)| {
+        let mut seen = Vec::new();
+        for &(node, pid, serves) in &self.started {
             let name = context.run.cluster.id(node);
-            match context.run.cluster.status(node) {
+            seen.push(match context.run.cluster.thawed_status(node).await {
                 NodeStatus::Running { pid: now } if now == pid && serves => {
                     Ok(format!("{name} is running"))
                 }
@@ -174,9 +175,9 @@ impl Fault for RollStep<'_> {
                 status => Err(format!(
                     "{name} should be running as pid {pid} (node status: {status})"
                 )),
-            }
-        };
-        join(self.started.iter().map(check_node).collect())
+            });
+        }
+        join(seen)
     }
 
     /// Does nothing, because a `roll` step is never undone. A node that failed to start as expected stays down until a

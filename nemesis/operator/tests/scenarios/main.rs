@@ -29,6 +29,7 @@ const ANYWHERE: &[Scenario] = &[
         steps::roll_to_broken,
     ),
     ("detects_roll_to_wrong_release", steps::roll_to_liar),
+    ("roll_outlasts_disk_copy", steps::roll_during_disk_copy),
     ("detects_roll_undone_externally", steps::roll_undone),
     (
         "detects_disk_change_by_refused_start",

@@ -112,6 +112,26 @@ pub fn roll_to_liar() {
     });
 }
 
+pub fn roll_during_disk_copy() {
+    let kind = loopback();
+    block_on(async {
+        let fixture = serving(&kind, 2).await;
+        let hold = std::time::Duration::from_millis(500);
+        let held = PlannedFault {
+            hold,
+            ..roll(&[0], "6b")
+        };
+        let copy = async {
+            let frozen = fixture.cluster.freeze(0).await.unwrap();
+            tokio::time::sleep(2 * hold).await;
+            fixture.cluster.thaw(frozen).await.unwrap();
+        };
+        let (records, _) = perform(&fixture, held, copy).await;
+        assert_eq!(records.states(), DONE);
+        fixture.end().await;
+    });
+}
+
 pub fn roll_undone() {
     let kind = loopback();
     block_on(async {
