@@ -14,7 +14,7 @@ use toml::{Table, Value};
 
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
-use super::focus::{FocusRound, for_lifecycle, is_release_9, overdue, prefer_small_cluster};
+use super::focus::{FocusRound, for_lifecycle, is_release_9, overdue};
 use super::kms::{KekSource, needs_kms};
 use super::named::{Named, NamedKind};
 
@@ -22,9 +22,6 @@ use super::named::{Named, NamedKind};
 const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
-/// For a store with the encryption rollout, one in this many trials may use any cluster size. The others use a small
-/// cluster, because most of the rollout's rules concern a single member.
-const ANY_SIZE_EVERY: u64 = 3;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -124,9 +121,8 @@ impl<'a> Chooser<'a> {
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
         let overdue = overdue(&self.file.combine, &self.planned);
         let mut narrowed = focus.narrow(&self.file.combine, &overdue);
-        let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
-        if has_rollout && !self.rng.once_in(ANY_SIZE_EVERY) {
-            prefer_small_cluster(&mut narrowed, &overdue);
+        if keyquake_systems::system(self.file.system).has_rollout() {
+            focus.narrow_for_rollout(&mut narrowed, &overdue, &mut self.rng);
         }
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {

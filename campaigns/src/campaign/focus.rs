@@ -17,12 +17,19 @@ use super::named::{Named, NamedKind};
 
 /// The smallest cluster that tolerates the failure of a node.
 const TOLERANT_NODES: u16 = 3;
+/// For a store with the encryption rollout, one in this many trials may use any cluster size. The others use a small
+/// cluster, because most of the rollout's rules concern a single member.
+const ANY_SIZE_EVERY: u64 = 3;
+/// Snapshot intervals with which a node that is away for a few seconds learns of key changes from a snapshot.
+const FREQUENT_SNAPSHOTS: [u64; 2] = [200, 500];
 
 /// The kind of test that a trial concentrates on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Focus {
     /// Operator steps in a single Raft group: the encryption rollout, or the maintenance tasks of a store file.
     Steps,
+    /// Like `Steps`, but the rollout starts from plaintext.
+    Migration,
     /// Operator steps that rewrap, rewrite and retire keys.
     Lifecycle,
     /// Operator steps in several Raft groups.
@@ -34,8 +41,9 @@ pub(super) enum Focus {
 }
 
 /// The number of trials of each kind in one round. The rollout has by far the most rules to test.
-const ROUND: [(Focus, usize); 5] = [
-    (Focus::Steps, 5),
+const ROUND: [(Focus, usize); 6] = [
+    (Focus::Steps, 4),
+    (Focus::Migration, 1),
     (Focus::Lifecycle, 2),
     (Focus::GroupSteps, 2),
     (Focus::Faults, 2),
@@ -74,12 +82,36 @@ impl Focus {
             let suits = |groups: &u16| (*groups > 1) == wants_groups;
             prefer(&mut narrowed.groups, NamedKind::Groups, overdue, suits);
         }
-        if self == Focus::Steps && has_operator(combine) {
+        if matches!(self, Focus::Steps | Focus::Migration) && has_operator(combine) {
             // With keys, the steps on release 9 would test the lifecycle instead.
             let suits = |release: &String| !is_release_9(release);
             prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
         }
         narrowed
+    }
+
+    /// Narrows `combine` further for a store with the encryption rollout.
+    pub fn narrow_for_rollout(
+        self,
+        combine: &mut Combine,
+        overdue: &BTreeSet<Named>,
+        rng: &mut SeededRng,
+    ) {
+        if !rng.once_in(ANY_SIZE_EVERY) {
+            prefer_small_cluster(combine, overdue);
+        }
+        if self == Focus::Migration && has_operator(combine) {
+            let suits = |level: &Encryption| *level == Encryption::Off;
+            prefer(
+                &mut combine.encryption,
+                NamedKind::Encryption,
+                overdue,
+                suits,
+            );
+        }
+        if self == Focus::Steps && combine.snapshot_every.is_empty() && rng.once_in(2) {
+            combine.snapshot_every = FREQUENT_SNAPSHOTS.to_vec();
+        }
     }
 }
 
@@ -96,13 +128,14 @@ pub(super) fn overdue(combine: &Combine, planned: &BTreeSet<Named>) -> BTreeSet<
         .chain(Named::all(NamedKind::Groups, &combine.groups))
         .chain(Named::all(NamedKind::Leaders, &combine.leaders))
         .chain(Named::all(NamedKind::Release, &combine.release))
+        .chain(Named::all(NamedKind::Encryption, &combine.encryption))
         .filter(|named| !planned.contains(named))
         .collect()
 }
 
 /// Narrows `combine` to its smallest cluster that tolerates a failure. A single node has no replication to test, and
 /// additional nodes make a trial more expensive.
-pub(super) fn prefer_small_cluster(combine: &mut Combine, overdue: &BTreeSet<Named>) {
+fn prefer_small_cluster(combine: &mut Combine, overdue: &BTreeSet<Named>) {
     let sizes = combine.nodes.iter().copied();
     let smallest = sizes.filter(|nodes| *nodes >= TOLERANT_NODES).min();
     let suits = |nodes: &u16| Some(*nodes) == smallest;
@@ -181,6 +214,14 @@ mod tests {
         assert_eq!(narrow(Focus::GroupFaults, &all, &planned), "[3] [3] 9 6f");
         planned.insert(Named::new(NamedKind::Fault, OPERATOR));
         assert_eq!(narrow(Focus::Steps, &all, &planned), "[3, 5] [1, 3] 9 6f");
+    }
+
+    #[test]
+    fn migration_starts_from_plaintext() {
+        let mut all = combine("encryption = [\"off\", \"raft\"]\nfaults = [\"operator\"]");
+        let mut rng = SeededRng::new([1; 32], 1);
+        Focus::Migration.narrow_for_rollout(&mut all, &BTreeSet::new(), &mut rng);
+        assert_eq!(all.encryption, [Encryption::Off]);
     }
 
     #[test]

@@ -73,7 +73,11 @@ fn name(model: &Model, step: &Step) -> Option<String> {
             tampers,
             ..
         } => {
-            let how = match setup.release.cmp(&model.setup(*node)?.release) {
+            let before = model.setup(*node)?;
+            let how = match setup.release.cmp(&before.release) {
+                _ if setup.rotate_on_startup && !before.rotate_on_startup => {
+                    vec!["with rotate-on-startup".to_owned()]
+                }
                 Ordering::Less => vec!["on an earlier release".to_owned()],
                 Ordering::Greater => vec!["on a later release".to_owned()],
                 Ordering::Equal => tampers.iter().map(Tamper::to_string).collect(),

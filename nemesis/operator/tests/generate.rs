@@ -359,6 +359,42 @@ fn rotates_both_keys_while_a_node_waits_for_a_snapshot() {
 }
 
 #[test]
+fn trials_finish_with_several_invalid_calls() {
+    let mut initial = initial_clusters().pop().unwrap();
+    initial.tried.insert("resync: accepted twice".to_owned(), 1);
+    let is_invalid = |planned: &PlannedFault| {
+        let request = CallRequest::of(planned);
+        request.is_some_and(|request| request.mistake.is_some() || request.epoch.is_some())
+    };
+    let invalid_at_end = |seed| {
+        let schedule = generate(seed, SHORT, &KINDS, &initial);
+        schedule
+            .iter()
+            .rev()
+            .take_while(|one| is_invalid(one))
+            .count()
+    };
+    assert!(
+        (0..20)
+            .map(invalid_at_end)
+            .filter(|count| *count >= 3)
+            .count()
+            >= 5
+    );
+}
+
+#[test]
+fn most_schedules_with_keys_enable_rotate_on_startup() {
+    let initial = initial_clusters().pop().unwrap();
+    let has_rotator = |seed: &u64| {
+        let schedule = generate(*seed, LONG, &KINDS, &initial);
+        let mut rolls = schedule.iter().filter_map(Roll::of);
+        rolls.any(|roll| roll.flags.rotate_on_startup == Some(Switch::On))
+    };
+    assert!((0..20).filter(has_rotator).count() > 10);
+}
+
+#[test]
 fn omits_excluded_calls() {
     let without = [Call::RotateRaft, Call::RegisterWriter];
     for mut initial in initial_clusters() {

@@ -4,6 +4,7 @@
 use keyquake_rollout::{Step, Tamper};
 
 use super::ScheduleBuilder;
+use crate::request::Roll;
 
 impl ScheduleBuilder<'_> {
     /// Records the current time if Raft log encryption has just been enabled.
@@ -14,10 +15,11 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Returns a step that changes the cutover index, for each of the `candidates` that corrupts the sidecar of an
-    /// initial member. Both changes need the same setup and can be undone.
+    /// initial member. Both changes need the same setup and can be undone. A schedule needs only one such step.
     pub(super) fn cutover_tampers(&self, candidates: &[Step]) -> Vec<Step> {
         let times = self.cutover_at.zip(self.beginning.snapshot_within);
-        if times.is_none_or(|(cutover_at, within)| self.at < cutover_at + within) {
+        let has_snapshot = times.is_some_and(|(cutover_at, within)| self.at >= cutover_at + within);
+        if !has_snapshot || self.has_changed_cutover() {
             return Vec::new();
         }
         let changed = |step: &Step| {
@@ -30,5 +32,10 @@ impl ScheduleBuilder<'_> {
             fits.then_some(step)
         };
         candidates.iter().filter_map(changed).collect()
+    }
+
+    fn has_changed_cutover(&self) -> bool {
+        let mut rolls = self.schedule.iter().filter_map(Roll::of);
+        rolls.any(|roll| roll.tampers.contains(&Tamper::SidecarCutover))
     }
 }

@@ -11,10 +11,19 @@ use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER, is_plain};
 const LEAD: u64 = 400;
 /// The range of fault durations, long enough for two or three steps.
 const HOLD: (u64, u64) = (2_000, 4_500);
+/// The range of durations that exceed the time that the remaining nodes may take to recover.
+const LONG: (u64, u64) = (9_000, 10_000);
 /// The range of maximum durations of a fault that lasts until the other nodes have compacted their logs.
 const UNTIL_SNAPSHOT: (u64, u64) = (5_000, 8_000);
 
 impl ScheduleBuilder<'_> {
+    /// Decides whether a fault spans steps, or forces a snapshot. Both hold for three in four faults, and for every
+    /// fault of a trial until one has forced a snapshot.
+    pub(super) fn usually(&mut self) -> bool {
+        let lacks_snapshot = self.schedule.iter().all(|planned| planned.until.is_none());
+        (self.is_trial() && lacks_snapshot) || !self.rng.once_in(4)
+    }
+
     /// Adds a fault on one node and, during the fault, steps that don't need that node. Returns false if this is not
     /// possible now.
     pub(super) fn fault_over_steps(&mut self, kind: &'static FaultKind) -> bool {
@@ -22,9 +31,15 @@ impl ScheduleBuilder<'_> {
         let enough = voters.len() > 2;
         let every = self.beginning.snapshot_every;
         let cuts = every.is_some_and(|entries| entries <= SHORT_LOG);
-        let until_snapshot =
-            cuts && kind.isolates == Some(Isolation::Sudden) && !self.rng.once_in(4);
-        let holds = if until_snapshot { UNTIL_SNAPSHOT } else { HOLD };
+        let until_snapshot = cuts && kind.isolates == Some(Isolation::Sudden) && self.usually();
+        let holds = if until_snapshot {
+            UNTIL_SNAPSHOT
+        } else if self.is_trial() && self.at + TRANSFER + LONG.1 <= self.end && self.rng.once_in(2)
+        {
+            LONG
+        } else {
+            HOLD
+        };
         let fits = self.at + TRANSFER + holds.1 <= self.end;
         let Some(node) = self.rng.one_of(&mut voters).filter(|_| enough && fits) else {
             return false;
@@ -40,7 +55,11 @@ impl ScheduleBuilder<'_> {
         let over = self.at + hold;
         // Schedule the steps early in the fault, so that the other nodes' next snapshots include the steps' log
         // entries.
-        let steps_over = self.at + hold.min(HOLD.1);
+        let steps_over = if until_snapshot {
+            self.at + hold.min(HOLD.1)
+        } else {
+            over
+        };
         let target = Target::Nodes(vec![node]);
         self.schedule.push(PlannedFault {
             until: until_snapshot.then_some(Until::SnapshotOrTime),

@@ -11,9 +11,9 @@ use crate::expected::outcomes;
 
 impl ScheduleBuilder<'_> {
     /// Restarts a member with the least tested incomplete setup, makes it the leader, and sends it a bootstrap. Does
-    /// nothing if the cluster may have keys, or if no earlier schedules have been counted.
+    /// nothing outside of trials, or if the cluster may have keys.
     pub(super) fn bootstrap_with_incomplete_flags(&mut self) {
-        if self.tried.is_empty() || self.model.may_be_bootstrapped() {
+        if !self.is_trial() || self.model.may_be_bootstrapped() {
             return;
         }
         let starts = self.incomplete_starts();

@@ -10,7 +10,7 @@ mod cutover;
 mod entry;
 mod fault_over_steps;
 mod incomplete_flags;
-mod last_call;
+mod last_calls;
 mod least_tried;
 mod lifecycle;
 mod named_faults;
@@ -179,9 +179,9 @@ struct ScheduleBuilder<'a> {
 impl ScheduleBuilder<'_> {
     fn into_schedule(mut self) -> Vec<PlannedFault> {
         let end = self.end;
-        let has_last_call = self.rng.once_in(2);
-        if has_last_call {
-            self.end = end.saturating_sub(TRANSFER + CALL + 2 * GAP.1);
+        let has_last_calls = self.rng.once_in(2);
+        if has_last_calls {
+            self.end = end.saturating_sub(self.time_for_last_calls());
         }
         self.bootstrap_with_incomplete_flags();
         let mut steps = self.steps();
@@ -205,8 +205,8 @@ impl ScheduleBuilder<'_> {
         }
         while self.at + START <= self.end && !all_up(&self.model) && self.repair() {}
         self.end = end;
-        if has_last_call {
-            self.last_call();
+        if has_last_calls {
+            self.last_calls();
         }
         self.schedule
     }
@@ -224,7 +224,7 @@ impl ScheduleBuilder<'_> {
         let Some(kind) = self.next_fault() else {
             return false;
         };
-        if kind.isolates.is_some() && !self.rng.once_in(4) && self.fault_over_steps(kind) {
+        if kind.isolates.is_some() && self.usually() && self.fault_over_steps(kind) {
             return true;
         }
         if kind.may_terminate_nodes() && !all_would_serve(&self.model) {

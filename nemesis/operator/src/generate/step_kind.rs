@@ -1,7 +1,7 @@
 //! The kinds of steps and their weights. The weights steer a cluster towards creating keys, enabling the encryption
 //! phases and upgrading, while mixing in steps that must be rejected.
 
-use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Step, Tamper};
+use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Setup, Step, Tamper};
 
 use super::predict::{PredictedResult, all_up};
 
@@ -23,12 +23,16 @@ pub(super) enum Kind {
     Restart,
     /// One node is restarted successfully with different flags.
     Flags,
+    /// One node is restarted with `rotate-on-startup`, in a cluster that has keys.
+    RotateOnStartup,
     /// One node is restarted with flags that it must reject.
     RefusedFlags,
     /// One node is restarted with tampered files, and must refuse to start.
     TamperedFiles,
     /// One node is restarted with an older copy of its sidecar.
     OlderSidecar,
+    /// One node is restarted with a different cutover index in its sidecar.
+    OtherCutover,
     /// The disk of one node is saved.
     Save,
     /// Leadership is transferred.
@@ -56,7 +60,7 @@ pub(super) enum Kind {
 }
 
 /// The relative weight of each kind when choosing among the kinds that are currently possible.
-pub(super) const WEIGHTS: [(Kind, u64); 23] = [
+pub(super) const WEIGHTS: [(Kind, u64); 25] = [
     (Kind::Repair, 40),
     (Kind::RefusedStart, 5),
     (Kind::RollAll, 12),
@@ -65,9 +69,11 @@ pub(super) const WEIGHTS: [(Kind, u64); 23] = [
     (Kind::Downgrade, 2),
     (Kind::Restart, 2),
     (Kind::Flags, 3),
+    (Kind::RotateOnStartup, 20),
     (Kind::RefusedFlags, 14),
     (Kind::TamperedFiles, 12),
     (Kind::OlderSidecar, 30),
+    (Kind::OtherCutover, 40),
     (Kind::Save, 8),
     (Kind::Transfer, 3),
     (Kind::Progress, 30),
@@ -81,6 +87,13 @@ pub(super) const WEIGHTS: [(Kind, u64); 23] = [
     (Kind::Leave, 4),
     (Kind::Replace, 2),
 ];
+
+impl Kind {
+    pub(super) fn weight(self) -> u64 {
+        let entry = WEIGHTS.iter().find(|(kind, _)| *kind == self);
+        entry.map_or(0, |(_, weight)| *weight)
+    }
+}
 
 /// The kinds that are allowed while a fault keeps a node down or isolated.
 pub(super) const DURING_FAULT: [Kind; 8] = [
@@ -112,11 +125,17 @@ pub(super) fn kind(model: &Model, step: &Step, end: PredictedResult, born: u16) 
                 (true, PredictedResult::Refused) if tampers.contains(&Tamper::SidecarOlder) => {
                     Kind::OlderSidecar
                 }
+                (true, PredictedResult::Refused) if tampers.contains(&Tamper::SidecarCutover) => {
+                    Kind::OtherCutover
+                }
                 (true, PredictedResult::Refused) => Kind::TamperedFiles,
                 (true, PredictedResult::Done) if !tampers.is_empty() => return None,
                 (true, PredictedResult::Done) if setup.release > before.release => Kind::Upgrade,
                 (true, PredictedResult::Done) if setup.release < before.release => Kind::Downgrade,
                 (true, PredictedResult::Done) if *setup == before => Kind::Restart,
+                (true, PredictedResult::Done) if adds_first_rotator(model, setup) => {
+                    Kind::RotateOnStartup
+                }
                 (true, PredictedResult::Done) => Kind::Flags,
             }
         }
@@ -134,6 +153,15 @@ pub(super) fn kind(model: &Model, step: &Step, end: PredictedResult, born: u16) 
         },
         Step::Down { .. } => return None,
     })
+}
+
+/// Checks whether a start enables `rotate-on-startup` in a cluster that has keys, and no member with that flag.
+fn adds_first_rotator(model: &Model, setup: &Setup) -> bool {
+    let mut setups = model
+        .members()
+        .into_iter()
+        .filter_map(|node| model.setup(node));
+    setup.rotate_on_startup && model.is_bootstrapped() && !setups.any(|one| one.rotate_on_startup)
 }
 
 fn call_kind(
@@ -175,12 +203,12 @@ fn call_kind(
         };
     }
     Some(match end {
-        // A store that accepts a second bootstrap may halt permanently, so that case is left to `last_call`.
+        // A store that accepts a second bootstrap may halt permanently, so that case is left to `last_calls`.
         PredictedResult::Refused if call == Call::Bootstrap && model.may_be_bootstrapped() => {
             return None;
         }
         PredictedResult::Refused => Kind::Refused,
-        // Resending an old key or epoch may halt a store permanently, so that case is left to `last_call`.
+        // Resending an old key or epoch may halt a store permanently, so that case is left to `last_calls`.
         PredictedResult::Done
             if send.is_earlier() && (rotation || call == Call::RegisterWriter) =>
         {

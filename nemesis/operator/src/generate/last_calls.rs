@@ -1,12 +1,16 @@
-//! Generates the final admin call, which is appended to half of all schedules. A correct store rejects this call or
-//! ignores it. A store that proposes it to Raft without validation may halt permanently, so no other step follows.
+//! Generates the final admin calls, which are appended to half of all schedules. A correct store rejects or ignores
+//! them. A store that proposes one to Raft without validation may halt permanently, so no other step follows.
+
+use std::collections::BTreeSet;
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
 
-use super::ScheduleBuilder;
 use super::calls::WIDE_EPOCH;
 use super::predict::{PredictedResult, all_up, predict};
+use super::step_kind::Kind;
+use super::{CALL, GAP, START, ScheduleBuilder, TRANSFER};
+use crate::expected::outcomes;
 
 const EPOCHS: [EpochChoice; 4] = [
     EpochChoice::LOWER,
@@ -15,18 +19,35 @@ const EPOCHS: [EpochChoice; 4] = [
     EpochChoice::Number(WIDE_EPOCH),
 ];
 
+/// The number of final calls in a trial. Other schedules have one.
+const TRIAL_CALLS: u64 = 6;
+
 impl ScheduleBuilder<'_> {
-    pub(super) fn last_call(&mut self) {
+    /// Returns the time to reserve for the final calls.
+    pub(super) fn time_for_last_calls(&self) -> u64 {
+        let calls = if self.is_trial() {
+            START + (TRIAL_CALLS + 1) * CALL
+        } else {
+            CALL
+        };
+        TRANSFER + calls + 2 * GAP.1
+    }
+
+    pub(super) fn last_calls(&mut self) {
         if !all_up(&self.model) {
             return;
+        }
+        if self.is_trial() && self.model.is_bootstrapped() {
+            // Raise a member's epoch, so that a lower one exists. Once a call has succeeded, the new epoch is certain
+            // to be registered.
+            let _is_taken =
+                self.step_of(&[Kind::Restart], &[]) && self.step_of(&[Kind::RepeatedCall], &[]);
         }
         // Group the candidates into four categories, so that each category is equally likely regardless of its size.
         let (older, repeated) = (self.repeated().into_iter()).partition(is_older);
         let mut kinds = vec![older, repeated, self.with_epochs(), self.with_mistakes()];
-        if !self.tried.is_empty() {
-            let ranked = self.least_tried_first(&kinds.concat(), |step| step);
-            let _is_taken = ranked.iter().any(|step| self.take_last(step));
-            return;
+        if self.is_trial() {
+            return self.least_tried_calls(&kinds.concat());
         }
         while let Some(mut steps) = self.rng.one_of(&mut kinds) {
             while let Some(step) = self.rng.one_of(&mut steps) {
@@ -37,13 +58,38 @@ impl ScheduleBuilder<'_> {
         }
     }
 
+    /// Adds the calls whose outcomes have been tested least often, one per outcome.
+    fn least_tried_calls(&mut self, calls: &[Step]) {
+        let mut harmless = self.rng.shuffled(calls);
+        harmless.retain_mut(|step| {
+            let leader = self.harmless_leaders(step).first().copied();
+            leader
+                .inspect(|leader| *step = led_by(step, *leader))
+                .is_some()
+        });
+        let mut chosen = self.least_tried_first(harmless, |step| step);
+        let mut seen = BTreeSet::new();
+        chosen.retain(|step| seen.insert(outcomes(&self.model, step)));
+        chosen.truncate(TRIAL_CALLS as usize);
+        // Resend earlier requests first. Otherwise, they might repeat one of the invalid requests.
+        chosen.sort_by_key(|step| !matches!(step, Step::Call { send, .. } if send.is_earlier()));
+        for step in chosen {
+            self.take_last(&step);
+        }
+    }
+
+    /// Returns the leaders under which the call has no effect on a correct store.
+    fn harmless_leaders(&self, step: &Step) -> Vec<u16> {
+        let mut leaders = self.call_targets(&[]);
+        leaders.retain(|leader| self.is_harmless(&led_by(step, *leader)));
+        leaders
+    }
+
     /// Adds the call to the plan if it has no effect on a correct store. If its effect depends on which node is the
     /// leader, the plan first transfers leadership to a suitable node.
     fn take_last(&mut self, step: &Step) -> bool {
-        let all = self.call_targets(&[]);
-        let mut fitting = all.clone();
-        fitting.retain(|leader| self.is_harmless(&led_by(step, *leader)));
-        if fitting == all {
+        let mut fitting = self.harmless_leaders(step);
+        if fitting == self.call_targets(&[]) {
             return self.call(step, Target::Leader, false);
         }
         let Some(leader) = self.rng.one_of(&mut fitting) else {
