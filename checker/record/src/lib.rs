@@ -10,7 +10,6 @@
 mod facts;
 mod finding_facts;
 pub mod legacy;
-mod long_copies;
 mod node;
 mod object_entry;
 mod observations;
@@ -18,6 +17,7 @@ mod operations;
 mod probes;
 mod revisions;
 mod run;
+mod starved;
 mod subject;
 mod timeline;
 mod wording;
@@ -28,7 +28,7 @@ pub use facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, facts_li
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
 pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
-pub use observations::{FailedProcess, Leadership, Observations, StarvedTime, TimeApart};
+pub use observations::{FailedProcess, Leadership, Observations, TimeApart};
 pub use operations::{MALFORMED_RESPONSE_CLASS, RecordedOperation, changes};
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 pub use revisions::{
@@ -36,6 +36,7 @@ pub use revisions::{
     RevisionResponse, WatchMessage,
 };
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
+pub use starved::StarvedTime;
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};
 pub use wording::{counted, fault_number, grouped};

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::long_copies::{StoredCollection, with_long_copies};
 use crate::node::node_position;
 use crate::probes::ProbeLog;
+use crate::starved::{StarvedTime, StoredCollection, with_long_copies};
 
 /// The observations in `evidence.json`. Each list is sorted by time, and empty if the run did not record it.
 #[derive(Clone, Debug, Default)]
@@ -48,14 +48,6 @@ pub struct Leadership {
 /// A period in which the Raft groups had different leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeApart {
-    pub from_ns: u64,
-    pub until_ns: u64,
-}
-
-/// A period in which processes waited so long for a CPU that a store can't be blamed for being slow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StarvedTime {
-    /// Nanoseconds since the start of the run.
     pub from_ns: u64,
     pub until_ns: u64,
 }

@@ -1,14 +1,20 @@
-//! Finds the periods in which keyquake itself paused a node for long enough to stall it.
+//! The periods in which the host was too overloaded for the store to make progress.
 //!
-//! A node is paused while its files are copied as evidence. That takes milliseconds, unless the host's disk or CPU is
-//! overloaded.
+//! They include long copies: a node is paused while its files are copied as evidence, which takes milliseconds unless
+//! the host's disk or CPU is overloaded.
 
-use serde::Deserialize;
-
-use crate::observations::StarvedTime;
+use serde::{Deserialize, Serialize};
 
 /// The minimum duration of a long copy: half of the shortest stall, because the node also needs time to catch up.
 const LONG_NS: u64 = 250_000_000;
+
+/// A period in which processes waited so long for a CPU that a store can't be blamed for being slow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StarvedTime {
+    /// Nanoseconds since the start of the run.
+    pub from_ns: u64,
+    pub until_ns: u64,
+}
 
 /// An entry of `collections` in `evidence.json`.
 #[derive(Default, Deserialize)]
