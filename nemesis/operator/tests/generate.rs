@@ -359,28 +359,23 @@ fn rotates_both_keys_while_a_node_waits_for_a_snapshot() {
 }
 
 #[test]
-fn trials_finish_with_several_invalid_calls() {
+fn long_trials_finish_with_several_invalid_calls() {
     let mut initial = initial_clusters().pop().unwrap();
     initial.tried.insert("resync: accepted twice".to_owned(), 1);
     let is_invalid = |planned: &PlannedFault| {
         let request = CallRequest::of(planned);
         request.is_some_and(|request| request.mistake.is_some() || request.epoch.is_some())
     };
-    let invalid_at_end = |seed| {
-        let schedule = generate(seed, SHORT, &KINDS, &initial);
-        schedule
-            .iter()
-            .rev()
-            .take_while(|one| is_invalid(one))
-            .count()
+    let with_several = |time| {
+        let has_several = |seed: &u64| {
+            let schedule = generate(*seed, time, &KINDS, &initial);
+            let last = schedule.iter().rev().take(6);
+            last.filter(|one| is_invalid(one)).count() >= 3
+        };
+        (0..20).filter(has_several).count()
     };
-    assert!(
-        (0..20)
-            .map(invalid_at_end)
-            .filter(|count| *count >= 3)
-            .count()
-            >= 5
-    );
+    assert!(with_several(Duration::from_secs(40)) >= 5);
+    assert_eq!(with_several(Duration::from_secs(20)), 0);
 }
 
 #[test]

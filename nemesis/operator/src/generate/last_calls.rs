@@ -19,25 +19,33 @@ const EPOCHS: [EpochChoice; 4] = [
     EpochChoice::Number(WIDE_EPOCH),
 ];
 
-/// The number of final calls in a trial. Other schedules have one.
+/// The number of final calls in a trial that has time for several. Other schedules have one.
 const TRIAL_CALLS: u64 = 6;
+/// The time for one final call, including a leadership transfer.
+const ONE_CALL: u64 = TRANSFER + CALL + 2 * GAP.1;
+/// The time for several final calls, including the restart and the call that prepare them.
+const SEVERAL_CALLS: u64 = ONE_CALL + START + TRIAL_CALLS * CALL;
 
 impl ScheduleBuilder<'_> {
+    /// Checks whether the schedule is a trial in which several final calls leave most of the time for other steps.
+    fn has_several_calls(&self) -> bool {
+        self.is_trial() && self.end > 2 * SEVERAL_CALLS
+    }
+
     /// Returns the time to reserve for the final calls.
     pub(super) fn time_for_last_calls(&self) -> u64 {
-        let calls = if self.is_trial() {
-            START + (TRIAL_CALLS + 1) * CALL
+        if self.has_several_calls() {
+            SEVERAL_CALLS
         } else {
-            CALL
-        };
-        TRANSFER + calls + 2 * GAP.1
+            ONE_CALL
+        }
     }
 
     pub(super) fn last_calls(&mut self) {
         if !all_up(&self.model) {
             return;
         }
-        if self.is_trial() && self.model.is_bootstrapped() {
+        if self.has_several_calls() && self.model.is_bootstrapped() {
             // Raise a member's epoch, so that a lower one exists. Once a call has succeeded, the new epoch is certain
             // to be registered.
             let _is_taken =
@@ -70,7 +78,12 @@ impl ScheduleBuilder<'_> {
         let mut chosen = self.least_tried_first(harmless, |step| step);
         let mut seen = BTreeSet::new();
         chosen.retain(|step| seen.insert(outcomes(&self.model, step)));
-        chosen.truncate(TRIAL_CALLS as usize);
+        let count = if self.has_several_calls() {
+            TRIAL_CALLS
+        } else {
+            1
+        };
+        chosen.truncate(count as usize);
         // Resend earlier requests first. Otherwise, they might repeat one of the invalid requests.
         chosen.sort_by_key(|step| !matches!(step, Step::Call { send, .. } if send.is_earlier()));
         for step in chosen {
