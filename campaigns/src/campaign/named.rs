@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use keyquake_operator::CATALOGUE;
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_trials::Features;
 use serde::{Deserialize, Serialize};
@@ -59,17 +60,16 @@ impl Named {
     /// Returns whether a trial that was generated with this fault or setting actually exercised it. For example, a
     /// fault may have had no effect. `tried` contains the plan features that took effect in the trial.
     pub(super) fn was_tried(&self, tried: &Features) -> bool {
-        let is_fault = |feature: &str| {
-            let fault = feature.strip_prefix("fault ");
-            let rest = fault.and_then(|fault| fault.strip_prefix(self.word.as_str()));
-            // The value may name a family of faults. For example, `partition` includes `partition-halves`.
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-        };
         match self.kind {
             NamedKind::Fault if self.word == OPERATOR => {
                 tried.iter().any(|feature| feature.starts_with("step "))
             }
-            NamedKind::Fault => tried.iter().any(is_fault),
+            NamedKind::Fault => {
+                // The value may name a family of faults. For example, `partition` includes `partition-halves`.
+                let kinds = CATALOGUE.family(&self.word).unwrap_or_default();
+                let mut faults = tried.iter().filter_map(|one| one.strip_prefix("fault "));
+                faults.any(|fault| kinds.iter().any(|kind| kind.name == fault))
+            }
             _ => true,
         }
     }
@@ -173,18 +173,18 @@ mod tests {
 
     #[test]
     fn fault_is_covered_only_if_it_took_effect() {
-        let text = "format = 1\n[combine]\nfaults = [\"kill\", \"partition\", \"slow-cpu\", \"operator\"]\n\
+        let text = "format = 1\n[combine]\nfaults = [\"kill\", \"partition\", \"pause\", \"operator\"]\n\
                     encryption = [\"off\", \"raft\"]\n";
         let file = CampaignFile::parse(text).unwrap();
         let mut untried = Untried::of(&file);
-        let named = ["kill", "partition", "slow-cpu", "operator"];
+        let named = ["kill", "partition", "pause", "operator"];
         let mut named: BTreeSet<Named> =
             named.map(|name| Named::new(NamedKind::Fault, name)).into();
         named.insert(Named::new(NamedKind::Encryption, "raft"));
-        let tried = ["fault kill", "fault partition-one", "fault slow-cpus"];
+        let tried = ["fault kill", "fault partition-one", "fault pause-loop"];
         untried.note(&named, &tried.into_iter().collect());
         let left: Vec<String> = untried.all().map(ToString::to_string).collect();
-        assert_eq!(left, ["fault operator", "fault slow-cpu", "encryption off"]);
+        assert_eq!(left, ["fault operator", "fault pause", "encryption off"]);
         untried.note(&named, &["step rotate-raft"].into_iter().collect());
         assert_eq!(untried.all().count(), 2);
     }
