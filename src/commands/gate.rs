@@ -450,14 +450,17 @@ mod tests {
             let text =
                 TEMPLATES.example(system.as_str(), system, &Available::new(system, |_| None));
             let file = CampaignFile::parse(&text).unwrap();
-            let mut untried = Untried::for_random_trials(&file);
-            let Ok(trials) = random_trials(&file, &Programs::default(), host, 1) else {
-                panic!("no trials for {system}");
-            };
-            for trial in trials {
-                untried.note(&trial.about.named, &features(&trial.plan));
+            for seed in 1..=3 {
+                let mut untried = Untried::for_random_trials(&file);
+                let Ok(trials) = random_trials(&file, &Programs::default(), host, seed) else {
+                    panic!("no trials for {system}");
+                };
+                for trial in trials {
+                    untried.note(&trial.about.named, &features(&trial.plan));
+                }
+                let untried = Vec::from_iter(untried.all());
+                assert_eq!(untried, [] as [&_; 0], "{system}, seed {seed}");
             }
-            assert_eq!(Vec::from_iter(untried.all()), [] as [&_; 0], "{system}");
         }
     }
 }

@@ -133,9 +133,8 @@ impl<'a> Chooser<'a> {
                 None => &self.file.combine,
                 Some(_) => break,
             };
-            let choice = self.choice(combine, mix);
-            match self.plan(&choice, &tried) {
-                Ok(plan) => {
+            match self.candidate(combine, mix, &tried) {
+                Ok((choice, plan)) => {
                     let features = features(&plan);
                     let is_free = !avoids || features.is_disjoint(avoid);
                     // The verdict is inconclusive until every value has been tried, so prefer untried values.
@@ -162,6 +161,25 @@ impl<'a> Chooser<'a> {
             }
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
+        }
+    }
+
+    /// Returns a random choice and its plan. If operator steps cannot be generated, as for a release without a stage
+    /// name, tries once more without them. Otherwise, only the faults that exclude steps would be left.
+    fn candidate(
+        &mut self,
+        combine: &Combine,
+        mix: FaultMix,
+        tried: &BTreeMap<String, u32>,
+    ) -> anyhow::Result<(Choice, Plan)> {
+        let choice = self.choice(combine, mix);
+        match self.plan(&choice, tried) {
+            Ok(plan) => Ok((choice, plan)),
+            Err(_) if mix.operates => {
+                let operates = false;
+                self.candidate(combine, FaultMix { operates, ..mix }, tried)
+            }
+            Err(error) => Err(error),
         }
     }
 
