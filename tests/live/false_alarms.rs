@@ -3,15 +3,15 @@
 use keyquake_test_support::{Scene, verdict_of};
 use serde_json::Value;
 
-/// Runs a plan with this encryption stage and these faults, asserts that the run is valid, and returns its verdict.
-fn assert_valid(encryption: &str, faults: &str) -> Value {
+/// Runs a plan with these cluster settings and faults, asserts that the run is valid, and returns its verdict.
+fn assert_valid(cluster: &str, faults: &str) -> Value {
     let plan = format!(
         r#"
 format = 1
 seed = 11
 time = "8s"
 faults = [{faults}]
-cluster = {{ system = "reference", nodes = 3, release = "9", encryption = "{encryption}" }}
+cluster = {{ system = "reference", release = "9", {cluster} }}
 workloads = [{{ name = "register", rate = 20.0 }}]
 "#
     );
@@ -25,7 +25,7 @@ workloads = [{{ name = "register", rate = 20.0 }}]
 #[test]
 fn a_replayed_older_rotation_need_not_change_a_sidecar() {
     let verdict = assert_valid(
-        "storage",
+        r#"nodes = 3, encryption = "storage""#,
         r#"{ at = "1s", fault = "admin", call = "rotate-storage" },
         { at = "2s", fault = "admin", call = "rotate-storage" },
         { at = "3s", fault = "admin", call = "rotate-storage", send = "older" },
@@ -38,10 +38,20 @@ fn a_replayed_older_rotation_need_not_change_a_sidecar() {
 #[test]
 fn a_node_that_survives_a_bit_flip_can_take_part_in_a_cutover_on_the_fuse_disk() {
     let verdict = assert_valid(
-        "keys",
+        r#"nodes = 3, encryption = "keys""#,
         r#"{ at = "1s", for = "5s", fault = "bit-flip", target = "follower", file = "wal/*.jnl", draw = 92 },
         { at = "4s", fault = "admin", call = "enable-storage-envelope" }"#,
     );
     // ENC-ONEWAY is checked only after a cutover, so its verdict shows that the cutover happened.
     assert_eq!(verdict_of(&verdict, "ENC-ONEWAY"), "valid");
+}
+
+/// The joining node queries the leader during startup, and the leader needs the new voter for its majority.
+#[test]
+fn a_voter_with_encryption_flags_joins_a_single_node() {
+    let verdict = assert_valid(
+        "nodes = 1, spares = 1",
+        r#"{ at = "1s", fault = "member", change = "add-voter", target = "n2", encryption = "on" }"#,
+    );
+    assert_eq!(verdict_of(&verdict, "ROL-MEMBER"), "valid");
 }

@@ -191,6 +191,11 @@ async fn add(
     if let Err(error) = context.run.cluster.restart(node, joining).await {
         return Answer::failed(error.to_string());
     }
+    // A majority may need the new voter. The cluster has no leader until that voter responds, and the voter may need a
+    // leader to finish starting.
+    if change == MemberChange::AddVoter {
+        wait_until_applied(context, node, 0).await;
+    }
     let response = context.operator.member(change, spec).await;
     if response.outcome != Outcome::Accepted {
         context.rollout.exited(node);
@@ -229,10 +234,15 @@ async fn catch_up(context: &StepContext<'_>, node: u16) {
         let progress = context.operator.progress(other).await;
         goal = goal.max(progress.map_or(0, |progress| progress.applied));
     }
+    wait_until_applied(context, node, goal).await;
+}
+
+/// Waits until a node reports an applied index of at least `index`. Gives up if the node exits or the time runs out.
+async fn wait_until_applied(context: &StepContext<'_>, node: u16, index: u64) {
     let until = Instant::now() + HEAL_WITHIN;
     while Instant::now() < until && context.run.cluster.status(node).is_up() {
         let progress = context.operator.progress(node).await;
-        if progress.is_ok_and(|progress| progress.applied >= goal) {
+        if progress.is_ok_and(|progress| progress.applied >= index) {
             return;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
