@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 /// The minimum disk size. A store needs some space to start.
 const LEAST: u64 = 1 << 20;
+/// The space for a node's data on a disk of the default size.
+const DATA_BYTES: u64 = 128 << 20;
+/// The space that a store may preallocate for the log of each Raft group: two segments of 64 MiB.
+const LOG_BYTES: u64 = 128 << 20;
 
 /// The size of a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,8 +19,11 @@ const LEAST: u64 = 1 << 20;
 pub struct DiskSize(u64);
 
 impl DiskSize {
-    /// The size used with `--faults full-disk`, where there is no plan file to set one.
-    pub const DEFAULT: DiskSize = DiskSize(256 << 20);
+    /// Returns the size used with `--faults full-disk`, where there is no plan file to set one. `logs` is the number of
+    /// Raft logs for which each node preallocates space.
+    pub(crate) fn for_logs(logs: u16) -> DiskSize {
+        DiskSize(DATA_BYTES + LOG_BYTES * u64::from(logs))
+    }
 
     /// Returns the size in bytes.
     pub fn bytes(self) -> u64 {

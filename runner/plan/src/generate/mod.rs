@@ -147,6 +147,12 @@ fn plan_with_duration(
         .or_else(|| store.is_built_in().then(default_release))
         .or_else(|| newest_of_all(&releases, cluster.nodes))
         .unwrap_or_else(|| UNNAMED_RELEASE.to_owned());
+    // The reference store preallocates nothing.
+    let logs = if store.is_built_in() {
+        1
+    } else {
+        cluster.groups
+    };
     let mut plan = Plan {
         format: FORMAT,
         seed,
@@ -159,7 +165,7 @@ fn plan_with_duration(
             disk: enabled
                 .iter()
                 .any(|kind| kind.needs_disks)
-                .then_some(DiskSize::DEFAULT),
+                .then_some(DiskSize::for_logs(logs)),
             bugs: list("--bug", &cluster.bugs)?,
             releases,
             ..cluster.clone()
@@ -460,6 +466,30 @@ mod tests {
         for fault in ["power-loss", "network-hold", "network-degraded"] {
             assert_eq!(longest(fault), variety::LONGEST_SLOW, "{fault}");
         }
+    }
+
+    #[test]
+    fn default_disk_has_space_for_the_log_of_each_group() {
+        let size = |system: &str, groups| {
+            let cluster = ClusterPlan {
+                groups,
+                ..ClusterPlan::new(system.parse().unwrap(), 3)
+            };
+            let shape = PlanOptions {
+                seed: Some(1),
+                faults: vec!["full-disk".to_owned()],
+                ..PlanOptions::new(cluster)
+            };
+            let host = HostCapabilities {
+                network: None,
+                power: true,
+            };
+            let plan = plan(&shape, &Programs::default(), host).unwrap().plan;
+            plan.cluster.disk.unwrap().to_string()
+        };
+        assert_eq!(size("elastickv", 1), "256MiB");
+        assert_eq!(size("elastickv", 3), "512MiB");
+        assert_eq!(size("reference", 3), "256MiB");
     }
 
     #[test]
