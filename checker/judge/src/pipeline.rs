@@ -28,10 +28,12 @@ pub struct DiskResults {
 }
 
 /// Checks a run. If several checks produce a verdict on the same invariant, the worst verdict wins.
+///
+/// `disks` is called after the histories have been checked, so the audit can run concurrently.
 pub fn check(
     run: &RecordedRun,
     objects: &[ObjectHistory],
-    disks: DiskResults,
+    disks: impl FnOnce() -> DiskResults,
     expectations: &Expectations,
 ) -> Result<Judged, ReadError> {
     let mut checked = if run.is_whole {
@@ -44,6 +46,7 @@ pub fn check(
     let result = &mut checked.judgement;
     leaders_apart::merge_outages(result, run, expectations);
     add_verdicts(result, revisions::check(run, expectations));
+    let disks = disks();
     for verdict in disks.invariants {
         result.merge(verdict);
     }

@@ -23,7 +23,7 @@ impl History {
         Ok(keyquake_judge::check(
             self,
             &[],
-            DiskResults::default(),
+            DiskResults::default,
             &expectations,
         )?)
     }

@@ -12,7 +12,9 @@ mod history;
 mod report;
 mod subject;
 
+use std::panic::resume_unwind;
 use std::path::PathBuf;
+use std::thread;
 use std::time::Instant;
 
 use anyhow::Context;
@@ -77,10 +79,18 @@ impl StoredRun {
 
     /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
-        let (disks, audit) = audit::audit(self);
         let objects = object_histories(&self.folder, &self.plan);
         let expectations = expectations::of_run(&self.plan, &self.history);
-        let mut checked = keyquake_judge::check(&self.history, &objects, disks, &expectations)?;
+        let mut audit = None;
+        let mut checked = thread::scope(|scope| {
+            let auditor = scope.spawn(|| audit::audit(self));
+            let disks = || {
+                let disks;
+                (disks, audit) = auditor.join().unwrap_or_else(|panic| resume_unwind(panic));
+                disks
+            };
+            keyquake_judge::check(&self.history, &objects, disks, &expectations)
+        })?;
         add_crash_frames(&mut checked.judgement, &self.folder.logs());
         let findings = checked
             .judgement

@@ -63,6 +63,13 @@ impl NonceSet {
         self.keys.iter().map(|(print, _)| *print)
     }
 
+    /// Returns whether `tag` is the first GCM tag that was recorded for `pair`.
+    pub(crate) fn has_first(&self, pair: &Pair, tag: [u8; TAG_BYTES]) -> bool {
+        let key = self.key_numbers.get(&pair.key);
+        let first = key.and_then(|key| self.first.get(&(*key, pair.nonce())));
+        first.is_some_and(|first| first.tag == tag)
+    }
+
     /// Records that a message encrypted with `pair` has the GCM tag `tag`. Reports a nonce reuse if the pair was seen
     /// before, but never with this tag.
     pub fn see(
