@@ -63,11 +63,15 @@ fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(Anoma
     let protocols = service.protocols.iter();
     let silent = protocols
         .filter_map(|(protocol, why)| Some((protocol, why.as_ref()?)))
-        .map(|(protocol, why)| format!("{protocol} ({why})"));
+        .map(|(protocol, why)| match service.protocols.len() {
+            // A store with a single protocol records it under the default name, whichever protocol it is.
+            1 => format!("({why})"),
+            _ => format!("over {protocol} ({why})"),
+        });
     let silent = Vec::from_iter(silent).join(" or ");
     (!silent.is_empty()).then(|| {
         let text = format!(
-            "{node} is running but does not serve clients over {silent}, although all faults had healed and it had \
+            "{node} is running but does not serve clients {silent}, although all faults had healed and it had \
              {waited_s} s to recover"
         );
         (Anomaly::MemberUnserved, text)

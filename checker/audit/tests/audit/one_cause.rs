@@ -162,6 +162,12 @@ fn reports_member_that_does_not_serve() {
     assert_eq!(silent.anomaly, "member-unserved");
     let expected = "n2 is running but does not serve clients over grpc (no response within 1 s)";
     assert!(silent.explanation.starts_with(expected), "{silent}");
+    let only_protocol = &check(Some(MemberService {
+        protocols: [("resp".to_owned(), Some("refused".to_owned()))].into(),
+        ..MemberService::default()
+    }))[0];
+    let expected = "n2 is running but does not serve clients (refused), although";
+    assert!(only_protocol.explanation.starts_with(expected));
     let down = &check(Some(MemberService {
         ended: Some("exited with code 1".to_owned()),
         said: Some("no such key 7".to_owned()),
