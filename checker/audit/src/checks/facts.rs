@@ -17,7 +17,7 @@ pub(super) struct Facts {
     pub(super) registered: BTreeMap<(u32, u16), Registered>,
     /// Maps each index and term to its encryption entry and the nodes whose logs contain it.
     pub(super) key_entries: BTreeMap<(u64, u64), (KeyEntry, BTreeSet<String>)>,
-    /// Maps each term to its leader's node ID, taken from the nonces of the term's entries.
+    /// Maps each term of the default Raft group to its leader's node ID, taken from the nonces of the term's entries.
     pub(super) leaders: BTreeMap<u64, u16>,
 }
 
@@ -34,6 +34,7 @@ impl Facts {
         for (item, entry) in disk.entries().filter(|(_, entry)| !entry.overwritten) {
             if let Content::Opened(opened) = &item.content
                 && entry.term != 0
+                && disk.node.is_default_group()
             {
                 self.leaders
                     .entry(entry.term)

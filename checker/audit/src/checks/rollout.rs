@@ -131,7 +131,7 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
         .evidence()
         .filter(|evidence| evidence.rotates_on_startup())?;
     let committed = committed(all);
-    let mut rotations = 0;
+    let (mut rotations, mut attributed) = (0, 0);
     for kind in [CallKind::RotateStorage, CallKind::RotateRaft] {
         let unexplained = evidence.unexplained(&committed, kind);
         let may_be_of_calls = unexplained.may_be_of_calls;
@@ -145,6 +145,7 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
             *times += 1;
             let (proposer, term) = (node_id(proposer), one.term);
             let leader = all.facts.leaders.get(&term);
+            attributed += usize::from(leader.is_some() && may_be_of_calls == 0);
             let (anomaly, text) = match leader.filter(|leader| **leader != proposer) {
                 Some(leader) if may_be_of_calls == 0 => (
                     Anomaly::FollowerRotated,
@@ -167,7 +168,8 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
         }
     }
     Some(Ok(format!(
-        "Only leaders rotated keys on startup, at most once per term: checked {}",
+        "No node rotated a key on startup twice in one term: checked {}, of which {attributed} could be attributed \
+         to the term's leader",
         counted(rotations, "rotation")
     )))
 }

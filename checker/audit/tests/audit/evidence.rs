@@ -507,6 +507,8 @@ fn key_entries_need_accepted_request_or_startup_rotation() {
     let rotate = "ROL-STARTUP-ROTATE";
     let audit = check(&once, starts.clone(), false);
     assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
+    let reason = &audit.invariant(rotate).unwrap().reason;
+    assert!(reason.contains("1 rotation, of which 1 "), "{reason}");
     assert_eq!(
         anomalies(&check(&twice, starts.clone(), false), rotate),
         ["rotated-again"]
