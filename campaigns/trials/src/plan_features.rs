@@ -3,8 +3,9 @@
 //! to track in pairs and triples. A colon in the label marks them.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use keyquake_nemesis::Trigger;
+use keyquake_nemesis::{PlannedFault, Trigger};
 use keyquake_plan::Plan;
 use keyquake_plan::generate::{expected_events, expected_outcomes};
 use keyquake_workloads::Load;
@@ -15,6 +16,8 @@ use crate::Features;
 /// thresholds.
 const SOME: f64 = 0.5;
 const MANY: f64 = 3.0;
+/// The minimum duration of a long fault. Only such a fault can reveal an outage that ends when the fault is healed.
+const LONG: Duration = Duration::from_secs(9);
 
 /// Returns the features of a plan. Seeded bugs are not features, because a campaign must find them on its own.
 pub fn features(plan: &Plan) -> Features {
@@ -67,6 +70,18 @@ pub fn features(plan: &Plan) -> Features {
         if let Some(when) = &fault.when {
             add("trigger", &trigger(&when.trigger));
         }
+        // The probe measures the outages during a fault.
+        if fault.hold >= LONG && plan.probe {
+            add("long", fault.kind.name);
+        }
+        if fault.kind.needs_clocks || fault.kind.needs_links {
+            for setting in fault.details.keys() {
+                add("setting", &format!("{setting} of {}", fault.kind.name));
+            }
+        }
+        if plan.faults.iter().any(|step| spans(fault, step)) {
+            add("steps during", fault.kind.name);
+        }
     }
     for (event, count) in expected_events(plan).counts() {
         if count >= MANY {
@@ -87,14 +102,24 @@ pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
         .retain(|_| entry.next().is_some_and(|entry| effective.contains(&entry)));
     let done = features(&done);
     let is_of_entry = |feature: &str| {
-        let kinds = ["brings ", "fault ", "step ", "trigger "];
-        kinds.iter().any(|kind| feature.starts_with(kind))
+        let kinds = [
+            "brings", "fault", "long", "setting", "step", "steps", "trigger",
+        ];
+        feature
+            .split_once(' ')
+            .is_some_and(|(kind, _)| kinds.contains(&kind))
     };
     let all = features(plan);
     let tried = all
         .iter()
         .filter(|feature| !is_of_entry(feature) || done.contains(feature));
     tried.collect()
+}
+
+/// Checks whether `step` is an operator step that is planned to start while `fault` is active.
+fn spans(fault: &PlannedFault, step: &PlannedFault) -> bool {
+    let are_timed = fault.when.is_none() && step.when.is_none();
+    are_timed && step.kind.step && (fault.at..fault.at + fault.hold).contains(&step.at)
 }
 
 fn trigger(trigger: &Trigger) -> String {
@@ -159,5 +184,28 @@ mod tests {
             "trigger during rotate-storage",
         ];
         assert_eq!(missing, expected);
+    }
+
+    #[test]
+    fn distinguishes_the_variations_of_a_fault() {
+        let plan = r#"
+            format = 1
+            seed = 1
+            time = "30s"
+            faults = [
+              { at = "1s", for = "9s", fault = "clock", target = "n1", offset = "3s" },
+              { at = "11s", for = "3s", fault = "kill", target = "n2" },
+              { at = "12s", fault = "admin", call = "rotate-storage" },
+            ]
+            cluster = { system = "reference", nodes = 3, encryption = "keys" }
+            workloads = [{ name = "register" }]
+        "#;
+        let plan = Plan::parse(plan).unwrap();
+        let (all, without_clock) = (features(&plan), tried(&plan, &[1, 2].into()));
+        for feature in ["long clock", "setting offset of clock"] {
+            assert!(all.contains(feature) && !without_clock.contains(feature));
+        }
+        assert!(all.contains("steps during kill"));
+        assert!(!all.contains("long kill") && !all.contains("steps during clock"));
     }
 }
