@@ -24,6 +24,16 @@ impl ScheduleBuilder<'_> {
         (self.is_trial() && lacks_snapshot) || !self.rng.once_in(4)
     }
 
+    /// Returns a range of long durations for half of a trial's faults, if there is enough time, and otherwise `usual`.
+    pub(super) fn long_or(&mut self, usual: (u64, u64)) -> (u64, u64) {
+        let fits = self.at + TRANSFER + LONG.1 <= self.end;
+        if self.is_trial() && fits && self.rng.once_in(2) {
+            LONG
+        } else {
+            usual
+        }
+    }
+
     /// Adds a fault on one node and, during the fault, steps that don't need that node. Returns false if this is not
     /// possible now.
     pub(super) fn fault_over_steps(&mut self, kind: &'static FaultKind) -> bool {
@@ -34,11 +44,8 @@ impl ScheduleBuilder<'_> {
         let until_snapshot = cuts && kind.isolates == Some(Isolation::Sudden) && self.usually();
         let holds = if until_snapshot {
             UNTIL_SNAPSHOT
-        } else if self.is_trial() && self.at + TRANSFER + LONG.1 <= self.end && self.rng.once_in(2)
-        {
-            LONG
         } else {
-            HOLD
+            self.long_or(HOLD)
         };
         let fits = self.at + TRANSFER + holds.1 <= self.end;
         let Some(node) = self.rng.one_of(&mut voters).filter(|_| enough && fits) else {

@@ -107,7 +107,8 @@ impl Episodes<'_> {
         (0..rotations).for_each(|_| self.call(rotate));
         // Without a mistake, the request is invalid because the data has not been rewritten yet.
         for mistake in [None, Some(Mistake::ActiveKey), Some(Mistake::UnknownKey)] {
-            if self.rng.once_in(2) {
+            // Always try the active key, because retiring it would lose the most data.
+            if self.rng.once_in(2) && mistake != Some(Mistake::ActiveKey) {
                 continue;
             }
             self.send(CallRequest {

@@ -230,7 +230,13 @@ impl ScheduleBuilder<'_> {
         if kind.may_terminate_nodes() && !all_would_serve(&self.model) {
             return false;
         }
-        let hold = self.rng.between(HOLD).min(self.end - self.at);
+        // In production, a wrong clock usually stays wrong for a long time.
+        let holds = if kind.needs_clocks {
+            self.long_or(HOLD)
+        } else {
+            HOLD
+        };
+        let hold = self.rng.between(holds).min(self.end - self.at);
         let target = target(&mut self.rng, kind, self.born);
         let fault = PlannedFault::generated(&mut self.rng, self.at, hold, kind, target);
         self.schedule.push(fault);
