@@ -88,7 +88,7 @@ fn name(model: &Model, step: &Step) -> Option<String> {
     })
 }
 
-/// Names the encryption setting that a node lacks, if it has the other two.
+/// Names the encryption setting that a node is missing, if it has the other two.
 fn missing_setting(setup: &Setup) -> Option<&'static str> {
     let has_kek = setup.kek != KekFile::Absent;
     match (setup.enabled, has_kek, setup.sidecar != SidecarPath::Off) {

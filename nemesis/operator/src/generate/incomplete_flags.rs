@@ -1,5 +1,5 @@
-//! Tests the encryption gate: a leader that lacks just one of its three encryption settings must reject a bootstrap.
-//! The random walk rarely reaches this state, because rolling upgrades change all three settings at once.
+//! Tests the encryption gate: a leader that is missing one of its three encryption settings must reject a bootstrap.
+//! The random walk rarely reaches this state, because rolling upgrades change all three settings together.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, KekFile, Release, Send, Setup, SidecarPath, Step};
