@@ -3,8 +3,8 @@
 use keyquake_test_support::{Scene, verdict_of};
 use serde_json::Value;
 
-/// Runs a plan with these cluster settings and faults, asserts that the run is valid, and returns its verdict.
-fn assert_valid(cluster: &str, faults: &str) -> Value {
+/// Runs a plan with these cluster settings, rate and faults, asserts that the run is valid, and returns its verdict.
+fn assert_valid(cluster: &str, rate: f64, faults: &str) -> Value {
     let plan = format!(
         r#"
 format = 1
@@ -12,7 +12,7 @@ seed = 11
 time = "8s"
 faults = [{faults}]
 cluster = {{ system = "reference", release = "9", {cluster} }}
-workloads = [{{ name = "register", rate = 20.0 }}]
+workloads = [{{ name = "register", rate = {rate:.1} }}]
 "#
     );
     let scene = Scene::new();
@@ -26,6 +26,7 @@ workloads = [{{ name = "register", rate = 20.0 }}]
 fn a_replayed_older_rotation_need_not_change_a_sidecar() {
     let verdict = assert_valid(
         r#"nodes = 3, encryption = "storage""#,
+        20.0,
         r#"{ at = "1s", fault = "admin", call = "rotate-storage" },
         { at = "2s", fault = "admin", call = "rotate-storage" },
         { at = "3s", fault = "admin", call = "rotate-storage", send = "older" },
@@ -39,6 +40,7 @@ fn a_replayed_older_rotation_need_not_change_a_sidecar() {
 fn a_node_that_survives_a_bit_flip_can_take_part_in_a_cutover_on_the_fuse_disk() {
     let verdict = assert_valid(
         r#"nodes = 3, encryption = "keys""#,
+        20.0,
         r#"{ at = "1s", for = "5s", fault = "bit-flip", target = "follower", file = "wal/*.jnl", draw = 92 },
         { at = "4s", fault = "admin", call = "enable-storage-envelope" }"#,
     );
@@ -51,6 +53,8 @@ fn a_node_that_survives_a_bit_flip_can_take_part_in_a_cutover_on_the_fuse_disk()
 fn a_voter_with_encryption_flags_joins_a_single_node() {
     let verdict = assert_valid(
         "nodes = 1, spares = 1",
+        // A single node responds so quickly that operations rarely overlap at a lower rate.
+        300.0,
         r#"{ at = "1s", fault = "member", change = "add-voter", target = "n2", encryption = "on" }"#,
     );
     assert_eq!(verdict_of(&verdict, "ROL-MEMBER"), "valid");
