@@ -17,7 +17,13 @@ use crate::wire::Command;
 /// The delay between the state write and the sidecar write in `state-before-sidecar`.
 const SIDECAR_LATER: Duration = Duration::from_millis(50);
 
-fn parse(value: &[u8]) -> Result<State, FsmError> {
+/// Checks whether a row holds the encryption state or a part of the writer registry.
+pub(super) fn is_encryption_row(key: &[u8]) -> bool {
+    key.starts_with(b"!encryption|")
+}
+
+/// Parses the encryption state row.
+pub(super) fn parse(value: &[u8]) -> Result<State, FsmError> {
     serde_json::from_slice(value)
         .map_err(|error| FsmError::Row(format!("store: encryption state row: {error}")))
 }
@@ -28,6 +34,32 @@ pub(super) fn read(rows: &Keyspace) -> Result<State, FsmError> {
         Some(value) => parse(&value),
         None => Ok(State::default()),
     }
+}
+
+/// Parses a registry row, if there is one.
+pub(super) fn parse_writer(row: Option<impl AsRef<[u8]>>) -> Result<Option<Writer>, FsmError> {
+    let corrupt = || FsmError::Row("store: writer registry row is not 12 bytes".to_owned());
+    row.map(|row| Writer::decode(row.as_ref()).ok_or_else(corrupt))
+        .transpose()
+}
+
+/// Returns a node's last registered epoch for each key in `state`.
+pub(super) fn last_seen(
+    state: &State,
+    full_node_id: u64,
+    read_writer: impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
+) -> Result<Vec<(u32, u16)>, FsmError> {
+    let mut seen = Vec::new();
+    for key in &state.keys {
+        let slot = Slot {
+            dek_id: key.id,
+            node_id: node_id(full_node_id),
+        };
+        if let Some(writer) = read_writer(slot)?.filter(|w| w.full_node_id == full_node_id) {
+            seen.push((key.id, writer.last_seen));
+        }
+    }
+    Ok(seen)
 }
 
 impl Fsm {
@@ -90,15 +122,7 @@ impl Fsm {
     /// # Errors
     /// Fails on a disk error or a corrupt row.
     pub fn writer(&self, slot: Slot) -> Result<Option<Writer>, FsmError> {
-        match self.with_engine(|_, rows| rows.get(slot.key()))?? {
-            Some(value) => match Writer::decode(&value) {
-                Some(writer) => Ok(Some(writer)),
-                None => Err(FsmError::Row(
-                    "store: writer registry row is not 12 bytes".to_owned(),
-                )),
-            },
-            None => Ok(None),
-        }
+        parse_writer(self.with_engine(|_, rows| rows.get(slot.key()))??)
     }
 
     /// Returns a node's last registered epoch for each key.
@@ -106,18 +130,7 @@ impl Fsm {
     /// # Errors
     /// See [`Fsm::writer`].
     pub fn last_seen(&self, full_node_id: u64) -> Result<Vec<(u32, u16)>, FsmError> {
-        let mut seen = Vec::new();
-        for key in &self.keys().keys {
-            let slot = Slot {
-                dek_id: key.id,
-                node_id: node_id(full_node_id),
-            };
-            let writer = self.writer(slot)?;
-            if let Some(writer) = writer.filter(|w| w.full_node_id == full_node_id) {
-                seen.push((key.id, writer.last_seen));
-            }
-        }
-        Ok(seen)
+        last_seen(&self.keys(), full_node_id, |slot| self.writer(slot))
     }
 
     /// Applies an encryption entry. It durably writes the sidecar first, and then the rows together with the applied

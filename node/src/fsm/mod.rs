@@ -3,6 +3,7 @@
 
 mod evaluate;
 mod keys;
+mod recovery;
 mod rewrite;
 mod rows;
 mod seeded;
@@ -17,6 +18,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use fjall::{Database, Keyspace, PersistMode, Readable};
 use thiserror::Error;
 
+pub use recovery::{StoredKeys, StoredState};
 pub use snapshot::{SnapshotError, SnapshotFiles};
 pub use view::{View, Writes};
 
@@ -30,8 +32,6 @@ use crate::wire::{Command, Reply, reply};
 
 const DATABASE: &str = "fsm.db";
 const ASIDE: &str = "fsm.db-aside";
-/// The journal size up to which startup always replays the journal, instead of reloading the state from a snapshot.
-const SHORT_JOURNAL: u64 = 1 << 20;
 /// The number of rows per write batch when a snapshot is loaded.
 const INSTALL_CHUNK: usize = 1_000;
 
@@ -154,37 +154,6 @@ impl Fsm {
             follows_keys: true,
             ..self
         }
-    }
-
-    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The state then
-    /// opens empty, with applied index 0, and is rebuilt from the snapshot and the log. `needed` is called just before
-    /// the database would be discarded, and can return true to keep it.
-    ///
-    /// # Errors
-    /// Fails on a disk error.
-    pub fn set_aside_if_slow(
-        dir: &Path,
-        index: u64,
-        needed: impl FnOnce() -> bool,
-    ) -> Result<(), FsmError> {
-        let (path, aside) = (dir.join(DATABASE), dir.join(ASIDE));
-        let disk = |source| FsmError::Disk {
-            path: path.clone(),
-            source,
-        };
-        if aside.exists() {
-            fs::remove_dir_all(&aside).map_err(disk)?;
-        }
-        let journal = database::journal_bytes(&path).map_err(disk)?;
-        let files = SnapshotFiles::open(dir)?;
-        if journal > SHORT_JOURNAL
-            && let Ok(bytes) = files.verified_bytes(index)
-            && bytes < journal / 4
-            && !needed()
-        {
-            discard(dir)?;
-        }
-        Ok(())
     }
 
     /// Returns the directory of snapshot files.
@@ -335,7 +304,7 @@ impl Fsm {
             seeded::write_revived(&mut revived, Some(&key), &mut out)?;
             let drop = bugs::on(Bug::SnapshotDropsRows) && row_number % 16 == 15;
             // Keep the encryption rows, because the node would exit without them.
-            let drop = drop && !key.starts_with(b"!encryption|");
+            let drop = drop && !keys::is_encryption_row(&key);
             if rows::user_key(&key).is_some() && !drop {
                 out.row(&key, &value)?;
             }

@@ -22,7 +22,7 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Returns true if a row holds user data, as opposed to the store's own unencrypted metadata.
 fn is_data(key: &[u8]) -> bool {
-    rows::user_key(key).is_some() && !key.starts_with(b"!encryption|")
+    rows::user_key(key).is_some() && !super::keys::is_encryption_row(key)
 }
 
 /// Returns the ID of the key that encrypts a row, if any.

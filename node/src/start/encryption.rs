@@ -15,7 +15,7 @@ use super::initial::InitialMembers;
 use crate::bugs::{self, Bug};
 use crate::consensus::RaftLog;
 use crate::encryption::{Encryption, GuardInputs, KekSource, Sidecar, State, check_guards};
-use crate::fsm::Fsm;
+use crate::fsm::{Fsm, StoredKeys, StoredState};
 use crate::peers::{self, Peers};
 use crate::release::Release;
 use crate::transport::connect;
@@ -37,17 +37,21 @@ enum RegistryResponse {
     NoLeader,
 }
 
-/// Runs the guards, allocates this process's epochs and initializes encryption.
+/// Runs the guards, recovers the state, allocates this process's epochs and initializes encryption.
 pub(super) async fn settle(
     encryption: &Encryption,
-    fsm: &Fsm,
+    stored: StoredState,
     log: &RaftLog,
     initial: &InitialMembers,
     dir: &Path,
-) -> Result<(), StartError> {
+) -> Result<Fsm, StartError> {
     let members = members(log, initial);
     let is_joining = initial.joins && !log.is_initialized() && !sidecar_present(encryption);
-    let mut last_seen = fsm.last_seen(encryption.full_node_id())?;
+    let StoredKeys {
+        state,
+        mut last_seen,
+        snapshot_cutover,
+    } = stored.keys()?;
     if encryption.release() >= Release::Stage6C && encryption.may_mutate() {
         match request(encryption.full_node_id(), &members, is_joining).await {
             // The leader's registry is more recent, so its rows take precedence.
@@ -55,16 +59,12 @@ pub(super) async fn settle(
             RegistryResponse::NoKeys | RegistryResponse::NoLeader => {}
         }
     }
-    let state = fsm.keys();
     let guarded = state_for_guards(encryption, log, &state);
     let inputs = GuardInputs {
         state: &guarded,
         last_seen: &last_seen,
         members: &members,
-        snapshot_cutover: fsm
-            .files()
-            .cutover_of(log.snapshot_index())
-            .map_err(crate::fsm::FsmError::from)?,
+        snapshot_cutover,
     };
     seeded_startup_checks(log, &inputs, dir)?;
     let sidecar = match check_guards(encryption, &inputs) {
@@ -74,6 +74,7 @@ pub(super) async fn settle(
             return Err(error.into());
         }
     };
+    let fsm = stored.recover()?;
     encryption.take_epochs(sidecar, &last_seen)?;
     if bugs::on(Bug::RotationDropsOldKey) || bugs::on(Bug::OldSidecarAccepted) {
         // These bugs leave keys out of the sidecar. Load the keys from the state, so that values stay readable.
@@ -84,7 +85,8 @@ pub(super) async fn settle(
         let _ = encryption.adopt(&state);
     }
     fsm.reload_keys()?;
-    leak_if_seeded(encryption, dir)
+    leak_if_seeded(encryption, dir)?;
+    Ok(fsm)
 }
 
 /// Returns the state for the guards to check. With `old-sidecar-accepted`, the state's index is rewound to the

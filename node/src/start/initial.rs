@@ -1,4 +1,4 @@
-//! Sets up a node's initial members, data directory, log and state, and makes the log and state consistent.
+//! Sets up a node's initial members, data directory, log and state.
 
 use std::fs;
 use std::io;
@@ -13,7 +13,7 @@ use crate::consensus::RaftLog;
 use crate::database;
 use crate::encryption::Encryption;
 use crate::flags::Flags;
-use crate::fsm::{self, Fsm};
+use crate::fsm::{self, Fsm, StoredState};
 use crate::groups::DEFAULT_GROUP;
 use crate::peers::{self, Peer, Peers};
 
@@ -159,29 +159,20 @@ fn guards_need_state(log: &RaftLog) -> bool {
         .map_or(last >= first, |entries| entries.iter().any(turns))
 }
 
-/// Opens the log and the state and makes them consistent. The returned boolean is true if this bootstraps a new
-/// cluster.
+/// Opens the log and the state. The returned boolean is true if this bootstraps a new cluster.
 pub(super) fn open(
     dir: &Path,
     initial: &InitialMembers,
     encryption: Arc<Encryption>,
-) -> Result<(RaftLog, Fsm, bool), StartError> {
+) -> Result<(RaftLog, StoredState, bool), StartError> {
     let mut log = RaftLog::open(dir)?;
     if log.is_initialized() {
-        Fsm::set_aside_if_slow(dir, log.snapshot_index(), || guards_need_state(&log))?;
+        let state = StoredState::open(dir, encryption, log.snapshot_index(), || {
+            guards_need_state(&log)
+        })?;
+        return Ok((log, state, false));
     }
-    let mut fsm = Fsm::open(dir, encryption)?;
-    if initial.group != DEFAULT_GROUP {
-        fsm = fsm.following_keys();
-    }
-    if log.is_initialized() {
-        let snapshot = log.snapshot_index();
-        if fsm.applied()? < snapshot {
-            tracing::info!(snapshot, "loading the state from its snapshot");
-            fsm.install(snapshot)?;
-        }
-        return Ok((log, fsm, false));
-    }
+    let fsm = Fsm::open(dir, encryption)?;
     if initial.members.is_empty() {
         let text = "etcd raft refuses to self-bootstrap: the data directory is empty; pass \
                     --raftBootstrapMembers, --raftBootstrap or --raftJoinMembers";
@@ -198,7 +189,7 @@ pub(super) fn open(
     }
     if initial.joins {
         log.set_peers(members)?;
-        return Ok((log, fsm, false));
+        return Ok((log, StoredState::initial(fsm), false));
     }
     let state = ConfState {
         voters: members.keys().copied().collect(),
@@ -208,5 +199,5 @@ pub(super) fn open(
     fsm.write_snapshot(&fsm.snapshot(), 1)?;
     fsm.sync()?;
     log.bootstrap(state, members)?;
-    Ok((log, fsm, true))
+    Ok((log, StoredState::initial(fsm), true))
 }

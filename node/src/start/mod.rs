@@ -183,11 +183,12 @@ async fn serve(
     let (mut groups, mut ends) = (Vec::new(), JoinSet::new());
     for initial in &initial {
         let dir = own_dir(&flags, initial.group)?;
-        let (log, fsm, new) = open(&dir, initial, encryption.clone())?;
-        if initial.group == DEFAULT_GROUP {
-            encryption::settle(&encryption, &fsm, &log, initial, &dir).await?;
-        }
-        let fsm = Arc::new(fsm);
+        let (log, stored, new) = open(&dir, initial, encryption.clone())?;
+        let fsm = Arc::new(if initial.group == DEFAULT_GROUP {
+            encryption::settle(&encryption, stored, &log, initial, &dir).await?
+        } else {
+            stored.recover()?.following_keys()
+        });
         let (node, exit_rx) = spawn_engine(&flags, initial, log, &fsm, &encryption, new)?;
         ends.spawn(wait_for_engine_exit(initial.group, exit_rx, dir));
         groups.push(GroupParts {

@@ -4,6 +4,7 @@
 use std::fs;
 use std::process::Command;
 
+use keyquake_audit::Contents;
 use serde_json::Value;
 
 use crate::kit::{Kek, Lab, Setup, together};
@@ -153,4 +154,41 @@ async fn a_refused_start_names_its_flag_and_changes_nothing() {
     let mut lab = Lab::new(&[keyless]);
     lab.refuses_to_start(0, "ErrKEKRequiredWithFlag", "--kekFile")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn guards_run_before_the_state_is_loaded_from_a_snapshot() {
+    let all = Setup::all("6d");
+    let mut lab = stopped(all).await;
+    lab.start(0);
+    lab.settle().await;
+    // Large values that are overwritten make the journal much larger than the snapshot.
+    for _ in 0..30 {
+        lab.cluster
+            .put(0, "large", &"x".repeat(1 << 16))
+            .await
+            .expect("a write");
+    }
+    for _ in 0..150 {
+        lab.cluster.put(0, "large", "x").await.expect("a write");
+    }
+    lab.write("latest", 3).await;
+    lab.cluster.kill(0);
+    let contents = |lab: &Lab| Contents::of(&lab.data_dir(0)).expect("a readable disk");
+    let before = contents(&lab);
+
+    let intact = fs::read(lab.sidecar_path(0)).expect("a sidecar");
+    // The rollback guard needs the writer registry, which a single node can only read from its snapshot.
+    for (error, edit) in edits(&lab, all.release) {
+        lab.edit_sidecar(0, edit);
+        lab.refuses_to_start(0, error, SIDECAR).await;
+        fs::write(lab.sidecar_path(0), &intact).expect("a sidecar");
+    }
+    assert_eq!(contents(&lab).changed_since(&before), None);
+
+    lab.start(0);
+    lab.settle().await;
+    let log = lab.log_since_start(0);
+    assert!(log.contains("loading the state from its snapshot"), "{log}");
+    lab.check().await;
 }
