@@ -98,7 +98,7 @@ fn batch_of(
             tag[..8].copy_from_slice(&mixed.to_be_bytes());
             tag[8..].copy_from_slice(&mixed.rotate_left(23).wrapping_mul(mixed | 1).to_be_bytes());
             let key_id = 7;
-            set.see(Pair { key, key_id, nonce }, tag, &location);
+            set.see(Pair { key, key_id, nonce }, tag, || location.clone());
         }
     }
     Ok(set)

@@ -36,7 +36,7 @@ fn batch(number: u64, tag: u8) -> NonceSet {
         nonce[4..].copy_from_slice(&count.to_be_bytes());
         let key_id = 1;
         let pair = Pair { key, key_id, nonce };
-        assert_eq!(set.see(pair, [tag; 16], &location), None);
+        assert_eq!(set.see(pair, [tag; 16], || location.clone()), None);
     }
     set
 }

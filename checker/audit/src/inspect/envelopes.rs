@@ -75,11 +75,8 @@ impl Reader<'_> {
                 key_id: envelope.key_id,
                 nonce: envelope.nonce.0,
             };
-            // Most envelopes occur in many copies, and building a location is expensive.
-            if self.nonces.has_first(&pair, envelope.tag()) {
-                return None;
-            }
-            self.nonces.see(pair, envelope.tag(), &item.location(node))
+            self.nonces
+                .see(pair, envelope.tag(), || item.location(node))
         });
         item.content = Content::Opened(Opened {
             nonce: envelope.nonce,

@@ -63,33 +63,33 @@ impl NonceSet {
         self.keys.iter().map(|(print, _)| *print)
     }
 
-    /// Returns whether `tag` is the first GCM tag that was recorded for `pair`.
-    pub(crate) fn has_first(&self, pair: &Pair, tag: [u8; TAG_BYTES]) -> bool {
-        let key = self.key_numbers.get(&pair.key);
-        let first = key.and_then(|key| self.first.get(&(*key, pair.nonce())));
-        first.is_some_and(|first| first.tag == tag)
-    }
-
     /// Records that a message encrypted with `pair` has the GCM tag `tag`. Reports a nonce reuse if the pair was seen
     /// before, but never with this tag.
+    ///
+    /// `location` is not called for another copy of the pair's first message. Most envelopes occur in many copies, and
+    /// building a location is expensive.
     pub fn see(
         &mut self,
         pair: Pair,
         tag: [u8; TAG_BYTES],
-        location: &Location,
+        location: impl FnOnce() -> Location,
     ) -> Option<SetReuse> {
-        let key = self.key_number(pair.key, pair.key_id);
+        let id = (self.key_number(pair.key, pair.key_id), pair.nonce());
+        let first = self.first.get(&id).copied();
+        if first.is_some_and(|first| first.tag == tag) {
+            return None;
+        }
+        let location = location();
         let seen = SeenTag {
             tag,
-            source: self.source_number(location),
+            source: self.source_number(&location),
             offset: location.offset,
             index: location.log_index,
         };
-        let id = (key, pair.nonce());
-        let first = *self.first.entry(id).or_insert(seen);
-        if first.tag == tag {
+        let Some(first) = first else {
+            self.first.insert(id, seen);
             return None;
-        }
+        };
         let more = self.more.entry(id).or_default();
         if more.iter().any(|known| known.tag == tag) || more.len() + 1 >= KEPT_MAX {
             return None;

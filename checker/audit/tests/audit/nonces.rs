@@ -25,7 +25,10 @@ fn pair(key: &KeyFingerprint, count: u64) -> Pair {
 fn set(key: &KeyFingerprint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceSet {
     let mut set = NonceSet::default();
     for count in counts {
-        assert_eq!(set.see(pair(key, count), [tag; 16], &location("n1")), None);
+        assert_eq!(
+            set.see(pair(key, count), [tag; 16], || location("n1")),
+            None
+        );
     }
     set
 }
@@ -57,7 +60,7 @@ fn detects_reuse_across_runs() {
     // Simulate the first cluster after a restore from backup. It has the same envelopes as before and some new ones,
     // and it reuses one nonce.
     let mut restored = set(&ours, 51..=140, 1);
-    restored.see(pair(&ours, 33), [9; 16], &location("n3"));
+    restored.see(pair(&ours, 33), [9; 16], || location("n3"));
     let mut registry = reopened(&path);
     let third = registry.add("wednesday", &restored).unwrap();
     assert_eq!((third.new, third.known), (40, 50));
@@ -95,7 +98,7 @@ fn records_all_occurrences_of_reuse_within_run() {
     let ours = key(1);
     let mut worn = set(&ours, 1..=3, 1);
     for (tag, node) in [(4, "n2"), (5, "n3"), (4, "n3")] {
-        let reuse = worn.see(pair(&ours, 2), [tag; 16], &location(node));
+        let reuse = worn.see(pair(&ours, 2), [tag; 16], || location(node));
         let expected = (tag, node) != (4, "n3");
         assert_eq!(reuse.is_some(), expected, "{tag} {node}");
     }
@@ -108,7 +111,7 @@ fn records_all_occurrences_of_reuse_within_run() {
     // Simulate a store that never increments its counter. The number of recorded tags stays bounded.
     let mut stuck = NonceSet::default();
     for tag in 10..200 {
-        stuck.see(pair(&ours, 2), [tag; 16], &location("n1"));
+        stuck.see(pair(&ours, 2), [tag; 16], || location("n1"));
     }
     registry.add("two", &stuck).unwrap();
     assert_eq!(registry.reuses().unwrap()[0].seen.len(), 8);
