@@ -55,6 +55,8 @@ pub fn generate_lifecycle(
             Some(Episode::Retirement) => builder.retirement(),
             Some(Episode::OfflineReplica) => builder.offline_replica(),
             Some(Episode::Rewrap) => builder.rewrap(),
+            Some(Episode::StartWithoutKms(kind)) => builder.start_without_kms(kind),
+            Some(Episode::Fault(kind)) if kind.needs_kms => builder.key_change_without_kms(kind),
             Some(Episode::Fault(kind)) => builder.fault(kind),
             None => break,
         }
@@ -73,6 +75,7 @@ enum Episode {
     Retirement,
     OfflineReplica,
     Rewrap,
+    StartWithoutKms(&'static FaultKind),
     Fault(&'static FaultKind),
 }
 
@@ -93,6 +96,13 @@ impl Episodes<'_> {
         let mut all = vec![Episode::Retirement, Episode::Rewrap];
         all.extend((self.nodes > 2).then_some(Episode::OfflineReplica));
         all.extend(self.kinds.iter().copied().map(Episode::Fault));
+        let mut kms_faults = self.kinds.clone();
+        kms_faults.retain(|kind| kind.needs_kms);
+        all.extend(
+            self.rng
+                .one_of(&mut kms_faults)
+                .map(Episode::StartWithoutKms),
+        );
         self.rng.shuffled(&all)
     }
 
@@ -176,34 +186,49 @@ impl Episodes<'_> {
         }
     }
 
-    /// Adds one fault. If it is a KMS fault, also adds key changes or a node restart while the fault is active.
     fn fault(&mut self, kind: &'static FaultKind) {
-        let restarts = kind.needs_kms && self.rng.once_in(3);
-        let hold = self
-            .rng
-            .between(if restarts { OUTAGE_AT_START } else { HOLD });
-        let target = if restarts {
-            self.node()
+        let target = target(&mut self.rng, kind, self.nodes);
+        self.fault_with_steps(kind, target, HOLD, |_| {});
+    }
+
+    /// Restarts a node during a KMS fault.
+    fn start_without_kms(&mut self, kind: &'static FaultKind) {
+        let node = self.node();
+        self.fault_with_steps(kind, node.clone(), OUTAGE_AT_START, |episodes| {
+            episodes.restart(node)
+        });
+    }
+
+    /// Rotates and rewraps keys during a KMS fault.
+    fn key_change_without_kms(&mut self, kind: &'static FaultKind) {
+        // Prefer a follower. A leader without access to the KMS rejects the calls, so no node has to apply them.
+        let target = if self.nodes > 1 && !self.rng.once_in(4) {
+            Target::Follower
         } else {
             target(&mut self.rng, kind, self.nodes)
         };
-        self.schedule.push(PlannedFault::generated(
-            &mut self.rng,
-            self.at,
-            hold,
-            kind,
-            target.clone(),
-        ));
-        let healed = self.at + hold;
-        self.at += 300;
-        if restarts {
-            self.restart(target);
-        } else if kind.needs_kms {
+        self.fault_with_steps(kind, target, HOLD, |episodes| {
             // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the rewrap
             // while the rotation is in flight, because it would otherwise not start until the fault is over.
-            self.call(Call::RotateStorage);
-            self.call_during(Call::RotateStorage, Call::RewrapDeks);
-        }
+            episodes.call(Call::RotateStorage);
+            episodes.call_during(Call::RotateStorage, Call::RewrapDeks);
+        });
+    }
+
+    /// Adds a fault, and calls `add_steps` to add the steps that run while it is active.
+    fn fault_with_steps(
+        &mut self,
+        kind: &'static FaultKind,
+        target: Target,
+        holds: (u64, u64),
+        add_steps: impl FnOnce(&mut Self),
+    ) {
+        let hold = self.rng.between(holds);
+        let fault = PlannedFault::generated(&mut self.rng, self.at, hold, kind, target);
+        self.schedule.push(fault);
+        let healed = self.at + hold;
+        self.at += 300;
+        add_steps(self);
         self.at = self.at.max(healed) + self.rng.between(FAULT_GAP);
     }
 
@@ -298,5 +323,33 @@ impl Episodes<'_> {
 
     fn node(&mut self) -> Target {
         Target::Nodes(vec![self.rng.below(self.nodes.into()) as u16])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_nemesis::KMS_UNREACHABLE;
+
+    use super::*;
+
+    #[test]
+    fn kms_faults_overlap_restarts_and_key_changes_that_followers_must_apply() {
+        let time = Duration::from_secs(60);
+        let count = |matches: fn(&PlannedFault, &PlannedFault) -> bool| {
+            let has_overlap = |seed: &u64| {
+                let schedule = generate_lifecycle(*seed, time, (3, true), &[&KMS_UNREACHABLE], &[]);
+                schedule.array_windows().any(|[fault, step]| {
+                    fault.when.is_none() && step.at < fault.at + fault.hold && matches(fault, step)
+                })
+            };
+            (0..100).filter(has_overlap).count()
+        };
+        assert_eq!(
+            count(|fault, step| step.kind == &ROLL && step.target == fault.target),
+            100
+        );
+        let on_follower =
+            count(|fault, step| fault.target == Target::Follower && step.kind == &ADMIN);
+        assert!((70..100).contains(&on_follower), "{on_follower}");
     }
 }
