@@ -5,6 +5,9 @@
 
 Without bug names, a fixed random sample is used. Each bug gets its own campaign in DIR. Its file
 is the output of `keyquake campaign --example`, plus a line that enables the bug.
+
+A bug counts as found only if a trial violates the bug's invariant, or has another violation and
+logs that the bug took effect. Read the findings in the second case, because they may be unrelated.
 """
 
 import argparse
@@ -29,12 +32,14 @@ class Search:
     """The result of the campaign for one bug. Trials are numbered from 1."""
 
     bug: str
+    expected: str
     triggered_in: int | None = None
     found_in: int | None = None
     violated: list[str] = dataclasses.field(default_factory=list)
 
     def row(self) -> str:
-        cells = [self.triggered_in or "-", self.found_in or "-", ", ".join(self.violated)]
+        cells = [self.triggered_in or "-", self.found_in or "-"]
+        cells += [self.expected, ", ".join(self.violated)]
         return f"| `{self.bug}` | {' | '.join(map(str, cells))} |"
 
 
@@ -67,15 +72,17 @@ def run_campaign(bug: str, options: argparse.Namespace) -> list[pathlib.Path]:
     return finished_trials(results)[: options.trials]
 
 
-def search(bug: str, options: argparse.Namespace) -> Search:
-    result = Search(bug)
+def search(bug: str, expected: str, options: argparse.Namespace) -> Search:
+    result = Search(bug, expected)
     for number, trial in enumerate(run_campaign(bug, options), start=1):
-        if any(b"took effect" in log.read_bytes() for log in trial.glob("logs/*.log")):
+        triggered = any(b"took effect" in log.read_bytes() for log in trial.glob("logs/*.log"))
+        if triggered:
             result.triggered_in = result.triggered_in or number
         verdict = trial / "verdict.json"
         invariants = json.loads(verdict.read_text())["invariants"] if verdict.exists() else []
-        result.violated = [one["id"] for one in invariants if one["verdict"] == "violated"]
-        if result.violated:
+        violated = [one["id"] for one in invariants if one["verdict"] == "violated"]
+        result.violated = violated or result.violated
+        if expected in violated or (violated and triggered):
             result.found_in = number
             break
     print(result.row(), flush=True)
@@ -90,11 +97,15 @@ def main() -> None:
     parser.add_argument("--parallel", type=int, default=5, help="number of concurrent campaigns")
     parser.add_argument("--program", type=pathlib.Path, default=PROGRAM)
     options = parser.parse_args()
-    names = sorted(bug["name"] for bug in json.loads(output(options.program, "bugs", "--json")))
-    bugs = options.bugs or random.Random(SAMPLE_SEED).sample(names, SAMPLE_SIZE)
-    print("| bug | triggered in trial | found in trial | violated |\n|---|---|---|---|")
+    catalogue = json.loads(output(options.program, "bugs", "--json"))
+    expected = {bug["name"]: bug["breaks"] for bug in catalogue}
+    bugs = options.bugs or random.Random(SAMPLE_SEED).sample(sorted(expected), SAMPLE_SIZE)
+    if unknown := sorted(set(bugs) - set(expected)):
+        parser.error(f"unknown bug {unknown[0]}; `keyquake bugs` lists the names")
+    print("| bug | triggered in trial | found in trial | expected | violated |")
+    print("|---|---|---|---|---|")
     with concurrent.futures.ThreadPoolExecutor(options.parallel) as pool:
-        searches = list(pool.map(lambda bug: search(bug, options), bugs))
+        searches = list(pool.map(lambda bug: search(bug, expected[bug], options), bugs))
     found = sum(one.found_in is not None for one in searches)
     # A bug that was not found counts as needing more trials than any other.
     median = statistics.median(one.found_in or float("inf") for one in searches)
