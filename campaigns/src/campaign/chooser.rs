@@ -84,7 +84,7 @@ impl<'a> Chooser<'a> {
             let narrowed = lifecycle.as_ref().filter(|_| sample % 4 == 0);
             let mix = FaultMix {
                 operates: sample % 2 == 0,
-                stops_nodes: false,
+                ..FaultMix::default()
             };
             let choice = self.choice(narrowed.unwrap_or(&self.file.combine), mix);
             match self.plan(&choice, &BTreeMap::new()) {
@@ -117,7 +117,7 @@ impl<'a> Chooser<'a> {
         let mut refused = None;
         self.turn += self.shard.total() as usize;
         let focus = self.round.next(&mut self.rng);
-        let mix = FaultMix::random(&mut self.rng, focus.operates());
+        let mix = FaultMix::random(&mut self.rng, focus);
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
         let overdue = overdue(&self.file.combine, &self.planned);
         let mut narrowed = focus.narrow(&self.file.combine, &overdue);
@@ -257,6 +257,7 @@ impl<'a> Chooser<'a> {
             protocol,
             target,
             cas: false,
+            sustained: mix.sustained,
             release: split(release.as_ref()),
         };
         let named = Named::all(NamedKind::Release, &release)

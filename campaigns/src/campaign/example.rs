@@ -66,7 +66,7 @@ fn combine(available: &Available) -> String {
     text += &list("variant", strings(available.variants.clone()));
     text += "# Each trial picks one to three faults.";
     if available.has_operator {
-        text += " Three out of four trials also include operator steps.";
+        text += " Two out of three trials also include operator steps.";
     }
     text += "\n";
     text += &list(
@@ -122,16 +122,13 @@ mod tests {
         }
     }
 
-    #[test]
-    fn only_the_reference_example_reaches_the_key_lifecycle() {
-        let example = |system: SystemName| {
-            let text = CAMPAIGN.example(system.as_str(), system, &Available::new(system, |_| None));
-            CampaignFile::parse(&text).unwrap()
-        };
-        let other = example("elastickv".parse().unwrap()).combine;
-        assert!(other.kms.is_empty() && !other.release.contains(&"9".to_owned()));
-        assert!(other.fault_kinds().iter().all(|kind| !kind.needs_kms));
+    fn example(system: SystemName) -> CampaignFile {
+        let text = CAMPAIGN.example(system.as_str(), system, &Available::new(system, |_| None));
+        CampaignFile::parse(&text).unwrap()
+    }
 
+    /// Returns the first plans of the example campaign for the reference store.
+    fn reference_plans(count: usize) -> Vec<Plan> {
         let (file, programs) = (example(SystemName::Reference), Programs::default());
         let host = HostCapabilities {
             network: None,
@@ -139,12 +136,30 @@ mod tests {
         };
         let mut chooser = Chooser::new(&file, &programs, host, 1, Shard::UNSHARDED);
         let mut coverage = Coverage::default();
-        let plans = Vec::from_iter((0..24).map(|_| {
+        Vec::from_iter((0..count).map(|_| {
             chooser
                 .next(&mut coverage, &Features::default())
                 .unwrap()
                 .plan
-        }));
+        }))
+    }
+
+    #[test]
+    fn each_round_probes_availability_during_long_faults() {
+        let is_sustained = |plan: &Plan| {
+            let long = plan.faults.iter().filter(|fault| fault.hold.as_secs() > 9);
+            plan.probe && plan.cluster.nodes == 3 && long.count() == 2
+        };
+        assert!(reference_plans(12).iter().any(is_sustained));
+    }
+
+    #[test]
+    fn only_the_reference_example_reaches_the_key_lifecycle() {
+        let other = example("elastickv".parse().unwrap()).combine;
+        assert!(other.kms.is_empty() && !other.release.contains(&"9".to_owned()));
+        assert!(other.fault_kinds().iter().all(|kind| !kind.needs_kms));
+
+        let plans = reference_plans(24);
         let rewrites = |plan: &&Plan| {
             plan.faults
                 .iter()

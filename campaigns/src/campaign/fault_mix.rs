@@ -1,11 +1,12 @@
 //! Picks the faults of one trial from those that the campaign file lists.
 
-use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
+use keyquake_nemesis::{CLOCK, FILE_DAMAGE, FaultKind, SeededRng};
 use keyquake_operator::CATALOGUE;
 use keyquake_plan::untried::{NONE, OPERATOR};
 
 use super::available::unpromised;
 use super::file::CampaignFile;
+use super::focus::Focus;
 use super::kms::needs_kms;
 
 /// The maximum number of faults that a trial picks, excluding `operator`.
@@ -17,19 +18,22 @@ const STOPPING_MAX: u64 = 2;
 ///
 /// The mix is decided before candidate plans are compared by coverage. Otherwise, every trial would have operator
 /// steps, which add many combinations, and faults that stop nodes would be no more common than other faults.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct FaultMix {
     pub operates: bool,
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
     /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
+    /// Whether to include one fault that stops nodes and a clock fault, and let both outlast the recovery bound.
+    pub sustained: bool,
 }
 
 impl FaultMix {
-    pub fn random(rng: &mut SeededRng, operates: bool) -> FaultMix {
+    pub fn random(rng: &mut SeededRng, focus: Focus) -> FaultMix {
         FaultMix {
-            operates,
+            operates: focus.operates(),
             stops_nodes: !rng.once_in(3),
+            sustained: focus == Focus::Sustained,
         }
     }
 
@@ -39,7 +43,12 @@ impl FaultMix {
             listed.into_iter().partition(|name| name == OPERATOR);
         let mut rest = rng.shuffled(&others);
         let mut faults = Vec::new();
-        if self.stops_nodes {
+        if self.sustained {
+            faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(1));
+            faults.extend(rest.extract_if(.., |name| name == CLOCK.name));
+            // A second fault that stops nodes would compete with these two for the time.
+            rest.sort_by_key(|name| stops_nodes(name));
+        } else if self.stops_nodes {
             let count = 1 + rng.below(STOPPING_MAX) as usize;
             faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(count));
         }
@@ -104,8 +113,8 @@ mod tests {
     fn picks(stops_nodes: bool, listed: &str) -> Vec<Vec<String>> {
         let mut rng = SeededRng::new([1; 32], 1);
         let mix = FaultMix {
-            operates: false,
             stops_nodes,
+            ..FaultMix::default()
         };
         let mut pick = || mix.pick(&mut rng, listed.split(' ').map(str::to_owned).collect());
         (0..200).map(|_| pick()).collect()

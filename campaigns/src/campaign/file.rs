@@ -111,7 +111,7 @@ pub struct Combine {
     pub kms: Vec<KekSource>,
     /// The configuration variants to test. Each is a name from the store file, or [`DEFAULT_VARIANT`].
     pub variant: Vec<String>,
-    /// The faults to test. Each trial picks one to three of them. If the list contains `operator`, three out of four
+    /// The faults to test. Each trial picks one to three of them. If the list contains `operator`, two out of three
     /// trials also have operator steps.
     pub faults: Vec<String>,
     /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.

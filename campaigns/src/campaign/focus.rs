@@ -38,16 +38,19 @@ pub(super) enum Focus {
     Faults,
     /// Only faults, in several Raft groups.
     GroupFaults,
+    /// Only faults that outlast the store's recovery bound, in a single Raft group.
+    Sustained,
 }
 
 /// The number of trials of each kind in one round. The rollout has by far the most rules to test.
-const ROUND: [(Focus, usize); 6] = [
+const ROUND: [(Focus, usize); 7] = [
     (Focus::Steps, 4),
     (Focus::Migration, 1),
     (Focus::Lifecycle, 2),
-    (Focus::GroupSteps, 2),
+    (Focus::GroupSteps, 1),
     (Focus::Faults, 2),
     (Focus::GroupFaults, 1),
+    (Focus::Sustained, 1),
 ];
 
 /// The kinds that remain in the current round. Unlike independent random choices, rounds give a short campaign its
@@ -67,7 +70,7 @@ impl FocusRound {
 impl Focus {
     /// Returns whether the trial has operator steps, if the campaign file lists them.
     pub fn operates(self) -> bool {
-        !matches!(self, Focus::Faults | Focus::GroupFaults)
+        !matches!(self, Focus::Faults | Focus::GroupFaults | Focus::Sustained)
     }
 
     /// Removes the values of `combine` that don't suit this kind of test, unless they are [`overdue`].
@@ -86,6 +89,9 @@ impl Focus {
             // With keys, the steps on release 9 would test the lifecycle instead.
             let suits = |release: &String| !is_release_9(release);
             prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
+        }
+        if self == Focus::Sustained {
+            prefer_small_cluster(&mut narrowed, overdue);
         }
         narrowed
     }
@@ -192,7 +198,7 @@ mod tests {
             for (focus, count) in ROUND {
                 assert_eq!(kinds.iter().filter(|one| **one == focus).count(), count);
             }
-            assert_eq!(kinds.iter().filter(|one| one.operates()).count(), 9);
+            assert_eq!(kinds.iter().filter(|one| one.operates()).count(), 8);
         }
     }
 

@@ -11,6 +11,7 @@ mod operator;
 mod options;
 mod scenario;
 mod state;
+mod sustained;
 mod swarm;
 mod variety;
 
@@ -216,12 +217,16 @@ fn plan_with_duration(
     // the swarm schedule, whose faults can overlap or hit a majority.
     let is_swarm = purpose == Purpose::Trial && (!operator || maintenance_steps.is_some());
     let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
+    let sustained = (shape.sustained && !operator)
+        .then(|| sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound()))
+        .flatten();
     // The seeds of the candidate schedules differ only in their upper 32 bits. Choices that must cycle through all
     // values over consecutive seeds use the lower 32 bits, so they are the same for all candidates.
     let with_schedule = |candidate: u64| {
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
             Some(beginning) => keyquake_operator::generate(seed, time, &by_name, beginning),
+            None if let Some(faults) = &sustained => faults.clone(),
             None if has_lifecycle => {
                 generate_lifecycle(seed, time, (cluster.nodes, has_kms), &enabled, &without)
             }
@@ -276,7 +281,9 @@ fn plan_with_duration(
         .workloads
         .iter()
         .any(|workload| workload.load != Load::Pauses);
-    if is_swarm {
+    if sustained.is_some() {
+        state::keep_steady(&mut plan);
+    } else if is_swarm {
         state::vary(&mut plan, shape);
     }
     if fault_args.is_empty() && next_key::can_rotate_key(&plan) {
@@ -442,21 +449,24 @@ fn list(option: &str, args: &[String]) -> anyhow::Result<Vec<String>> {
 mod tests {
     use super::*;
 
+    fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
+        let shape = PlanOptions {
+            seed: Some(seed),
+            faults: vec![fault.to_owned()],
+            ..PlanOptions::new(cluster)
+        };
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
+        plan(&shape, &Programs::default(), host).unwrap().plan
+    }
+
     #[test]
     fn values_are_smaller_if_faults_slow_down_disks_or_links() {
         let longest = |fault: &str| {
-            let plans = (0..16).map(|seed| {
-                let shape = PlanOptions {
-                    seed: Some(seed),
-                    faults: vec![fault.to_owned()],
-                    ..PlanOptions::new(ClusterPlan::new("reference".parse().unwrap(), 3))
-                };
-                let host = HostCapabilities {
-                    network: None,
-                    power: true,
-                };
-                plan(&shape, &Programs::default(), host).unwrap().plan
-            });
+            let cluster = ClusterPlan::new(SystemName::Reference, 3);
+            let plans = (0..16).map(|seed| plan_with(fault, seed, cluster.clone()));
             let large = plans
                 .flat_map(|plan| plan.workloads)
                 .filter(|one| one.large_values);
@@ -475,16 +485,7 @@ mod tests {
                 groups,
                 ..ClusterPlan::new(system.parse().unwrap(), 3)
             };
-            let shape = PlanOptions {
-                seed: Some(1),
-                faults: vec!["full-disk".to_owned()],
-                ..PlanOptions::new(cluster)
-            };
-            let host = HostCapabilities {
-                network: None,
-                power: true,
-            };
-            let plan = plan(&shape, &Programs::default(), host).unwrap().plan;
+            let plan = plan_with("full-disk", 1, cluster);
             plan.cluster.disk.unwrap().to_string()
         };
         assert_eq!(size("elastickv", 1), "256MiB");

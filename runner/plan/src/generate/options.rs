@@ -31,6 +31,8 @@ pub struct PlanOptions {
     pub target: Option<String>,
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
+    /// Whether the faults of a trial without operator steps should outlast the store's recovery bound.
+    pub sustained: bool,
 }
 
 impl PlanOptions {
@@ -49,6 +51,7 @@ impl PlanOptions {
             protocol: None,
             target: None,
             cas: false,
+            sustained: false,
         }
     }
 }

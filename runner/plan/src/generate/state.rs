@@ -24,9 +24,7 @@ const FULL_SPEED_CLIENTS: u32 = 32;
 
 /// Changes the workloads of a plan, except for the settings that the user chose in `shape`.
 pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
-    for workload in &mut plan.workloads {
-        workload.extra_watchers = workload.name == &WATCH;
-    }
+    add_watchers(plan);
     if plan.time < LONG_ENOUGH {
         return;
     }
@@ -38,6 +36,21 @@ pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
         0 => start_late(plan),
         1 if shape.rate.is_none() => saturate(plan),
         _ => {}
+    }
+}
+
+/// Runs all workloads and the availability probe without pauses, so that every outage is measured.
+pub fn keep_steady(plan: &mut Plan) {
+    add_watchers(plan);
+    plan.probe = true;
+    for workload in &mut plan.workloads {
+        workload.load = Load::Steady;
+    }
+}
+
+fn add_watchers(plan: &mut Plan) {
+    for workload in &mut plan.workloads {
+        workload.extra_watchers = workload.name == &WATCH;
     }
 }
 
