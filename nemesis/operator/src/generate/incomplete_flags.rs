@@ -10,12 +10,20 @@ use super::{ScheduleBuilder, leader_call};
 use crate::expected::outcomes;
 
 impl ScheduleBuilder<'_> {
-    /// Restarts a member with the least tested incomplete setup, makes it the leader, and sends it a bootstrap. Does
-    /// nothing outside of trials, or if the cluster may have keys.
+    /// Tests the least tested incomplete setup, and then those that the campaign has never tested. Does nothing outside
+    /// of trials, or if the cluster may have keys.
     pub(super) fn bootstrap_with_incomplete_flags(&mut self) {
-        if !self.is_trial() || self.model.may_be_bootstrapped() {
-            return;
+        if self.is_trial()
+            && !self.model.may_be_bootstrapped()
+            && self.incomplete_bootstrap(u32::MAX)
+        {
+            while self.incomplete_bootstrap(0) {}
         }
+    }
+
+    /// Restarts a member with the least tested incomplete setup, makes it the leader, and sends it a bootstrap. Returns
+    /// false, and adds nothing, if that is not possible or has been tested more than `times_max` times.
+    fn incomplete_bootstrap(&mut self, times_max: u32) -> bool {
         let starts = self.incomplete_starts();
         let starts = self.rng.shuffled(&starts).into_iter();
         let ranked = starts.filter_map(|(node, start)| {
@@ -26,8 +34,9 @@ impl ScheduleBuilder<'_> {
             let times = times.filter_map(|outcome| self.tried.get(&outcome)).min();
             is_refused.then_some((times.copied().unwrap_or(0), node, start, call))
         });
+        let ranked = ranked.filter(|(times, ..)| *times <= times_max);
         let Some((_, node, start, call)) = ranked.min_by_key(|(times, ..)| *times) else {
-            return;
+            return false;
         };
         let before = self.clone();
         let is_taken = self.take(Kind::Flags, &start, &[])
@@ -35,7 +44,12 @@ impl ScheduleBuilder<'_> {
             && self.call(&call, Target::Nodes(vec![node]), false);
         if !is_taken || self.is_late() {
             *self = before;
+            return false;
         }
+        for outcome in outcomes(&self.model, &call) {
+            *self.tried.entry(outcome).or_default() += 1;
+        }
+        true
     }
 
     /// Returns the restarts after which a voter serves requests with two of the three settings.

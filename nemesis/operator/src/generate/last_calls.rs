@@ -11,6 +11,7 @@ use super::predict::{PredictedResult, all_up, predict};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, TRANSFER};
 use crate::expected::outcomes;
+use crate::steps;
 
 const EPOCHS: [EpochChoice; 4] = [
     EpochChoice::LOWER,
@@ -20,11 +21,15 @@ const EPOCHS: [EpochChoice; 4] = [
 ];
 
 /// The number of final calls in a trial that has time for several. Other schedules have one.
-const TRIAL_CALLS: u64 = 6;
+const TRIAL_CALLS: u64 = 10;
+/// The interval between those calls. They are rejected or ignored, so no entry has to be replicated.
+const CALL_INTERVAL: u64 = 500;
+/// The number of attempts to generate steps that raise an epoch.
+const RAISE_ATTEMPTS: u32 = 4;
 /// The time for one final call, including a leadership transfer.
 const ONE_CALL: u64 = TRANSFER + CALL + 2 * GAP.1;
 /// The time for several final calls, including the restart and the call that prepare them.
-const SEVERAL_CALLS: u64 = ONE_CALL + START + TRIAL_CALLS * CALL;
+const SEVERAL_CALLS: u64 = ONE_CALL + START + TRIAL_CALLS * CALL_INTERVAL + CALL;
 
 impl ScheduleBuilder<'_> {
     /// Checks whether the schedule is a trial in which several final calls leave most of the time for other steps.
@@ -46,10 +51,7 @@ impl ScheduleBuilder<'_> {
             return;
         }
         if self.has_several_calls() && self.model.is_bootstrapped() {
-            // Raise a member's epoch, so that a lower one exists. Once a call has succeeded, the new epoch is certain
-            // to be registered.
-            let _is_taken =
-                self.step_of(&[Kind::Restart], &[]) && self.step_of(&[Kind::RepeatedCall], &[]);
+            self.raise_epoch();
         }
         // Group the candidates into four categories, so that each category is equally likely regardless of its size.
         let (older, repeated) = (self.repeated().into_iter()).partition(is_older);
@@ -66,9 +68,27 @@ impl ScheduleBuilder<'_> {
         }
     }
 
+    /// Restarts a member, so that a call can carry a lower epoch than the registered one. The new epoch is certain to be
+    /// registered only after a call has succeeded, which a random call may not do.
+    fn raise_epoch(&mut self) {
+        for _ in 0..RAISE_ATTEMPTS {
+            let mut attempt = self.clone();
+            let is_taken = attempt.step_of(&[Kind::Restart], &[])
+                && attempt.step_of(&[Kind::RepeatedCall], &[]);
+            let mut calls = attempt.with_epochs().into_iter().filter(has_lower_epoch);
+            if is_taken && calls.any(|call| !attempt.harmless_leaders(&call).is_empty()) {
+                *self = attempt;
+                return;
+            }
+            self.rng = attempt.rng;
+        }
+    }
+
     /// Adds the calls whose outcomes have been tested least often, one per outcome.
     fn least_tried_calls(&mut self, calls: &[Step]) {
         let mut harmless = self.rng.shuffled(calls);
+        // Calls with a lower epoch win a tie, because few schedules can include them.
+        harmless.sort_by_key(|step| !has_lower_epoch(step));
         harmless.retain_mut(|step| {
             let leader = self.harmless_leaders(step).first().copied();
             leader
@@ -87,7 +107,11 @@ impl ScheduleBuilder<'_> {
         // Resend earlier requests first. Otherwise, they might repeat one of the invalid requests.
         chosen.sort_by_key(|step| !matches!(step, Step::Call { send, .. } if send.is_earlier()));
         for step in chosen {
-            self.take_last(&step);
+            if self.take_last(&step)
+                && let Some(call) = self.schedule.last()
+            {
+                self.at = call.at.as_millis() as u64 + CALL_INTERVAL;
+            }
         }
     }
 
@@ -105,11 +129,29 @@ impl ScheduleBuilder<'_> {
         if fitting == self.call_targets(&[]) {
             return self.call(step, Target::Leader, false);
         }
+        if let Some(leader) = self
+            .known_leader()
+            .filter(|leader| fitting.contains(leader))
+        {
+            return self.call(&led_by(step, leader), Target::Nodes(vec![leader]), false);
+        }
         let Some(leader) = self.rng.one_of(&mut fitting) else {
             return false;
         };
         let target = Target::Nodes(vec![leader]);
         self.transfer_to(leader) && self.call(&led_by(step, leader), target, false)
+    }
+
+    /// Returns the target of the last leadership transfer, if only calls have followed it.
+    fn known_leader(&self) -> Option<u16> {
+        let last = self
+            .schedule
+            .iter()
+            .rfind(|entry| entry.kind != &steps::ADMIN)?;
+        last.target
+            .named()
+            .pop()
+            .filter(|_| last.kind == &steps::TRANSFER)
     }
 
     fn is_harmless(&self, step: &Step) -> bool {
@@ -190,6 +232,10 @@ fn is_older(step: &Step) -> bool {
             ..
         }
     )
+}
+
+fn has_lower_epoch(step: &Step) -> bool {
+    matches!(step, Step::Call { epoch, .. } if *epoch == Some(EpochChoice::LOWER))
 }
 
 fn led_by(step: &Step, leader: u16) -> Step {
