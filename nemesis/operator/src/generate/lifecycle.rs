@@ -21,6 +21,8 @@ const HIT_HOLD: (u64, u64) = (500, 1_200);
 /// The minimum and maximum duration of a KMS fault that overlaps a node restart. Depending on the duration, the node
 /// either gives up on the KMS or is still waiting when the fault is healed.
 const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
+/// The range of durations of a KMS fault that overlaps key changes.
+const OUTAGE_AT_CHANGE: (u64, u64) = (1_500, 2_200);
 /// Generation stops after this many episodes (predefined sequences of steps) have been discarded because they did not
 /// fit into the remaining time.
 const ATTEMPTS: u32 = 8;
@@ -56,7 +58,11 @@ pub fn generate_lifecycle(
             Some(Episode::OfflineReplica) => builder.offline_replica(),
             Some(Episode::Rewrap) => builder.rewrap(),
             Some(Episode::StartWithoutKms(kind)) => builder.start_without_kms(kind),
-            Some(Episode::Fault(kind)) if kind.needs_kms => builder.key_change_without_kms(kind),
+            Some(Episode::KeyChangesWithoutKms) => {
+                for kind in builder.kms_faults() {
+                    builder.key_change_without_kms(kind);
+                }
+            }
             Some(Episode::Fault(kind)) => builder.fault(kind),
             None => break,
         }
@@ -75,6 +81,7 @@ enum Episode {
     Retirement,
     OfflineReplica,
     Rewrap,
+    KeyChangesWithoutKms,
     StartWithoutKms(&'static FaultKind),
     Fault(&'static FaultKind),
 }
@@ -95,15 +102,19 @@ impl Episodes<'_> {
     fn round(&mut self) -> Vec<Episode> {
         let mut all = vec![Episode::Retirement, Episode::Rewrap];
         all.extend((self.nodes > 2).then_some(Episode::OfflineReplica));
-        all.extend(self.kinds.iter().copied().map(Episode::Fault));
-        let mut kms_faults = self.kinds.clone();
-        kms_faults.retain(|kind| kind.needs_kms);
-        all.extend(
-            self.rng
-                .one_of(&mut kms_faults)
-                .map(Episode::StartWithoutKms),
-        );
+        let others = self.kinds.iter().copied().filter(|kind| !kind.needs_kms);
+        all.extend(others.map(Episode::Fault));
+        if let Some(kind) = self.rng.one_of(&mut self.kms_faults()) {
+            all.extend([
+                Episode::KeyChangesWithoutKms,
+                Episode::StartWithoutKms(kind),
+            ]);
+        }
         self.rng.shuffled(&all)
+    }
+
+    fn kms_faults(&self) -> Vec<&'static FaultKind> {
+        Vec::from_iter(self.kinds.iter().copied().filter(|kind| kind.needs_kms))
     }
 
     /// Rotates a key, rewrites the data and retires the old key. Crashes and invalid requests are mixed in.
@@ -207,7 +218,7 @@ impl Episodes<'_> {
         } else {
             target(&mut self.rng, kind, self.nodes)
         };
-        self.fault_with_steps(kind, target, HOLD, |episodes| {
+        self.fault_with_steps(kind, target, OUTAGE_AT_CHANGE, |episodes| {
             // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the rewrap
             // while the rotation is in flight, because it would otherwise not start until the fault is over.
             episodes.call(Call::RotateStorage);
