@@ -117,7 +117,7 @@ impl ShapeArgs {
             protocol: self.protocol.clone(),
             target: self.target.clone(),
             cas: self.cas,
-            sustained: false,
+            schedule: Default::default(),
         }
     }
 

@@ -257,7 +257,7 @@ impl<'a> Chooser<'a> {
             protocol,
             target,
             cas: false,
-            sustained: mix.sustained,
+            schedule: mix.schedule,
             release: split(release.as_ref()),
         };
         let named = Named::all(NamedKind::Release, &release)

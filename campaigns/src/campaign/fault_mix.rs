@@ -1,7 +1,8 @@
 //! Picks the faults of one trial from those that the campaign file lists.
 
-use keyquake_nemesis::{CLOCK, FILE_DAMAGE, FaultKind, SeededRng};
+use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
 use keyquake_operator::CATALOGUE;
+use keyquake_plan::generate::TrialSchedule;
 use keyquake_plan::untried::{NONE, OPERATOR};
 
 use super::available::unpromised;
@@ -24,16 +25,22 @@ pub(super) struct FaultMix {
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
     /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
-    /// Whether to include one fault that stops nodes and a clock fault, and let both outlast the recovery bound.
-    pub sustained: bool,
+    /// The fault that the trial concentrates on.
+    pub required: Option<&'static FaultKind>,
+    pub schedule: TrialSchedule,
 }
 
 impl FaultMix {
     pub fn random(rng: &mut SeededRng, focus: Focus) -> FaultMix {
         FaultMix {
             operates: focus.operates(),
-            stops_nodes: !rng.once_in(3),
-            sustained: focus == Focus::Sustained,
+            stops_nodes: match focus {
+                Focus::Sustained => true,
+                Focus::CatchUp | Focus::Links => false,
+                _ => !rng.once_in(3),
+            },
+            required: focus.required_fault(),
+            schedule: focus.schedule(),
         }
     }
 
@@ -42,18 +49,20 @@ impl FaultMix {
         let (operator, others): (Vec<_>, Vec<_>) =
             listed.into_iter().partition(|name| name == OPERATOR);
         let mut rest = rng.shuffled(&others);
-        let mut faults = Vec::new();
-        if self.sustained {
-            faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(1));
-            faults.extend(rest.extract_if(.., |name| name == CLOCK.name));
-            // A second fault that stops nodes would compete with these two for the time.
-            rest.sort_by_key(|name| stops_nodes(name));
-        } else if self.stops_nodes {
-            let count = 1 + rng.below(STOPPING_MAX) as usize;
+        let is_required = |name: &mut String| self.required.is_some_and(|kind| kind.name == name);
+        let mut faults = Vec::from_iter(rest.extract_if(.., is_required));
+        let has_required = !faults.is_empty();
+        if self.stops_nodes {
+            let most = if has_required { 1 } else { STOPPING_MAX };
+            let count = 1 + rng.below(most) as usize;
             faults.extend(rest.extract_if(.., |name| stops_nodes(name)).take(count));
         }
-        // KMS faults are listed only in trials that use a KMS, and only they test what is different about such a trial.
-        if rest.iter().any(|name| needs_kms(name)) && !rng.once_in(3) {
+        if has_required {
+            // Further faults that isolate nodes would compete with the required one for the long periods.
+            rest.sort_by_key(|name| has_kind(name, |kind| kind.isolates.is_some()));
+        }
+        // KMS faults are listed only in trials that use a KMS, and have little effect unless keys change.
+        if self.operates {
             faults.extend(rest.extract_if(.., |name| needs_kms(name)).take(1));
         }
         let count = 1 + rng.below(FAULTS_MAX) as usize;
@@ -69,9 +78,14 @@ impl FaultMix {
 }
 
 fn stops_nodes(name: &str) -> bool {
+    has_kind(name, FaultKind::stops_nodes)
+}
+
+/// Checks whether a fault, or any fault of a family, matches.
+fn has_kind(name: &str, matches: fn(&FaultKind) -> bool) -> bool {
     CATALOGUE
         .family(name)
-        .is_ok_and(|kinds| kinds.iter().any(|kind| kind.stops_nodes()))
+        .is_ok_and(|kinds| kinds.into_iter().any(matches))
 }
 
 /// Returns the faults in the campaign file, except those that the store promises to survive in its default
@@ -113,6 +127,7 @@ mod tests {
     fn picks(stops_nodes: bool, listed: &str) -> Vec<Vec<String>> {
         let mut rng = SeededRng::new([1; 32], 1);
         let mix = FaultMix {
+            operates: true,
             stops_nodes,
             ..FaultMix::default()
         };
@@ -132,10 +147,10 @@ mod tests {
     }
 
     #[test]
-    fn most_trials_with_a_kms_have_a_kms_fault() {
+    fn trials_with_a_kms_and_steps_have_a_kms_fault() {
         let all = picks(true, "kill restart partition clock disk-slow slow-cpu kms");
         let has_kms = |faults: &&Vec<String>| faults.contains(&"kms".to_owned());
-        assert!((120..180).contains(&all.iter().filter(has_kms).count()));
+        assert_eq!(all.iter().filter(has_kms).count(), all.len());
         assert!(all.iter().all(|faults| faults.len() <= 3));
     }
 

@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use keyquake_nemesis::SeededRng;
+use keyquake_nemesis::{CLOCK, FaultKind, NETWORK_DEGRADED, PAUSE, SeededRng};
 use keyquake_operator::Release;
 use keyquake_plan::Encryption;
+use keyquake_plan::generate::TrialSchedule;
 use keyquake_plan::untried::OPERATOR;
 
 use super::file::Combine;
@@ -20,6 +21,9 @@ const TOLERANT_NODES: u16 = 3;
 /// For a store with the encryption rollout, one in this many trials may use any cluster size. The others use a small
 /// cluster, because most of the rollout's rules concern a single member.
 const ANY_SIZE_EVERY: u64 = 3;
+/// One in this many tests of the key lifecycle may use a KEK file. The others use a KMS, whose faults and KEK rotations
+/// matter only while keys change.
+const ANY_KEK_EVERY: u64 = 4;
 /// Snapshot intervals with which a node that is away for a few seconds learns of key changes from a snapshot.
 const FREQUENT_SNAPSHOTS: [u64; 2] = [200, 500];
 
@@ -30,6 +34,10 @@ pub(super) enum Focus {
     Steps,
     /// Like `Steps`, but the rollout starts from plaintext.
     Migration,
+    /// Like `Steps`, but a running node misses some of the steps, and catches up from a snapshot.
+    CatchUp,
+    /// Like `Steps`, but most steps test a startup guard.
+    Guards,
     /// Operator steps that rewrap, rewrite and retire keys.
     Lifecycle,
     /// Operator steps in several Raft groups.
@@ -38,19 +46,24 @@ pub(super) enum Focus {
     Faults,
     /// Only faults, in several Raft groups.
     GroupFaults,
-    /// Only faults that outlast the store's recovery bound, in a single Raft group.
+    /// Only faults, some of which outlast the store's recovery bound, in a single Raft group.
     Sustained,
+    /// Only faults, most of which degrade links, in a single Raft group.
+    Links,
 }
 
 /// The number of trials of each kind in one round. The rollout has by far the most rules to test.
-const ROUND: [(Focus, usize); 7] = [
-    (Focus::Steps, 4),
+const ROUND: [(Focus, usize); 10] = [
+    (Focus::Steps, 2),
+    (Focus::Guards, 1),
+    (Focus::CatchUp, 1),
     (Focus::Migration, 1),
     (Focus::Lifecycle, 2),
     (Focus::GroupSteps, 1),
-    (Focus::Faults, 2),
+    (Focus::Faults, 1),
     (Focus::GroupFaults, 1),
     (Focus::Sustained, 1),
+    (Focus::Links, 1),
 ];
 
 /// The kinds that remain in the current round. Unlike independent random choices, rounds give a short campaign its
@@ -70,7 +83,30 @@ impl FocusRound {
 impl Focus {
     /// Returns whether the trial has operator steps, if the campaign file lists them.
     pub fn operates(self) -> bool {
-        !matches!(self, Focus::Faults | Focus::GroupFaults | Focus::Sustained)
+        !matches!(
+            self,
+            Focus::Faults | Focus::GroupFaults | Focus::Sustained | Focus::Links
+        )
+    }
+
+    pub fn schedule(self) -> TrialSchedule {
+        match self {
+            Focus::Sustained => TrialSchedule::Sustained,
+            Focus::Links => TrialSchedule::Links,
+            Focus::Guards => TrialSchedule::Guards,
+            _ => TrialSchedule::Random,
+        }
+    }
+
+    /// Returns the fault that the trial includes if the campaign file lists it.
+    pub fn required_fault(self) -> Option<&'static FaultKind> {
+        match self {
+            // A restart would discard the state in memory that the snapshot has to replace.
+            Focus::CatchUp => Some(&PAUSE),
+            Focus::Sustained => Some(&CLOCK),
+            Focus::Links => Some(&NETWORK_DEGRADED),
+            _ => None,
+        }
     }
 
     /// Removes the values of `combine` that don't suit this kind of test, unless they are [`overdue`].
@@ -85,12 +121,18 @@ impl Focus {
             let suits = |groups: &u16| (*groups > 1) == wants_groups;
             prefer(&mut narrowed.groups, NamedKind::Groups, overdue, suits);
         }
-        if matches!(self, Focus::Steps | Focus::Migration) && has_operator(combine) {
+        if matches!(self, Focus::Steps | Focus::Migration | Focus::CatchUp) && has_operator(combine)
+        {
             // With keys, the steps on release 9 would test the lifecycle instead.
             let suits = |release: &String| !is_release_9(release);
             prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
         }
-        if self == Focus::Sustained {
+        if self == Focus::Guards && has_operator(combine) {
+            // Only the last stage of the rollout has all guards.
+            let suits = |release: &String| release == Release::DEFAULT.as_str();
+            prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
+        }
+        if matches!(self, Focus::CatchUp | Focus::Sustained | Focus::Links) {
             prefer_small_cluster(&mut narrowed, overdue);
         }
         narrowed
@@ -103,11 +145,18 @@ impl Focus {
         overdue: &BTreeSet<Named>,
         rng: &mut SeededRng,
     ) {
-        if !rng.once_in(ANY_SIZE_EVERY) {
+        if self == Focus::Guards || !rng.once_in(ANY_SIZE_EVERY) {
             prefer_small_cluster(combine, overdue);
         }
-        if self == Focus::Migration && has_operator(combine) {
-            let suits = |level: &Encryption| *level == Encryption::Off;
+        if has_operator(combine) {
+            let suits = |level: &Encryption| match self {
+                Focus::Migration => *level == Encryption::Off,
+                // A trial that starts from plaintext rarely has time to reach the later phases.
+                Focus::Steps | Focus::GroupSteps => *level != Encryption::Off,
+                Focus::CatchUp => matches!(level, Encryption::Storage | Encryption::Raft),
+                Focus::Guards => *level == Encryption::Raft,
+                _ => true,
+            };
             prefer(
                 &mut combine.encryption,
                 NamedKind::Encryption,
@@ -115,7 +164,14 @@ impl Focus {
                 suits,
             );
         }
-        if self == Focus::Steps && combine.snapshot_every.is_empty() && rng.once_in(2) {
+        if self == Focus::Lifecycle && !rng.once_in(ANY_KEK_EVERY) {
+            prefer(&mut combine.kms, NamedKind::Kms, overdue, |source| {
+                source.0.is_some()
+            });
+        }
+        let needs_snapshots = matches!(self, Focus::Guards | Focus::CatchUp | Focus::Links)
+            || (self == Focus::Steps && rng.once_in(2));
+        if needs_snapshots && combine.snapshot_every.is_empty() {
             combine.snapshot_every = FREQUENT_SNAPSHOTS.to_vec();
         }
     }
@@ -135,6 +191,7 @@ pub(super) fn overdue(combine: &Combine, planned: &BTreeSet<Named>) -> BTreeSet<
         .chain(Named::all(NamedKind::Leaders, &combine.leaders))
         .chain(Named::all(NamedKind::Release, &combine.release))
         .chain(Named::all(NamedKind::Encryption, &combine.encryption))
+        .chain(Named::all(NamedKind::Kms, &combine.kms))
         .filter(|named| !planned.contains(named))
         .collect()
 }

@@ -221,6 +221,7 @@ mod tests {
             refuses_downgrades: true,
             snapshot_every: None,
             snapshot_within: None,
+            tests_guards: false,
             without: Vec::new(),
             tried: BTreeMap::new(),
         };

@@ -37,6 +37,7 @@ fn to_toml(schedule: &[PlannedFault]) -> String {
 /// An epoch that does not fit in 16 bits.
 const WIDE_EPOCH: u32 = 70_000;
 const SHORT: Duration = Duration::from_secs(29);
+const TRIAL: Duration = Duration::from_secs(40);
 const LONG: Duration = Duration::from_secs(90);
 const KINDS: [&[&FaultKind]; 4] = [
     &[&KILL],
@@ -60,9 +61,16 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
         refuses_downgrades: true,
         snapshot_every: Some(500),
         snapshot_within: None,
+        tests_guards: false,
         without: Vec::new(),
         tried: BTreeMap::new(),
     }
+}
+
+/// Adds a tested outcome, which makes the generator treat the schedule as a campaign trial.
+fn as_trial(mut initial: InitialCluster) -> InitialCluster {
+    initial.tried.insert("resync: accepted twice".to_owned(), 1);
+    initial
 }
 
 /// Returns a cluster at each encryption stage, and one with mixed releases.
@@ -345,6 +353,44 @@ fn sends_a_bootstrap_to_the_least_tested_incomplete_setup() {
 }
 
 #[test]
+fn sends_a_bootstrap_to_every_untested_incomplete_setup() {
+    let initial = as_trial(beginning(vec![Setup::bare(Release::R6B); 3], &[]));
+    let outcomes = expected_outcomes(&generate(1, LONG, &KINDS, &initial)[..9], &initial);
+    let bootstraps = outcomes.iter().filter(|one| one.starts_with("bootstrap"));
+    assert_eq!(bootstraps.count(), 3, "{outcomes:?}");
+}
+
+#[test]
+fn guard_trials_reach_several_guards_and_inject_their_fault() {
+    let initial = InitialCluster {
+        tests_guards: true,
+        ..as_trial(initial_clusters().pop().unwrap())
+    };
+    for seed in 0..10 {
+        let schedule = generate(seed, TRIAL, &KINDS[..1], &initial);
+        validate(&schedule, initial.setups.len() as u16, initial.spares).unwrap();
+        assert_eq!(schedule[0].kind, &KILL);
+        let mut outcomes = expected_outcomes(&schedule, &initial);
+        outcomes.retain(|one| one.starts_with("start") && one.contains("refused"));
+        assert!(outcomes.len() >= 5, "{outcomes:?}");
+    }
+}
+
+#[test]
+fn final_calls_often_register_a_lower_epoch() {
+    let initial = as_trial(initial_clusters().pop().unwrap());
+    let has_call = |seed: &u64| {
+        let schedule = generate(*seed, TRIAL, &KINDS[..1], &initial);
+        let mut requests = schedule.iter().filter_map(CallRequest::of);
+        requests
+            .any(|one| one.call == Call::RegisterWriter && one.epoch == Some(EpochChoice::LOWER))
+    };
+    // Only half of the schedules have final calls.
+    let count = (0..20).filter(has_call).count();
+    assert!(count >= 5, "{count}");
+}
+
+#[test]
 fn rotates_both_keys_while_a_node_waits_for_a_snapshot() {
     let initial = initial_clusters().pop().unwrap();
     let mut faults = 0;
@@ -360,8 +406,7 @@ fn rotates_both_keys_while_a_node_waits_for_a_snapshot() {
 
 #[test]
 fn long_trials_finish_with_several_invalid_calls() {
-    let mut initial = initial_clusters().pop().unwrap();
-    initial.tried.insert("resync: accepted twice".to_owned(), 1);
+    let initial = as_trial(initial_clusters().pop().unwrap());
     let is_invalid = |planned: &PlannedFault| {
         let request = CallRequest::of(planned);
         request.is_some_and(|request| request.mistake.is_some() || request.epoch.is_some())
@@ -369,12 +414,12 @@ fn long_trials_finish_with_several_invalid_calls() {
     let with_several = |time| {
         let has_several = |seed: &u64| {
             let schedule = generate(*seed, time, &KINDS, &initial);
-            let last = schedule.iter().rev().take(6);
-            last.filter(|one| is_invalid(one)).count() >= 3
+            let last = schedule.iter().rev().take(10);
+            last.filter(|one| is_invalid(one)).count() >= 5
         };
         (0..20).filter(has_several).count()
     };
-    assert!(with_several(Duration::from_secs(40)) >= 5);
+    assert!(with_several(TRIAL) >= 5);
     assert_eq!(with_several(Duration::from_secs(20)), 0);
 }
 

@@ -3,16 +3,14 @@
 use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, Target, Until};
 use keyquake_rollout::Step;
 
-use super::predict::{after, after_down, predict, start_step, would_serve};
-use super::step_kind::{Kind, kind};
+use super::predict::{after, after_down, start_step, would_serve};
+use super::step_kind::Kind;
 use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER, is_plain};
 
 /// The time between the start of the fault and the first step, and between the last step and the end of the fault.
 const LEAD: u64 = 400;
 /// The range of fault durations, long enough for two or three steps.
 const HOLD: (u64, u64) = (2_000, 4_500);
-/// The range of durations that exceed the time that the remaining nodes may take to recover.
-const LONG: (u64, u64) = (9_000, 10_000);
 /// The range of maximum durations of a fault that lasts until the other nodes have compacted their logs.
 const UNTIL_SNAPSHOT: (u64, u64) = (5_000, 8_000);
 
@@ -24,16 +22,6 @@ impl ScheduleBuilder<'_> {
         (self.is_trial() && lacks_snapshot) || !self.rng.once_in(4)
     }
 
-    /// Returns a range of long durations for half of a trial's faults, if there is enough time, and otherwise `usual`.
-    pub(super) fn long_or(&mut self, usual: (u64, u64)) -> (u64, u64) {
-        let fits = self.at + TRANSFER + LONG.1 <= self.end;
-        if self.is_trial() && fits && self.rng.once_in(2) {
-            LONG
-        } else {
-            usual
-        }
-    }
-
     /// Adds a fault on one node and, during the fault, steps that don't need that node. Returns false if this is not
     /// possible now.
     pub(super) fn fault_over_steps(&mut self, kind: &'static FaultKind) -> bool {
@@ -42,11 +30,7 @@ impl ScheduleBuilder<'_> {
         let every = self.beginning.snapshot_every;
         let cuts = every.is_some_and(|entries| entries <= SHORT_LOG);
         let until_snapshot = cuts && kind.isolates == Some(Isolation::Sudden) && self.usually();
-        let holds = if until_snapshot {
-            UNTIL_SNAPSHOT
-        } else {
-            self.long_or(HOLD)
-        };
+        let holds = if until_snapshot { UNTIL_SNAPSHOT } else { HOLD };
         let fits = self.at + TRANSFER + holds.1 <= self.end;
         let Some(node) = self.rng.one_of(&mut voters).filter(|_| enough && fits) else {
             return false;
@@ -101,14 +85,10 @@ impl ScheduleBuilder<'_> {
             self.step_of(&[Kind::Progress], &[away]);
             return;
         }
-        let mut rotations = self.candidates(&[away]);
-        rotations.retain(|step| {
-            let result = predict(&self.model, step);
-            let kind = result.and_then(|result| kind(&self.model, step, result, self.born));
-            kind == Some(Kind::Rotation) && is_plain(step)
-        });
-        while let Some(step) = self.rng.one_of(&mut rotations) {
-            self.take(Kind::Rotation, &step, &[away]);
+        let mut rotations = self.possible_steps(&[Kind::Rotation], &[away]);
+        rotations.retain(|(_, step)| is_plain(step));
+        while let Some((kind, step)) = self.rng.one_of(&mut rotations) {
+            self.take(kind, &step, &[away]);
         }
     }
 }

@@ -18,12 +18,8 @@ impl ScheduleBuilder<'_> {
         !self.beginning.tried.is_empty()
     }
 
-    /// With a probability of one half, adds the step whose outcome has been tested least often. Returns false if no
-    /// step was added, which is always the case outside of trials.
+    /// Adds the step whose outcome has been tested least often. Returns false if no step was added.
     pub(super) fn take_least_tried(&mut self, steps: &[(Kind, Step)], away: &[u16]) -> bool {
-        if !self.is_trial() || !self.rng.once_in(2) {
-            return false;
-        }
         // A short campaign can't try all outcomes, so the more important kinds of step win a tie.
         let mut steps = self.rng.shuffled(steps);
         steps.sort_by_key(|(kind, _)| Reverse(kind.weight()));

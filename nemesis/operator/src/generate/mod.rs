@@ -9,6 +9,7 @@ mod calls;
 mod cutover;
 mod entry;
 mod fault_over_steps;
+mod guards;
 mod incomplete_flags;
 mod last_calls;
 mod least_tried;
@@ -78,6 +79,8 @@ pub struct InitialCluster {
     /// How often each of the [`expected_outcomes`](crate::expected_outcomes) has been tried. Half of the steps are
     /// chosen to reach rarely tried outcomes. If the map is empty, all steps are random.
     pub tried: BTreeMap<String, u32>,
+    /// Whether the schedule concentrates on startup guards.
+    pub tests_guards: bool,
 }
 
 impl InitialCluster {
@@ -178,6 +181,9 @@ struct ScheduleBuilder<'a> {
 
 impl ScheduleBuilder<'_> {
     fn into_schedule(mut self) -> Vec<PlannedFault> {
+        if self.beginning.tests_guards && self.model.is_bootstrapped() {
+            self.test_guards();
+        }
         let end = self.end;
         let has_last_calls = self.rng.once_in(2);
         if has_last_calls {
@@ -224,19 +230,14 @@ impl ScheduleBuilder<'_> {
         let Some(kind) = self.next_fault() else {
             return false;
         };
-        if kind.isolates.is_some() && self.usually() && self.fault_over_steps(kind) {
+        let may_span_steps = kind.isolates.is_some() && !self.beginning.tests_guards;
+        if may_span_steps && self.usually() && self.fault_over_steps(kind) {
             return true;
         }
         if kind.may_terminate_nodes() && !all_would_serve(&self.model) {
             return false;
         }
-        // In production, a wrong clock usually stays wrong for a long time.
-        let holds = if kind.needs_clocks {
-            self.long_or(HOLD)
-        } else {
-            HOLD
-        };
-        let hold = self.rng.between(holds).min(self.end - self.at);
+        let hold = self.rng.between(HOLD).min(self.end - self.at);
         let target = target(&mut self.rng, kind, self.born);
         let fault = PlannedFault::generated(&mut self.rng, self.at, hold, kind, target);
         self.schedule.push(fault);
@@ -253,18 +254,9 @@ impl ScheduleBuilder<'_> {
 
     /// Adds a step of one of the `allowed` kinds.
     fn step_of(&mut self, allowed: &[Kind], away: &[u16]) -> bool {
-        let (mut steps, mut kinds) = (Vec::new(), BTreeSet::new());
-        for step in self.candidates(away) {
-            let Some(end) = predict(&self.model, &step) else {
-                continue;
-            };
-            let kind = kind(&self.model, &step, end, self.born);
-            if let Some(kind) = kind.filter(|kind| allowed.contains(kind)) {
-                kinds.insert(kind);
-                steps.push((kind, step));
-            }
-        }
-        if self.take_least_tried(&steps, away) {
+        let steps = self.possible_steps(allowed, away);
+        let mut kinds = BTreeSet::from_iter(steps.iter().map(|(kind, _)| *kind));
+        if self.is_trial() && self.rng.once_in(2) && self.take_least_tried(&steps, away) {
             return true;
         }
         if away.is_empty() && all_up(&self.model) {
@@ -310,6 +302,19 @@ impl ScheduleBuilder<'_> {
             }
         }
         false
+    }
+
+    /// Returns the steps of the `allowed` kinds that have a predictable result.
+    fn possible_steps(&self, allowed: &[Kind], away: &[u16]) -> Vec<(Kind, Step)> {
+        let with_kind = |step: Step| {
+            let result = predict(&self.model, &step)?;
+            let kind = kind(&self.model, &step, result, self.born)?;
+            allowed.contains(&kind).then_some((kind, step))
+        };
+        self.candidates(away)
+            .into_iter()
+            .filter_map(with_kind)
+            .collect()
     }
 
     /// Returns a multiplier for the probability of choosing this kind of step. Until the cluster has keys, there is
@@ -434,15 +439,9 @@ impl ScheduleBuilder<'_> {
 
     /// Adds a step that restarts a node that is down, with a release and flags that let it start successfully.
     fn repair(&mut self) -> bool {
-        let steps = self.candidates(&[]).into_iter();
-        let of_kind = steps.filter(|step| {
-            let end = predict(&self.model, step);
-            let kind = end.and_then(|end| kind(&self.model, step, end, self.born));
-            kind == Some(Kind::Repair)
-        });
-        let mut of_kind: Vec<_> = of_kind.collect();
-        while let Some(step) = self.rng.one_of(&mut of_kind) {
-            if self.take(Kind::Repair, &step, &[]) {
+        let mut repairs = self.possible_steps(&[Kind::Repair], &[]);
+        while let Some((kind, step)) = self.rng.one_of(&mut repairs) {
+            if self.take(kind, &step, &[]) {
                 return true;
             }
         }

@@ -12,6 +12,8 @@ mod proof;
 mod random;
 mod responses;
 
+pub use random::impairments;
+
 use self::fault::ImpairedLinks;
 use self::fields::Settings;
 use self::responses::DelayedResponses;

@@ -41,11 +41,21 @@ pub(super) fn target(rng: &mut SeededRng, order: Vec<u16>) -> Target {
 
 pub(super) fn degraded(rng: &mut SeededRng, target: &Target) -> Table {
     let effects = EFFECTS[rng.below(EFFECTS.len() as u64) as usize];
+    let mut details = impairment(rng, effects);
+    choose_packets(&mut details, rng, target);
+    details
+}
+
+/// Returns the settings of one `network-degraded` fault for each kind of impairment, with random values.
+pub fn impairments(rng: &mut SeededRng) -> Vec<Table> {
+    EFFECTS.map(|effects| impairment(rng, effects)).into()
+}
+
+fn impairment(rng: &mut SeededRng, effects: &[(&str, &[&str])]) -> Table {
     let mut details = Table::new();
     for (name, values) in effects {
         set(&mut details, rng, name, values);
     }
-    choose_packets(&mut details, rng, target);
     details
 }
 

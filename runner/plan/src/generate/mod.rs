@@ -4,6 +4,7 @@ mod clocks;
 mod events;
 mod groups;
 mod length;
+mod links;
 mod long_fault;
 mod maintenance;
 mod next_key;
@@ -35,7 +36,7 @@ use crate::{ClusterPlan, DiskSize, Encryption, FORMAT, Plan, Programs, default_r
 pub use self::events::expected_events;
 pub use self::length::plan;
 use self::maintenance::MaintenanceSteps;
-pub use self::options::PlanOptions;
+pub use self::options::{PlanOptions, TrialSchedule};
 
 /// The number of candidate schedules from which a run's schedule is chosen.
 const CANDIDATES: u64 = 8;
@@ -208,6 +209,7 @@ fn plan_with_duration(
         Some(InitialCluster {
             // The estimate can be wrong, which makes a run inconclusive. That is acceptable only for one trial of many.
             snapshot_within: operator::snapshot_within(&plan).filter(|_| purpose == Purpose::Trial),
+            tests_guards: shape.schedule == TrialSchedule::Guards,
             ..operator::initial_cluster(&plan.cluster, binaries, without.clone(), tried)?
         })
     } else {
@@ -217,16 +219,21 @@ fn plan_with_duration(
     // the swarm schedule, whose faults can overlap or hit a majority.
     let is_swarm = purpose == Purpose::Trial && (!operator || maintenance_steps.is_some());
     let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
-    let sustained = (shape.sustained && !operator)
-        .then(|| sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound()))
-        .flatten();
+    let focused = match shape.schedule {
+        _ if operator => None,
+        TrialSchedule::Random | TrialSchedule::Guards => None,
+        TrialSchedule::Sustained => {
+            sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound())
+        }
+        TrialSchedule::Links => links::generate(seed, time, cluster.nodes, &by_name),
+    };
     // The seeds of the candidate schedules differ only in their upper 32 bits. Choices that must cycle through all
     // values over consecutive seeds use the lower 32 bits, so they are the same for all candidates.
     let with_schedule = |candidate: u64| {
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
             Some(beginning) => keyquake_operator::generate(seed, time, &by_name, beginning),
-            None if let Some(faults) = &sustained => faults.clone(),
+            None if let Some(faults) = &focused => faults.clone(),
             None if has_lifecycle => {
                 generate_lifecycle(seed, time, (cluster.nodes, has_kms), &enabled, &without)
             }
@@ -281,7 +288,7 @@ fn plan_with_duration(
         .workloads
         .iter()
         .any(|workload| workload.load != Load::Pauses);
-    if sustained.is_some() {
+    if focused.is_some() {
         state::keep_steady(&mut plan);
     } else if is_swarm {
         state::vary(&mut plan, shape);

@@ -75,6 +75,7 @@ pub(super) fn initial_cluster(
         snapshot_within: None,
         without,
         tried: tried.clone(),
+        tests_guards: false,
     })
 }
 

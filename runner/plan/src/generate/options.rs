@@ -31,8 +31,22 @@ pub struct PlanOptions {
     pub target: Option<String>,
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
-    /// Whether the faults of a trial without operator steps should outlast the store's recovery bound.
-    pub sustained: bool,
+    /// The kind of schedule for a trial.
+    pub schedule: TrialSchedule,
+}
+
+/// How a trial arranges its faults and steps. `Random` is used if the other options rule out the requested kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TrialSchedule {
+    /// Random patterns of faults, or random operator steps.
+    #[default]
+    Random,
+    /// Faults outlast the store's recovery bound.
+    Sustained,
+    /// Links are degraded in many different ways.
+    Links,
+    /// Nodes are restarted with flags or files that they must refuse.
+    Guards,
 }
 
 impl PlanOptions {
@@ -51,7 +65,7 @@ impl PlanOptions {
             protocol: None,
             target: None,
             cas: false,
-            sustained: false,
+            schedule: TrialSchedule::default(),
         }
     }
 }
