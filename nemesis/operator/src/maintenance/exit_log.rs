@@ -52,11 +52,13 @@ fn process_with<'a>(log: &'a str, note: &str) -> Option<&'a str> {
     Some(&log[log[..exit].rfind(STARTED)?..end])
 }
 
+/// Reads the end of a log. If that omits earlier lines, a start marker takes their place, so that the remaining lines
+/// of a process with a long log are still attributed to it.
 fn end_of(log: &Path) -> io::Result<String> {
     let mut file = File::open(log)?;
-    let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(READ_BYTES_MAX)))?;
-    let mut bytes = Vec::new();
+    let omitted = file.metadata()?.len().saturating_sub(READ_BYTES_MAX);
+    file.seek(SeekFrom::Start(omitted))?;
+    let mut bytes = Vec::from(if omitted > 0 { STARTED } else { "" });
     file.read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -104,6 +106,23 @@ mod tests {
         let log = "  1.0 --- started n1\n  1.1 err no key\n  1.2 --- exited with code 1\n  1.3 --- started n1\n  1.4 err hello\n";
         let process = process_with(log, " --- exited with code 1\n").unwrap();
         assert_eq!(find_exit_line(process), Some("no key"));
+    }
+
+    #[test]
+    fn finds_the_reason_at_the_end_of_a_long_log() {
+        let lines = "  1.1 err slow request\n".repeat(READ_BYTES_MAX as usize / 10);
+        let exit = " --- exited with code 2\n";
+        let text = format!(
+            "  1.0 --- started n1\n{lines}  1.2 err panic: a\n  1.2 err main.go:17\n  1.3{exit}"
+        );
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let log = end_of(file.path()).unwrap();
+        assert_eq!(find_exit_line(&log), Some("panic: a"));
+        assert_eq!(
+            process_with(&log, exit).and_then(find_exit_line),
+            Some("panic: a")
+        );
     }
 
     #[test]
