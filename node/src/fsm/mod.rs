@@ -302,9 +302,10 @@ impl Fsm {
         for (row_number, item) in snapshot.iter(&self.rows()).enumerate() {
             let (key, value) = item.into_inner()?;
             seeded::write_revived(&mut revived, Some(&key), &mut out)?;
-            let drop = bugs::on(Bug::SnapshotDropsRows) && row_number % 16 == 15;
             // Keep the encryption rows, because the node would exit without them.
-            let drop = drop && !keys::is_encryption_row(&key);
+            let drop = row_number % 16 == 15
+                && !keys::is_encryption_row(&key)
+                && bugs::acts(Bug::SnapshotDropsRows);
             if rows::user_key(&key).is_some() && !drop {
                 out.row(&key, &value)?;
             }
