@@ -11,8 +11,8 @@ use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Run, inconclusive, seconds, valid, violated};
 
-/// The error with which a store rejects a step if a member does not respond in time.
-const MEMBER_UNREACHABLE: &str = "member-unreachable";
+/// The errors with which a store rejects a step if a member or the KMS does not respond in time.
+const TIMEOUTS: [&str; 2] = ["member-unreachable", "kms-unavailable"];
 /// How long a member may still appear unreachable after a period of CPU starvation, while its connections recover.
 const RECONNECT_NS: u64 = 2_000_000_000;
 
@@ -40,8 +40,8 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
         (0, unknown) if unknown == tally.starved => inconclusive(
             id,
             format!(
-                "{unknown} of {outcomes} reported an unreachable member while the host was overloaded, so the store \
-                 may not be at fault. Repeat the run on a less loaded host"
+                "{unknown} of {outcomes} reported an unreachable member or KMS while the host was overloaded, so the \
+                 store may not be at fault. Repeat the run on a less loaded host"
             ),
         ),
         (0, unknown) => inconclusive(
@@ -110,7 +110,8 @@ impl Tally {
     }
 }
 
-/// Checks whether a step was rejected because of an unreachable member while nodes were starved of CPU time.
+/// Checks whether a step was rejected because of a timeout while nodes were starved of CPU time. The KMS shares the
+/// host with the nodes.
 fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome, starved: &[StarvedTime]) -> bool {
     let end_ns = outcome.event.time_ns;
     let step = run.timeline.faults.get(&outcome.event.fault);
@@ -118,7 +119,7 @@ fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome, starved: &[Starved
     let overlaps = |time: &StarvedTime| {
         time.from_ns <= end_ns && start_ns <= time.until_ns.saturating_add(RECONNECT_NS)
     };
-    matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if name == MEMBER_UNREACHABLE)
+    matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if TIMEOUTS.contains(&name.as_str()))
         && starved.iter().any(overlaps)
 }
 

@@ -70,7 +70,7 @@ fn inconclusive_if_an_outcome_is_unknown() {
 }
 
 #[test]
-fn cpu_starvation_explains_only_an_unreachable_member() {
+fn cpu_starvation_explains_only_an_unreachable_member_or_kms() {
     let check = |observed: &str, from_ns: u64| {
         let mut history = History::new();
         history.ok(write(1, 10));
@@ -83,9 +83,12 @@ fn cpu_starvation_explains_only_an_unreachable_member() {
     };
     let unreachable = "refused member-unreachable";
     assert_inconclusive(&check(unreachable, 0), GATE, "overloaded");
+    let no_kms = "refused kms-unavailable";
+    assert_inconclusive(&check(no_kms, 0), GATE, "overloaded");
     let a_minute_later = 60_000_000_000;
     for result in [
         check(unreachable, a_minute_later),
+        check(no_kms, a_minute_later),
         check("refused key-in-use", 0),
     ] {
         assert_violated(&result, GATE, &["unexpected-outcome"]);
