@@ -213,7 +213,16 @@ impl Fault for MemoryLimit {
                 Err(error) => Err(error.to_string()),
             });
         }
-        seen.push(ensure_all_serving(context, &self.nodes).await);
+        let mut running = self.nodes.clone();
+        running.retain(|node| context.cluster.status(*node).is_up());
+        let mut serving = ensure_all_serving(context, &self.nodes).await;
+        // A process that the kernel killed just before the limit was lifted still appears to be up until it has exited.
+        let was_killed =
+            |node: &u16| context.cluster.status(*node) == NodeStatus::Exited(Ending::OutOfMemory);
+        if serving.is_err() && running.iter().any(was_killed) {
+            serving = ensure_all_serving(context, &self.nodes).await;
+        }
+        seen.push(serving);
         join(seen)
     }
 }
