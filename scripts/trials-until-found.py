@@ -7,7 +7,8 @@ Without bug names, a fixed random sample is used. Each bug gets its own campaign
 is the output of `keyquake campaign --example`, plus a line that enables the bug.
 
 A bug counts as found only if a trial violates the bug's invariant, or has another violation and
-logs that the bug took effect. Read the findings in the second case, because they may be unrelated.
+logs that the bug took effect. Whenever the expected invariant is not among the violated ones, read
+the findings: they may be unrelated to the bug, and some bugs do not log that they took effect.
 """
 
 import argparse
