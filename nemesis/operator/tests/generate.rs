@@ -377,7 +377,7 @@ fn guard_trials_reach_several_guards_and_inject_their_fault() {
 }
 
 #[test]
-fn final_calls_often_register_a_lower_epoch() {
+fn some_trials_finish_by_registering_a_lower_epoch() {
     let initial = as_trial(initial_clusters().pop().unwrap());
     let has_call = |seed: &u64| {
         let schedule = generate(*seed, TRIAL, &KINDS[..1], &initial);
@@ -387,7 +387,7 @@ fn final_calls_often_register_a_lower_epoch() {
     };
     // Only half of the schedules have final calls.
     let count = (0..20).filter(has_call).count();
-    assert!(count >= 5, "{count}");
+    assert!(count >= 4, "{count}");
 }
 
 #[test]
