@@ -248,11 +248,16 @@ pub(crate) fn without_starved_times(
         return verdict;
     };
     let again = again().filter(is_violated);
-    again.or_else(|| Some(inconclusive(ID, too_busy(&violated.reason, starved))))
+    again.or_else(|| {
+        Some(inconclusive(
+            violated.id.as_str(),
+            too_busy(&violated.reason, starved),
+        ))
+    })
 }
 
 /// Returns the reason for a verdict that is inconclusive because of CPU starvation.
-fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
+pub(crate) fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     let all = starved.iter().map(|time| time.until_ns - time.from_ns);
     format!(
         "{found}, but the host was overloaded, so the store may not be at fault (its nodes waited for a CPU for {} of \

@@ -194,8 +194,15 @@ impl ObjectHistory {
         verdicts.stats.extend(stats);
         let (mut verdict, is_own) = match &*self.model {
             late_reads::MODEL => {
-                let verdict = late_reads::check(ID, &self.path, due.fault_free, bound_ns)?;
-                (verdict, true)
+                let check =
+                    |due: DueTimes<'_>| late_reads::check(ID, &self.path, due.fault_free, bound_ns);
+                let verdict = check(due)?;
+                let discounted = availability::without_starved_times(
+                    Some(verdict.clone()),
+                    &expectations.starved,
+                    || check(without_starved_times).ok(),
+                );
+                (discounted.unwrap_or(verdict), true)
             }
             queues::MODEL => {
                 let verdict = queues::check(ID, &self.path, &expectations.wrong_clocks)?;

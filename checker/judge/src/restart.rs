@@ -6,6 +6,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{ExitFacts, FailedProcess, StepOutcome, Timeline, counted, fault_number};
 use keyquake_rollout::Outcome;
 
+use crate::availability::too_busy;
 use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
@@ -29,6 +30,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         .partition(|(_, facts)| facts.status_lost);
     let lost = lost.len();
     let mut failures = Vec::from_iter(exits.into_iter().map(exited));
+    let mut starved = 0_usize;
     for (number, fault) in &timeline.faults {
         let kind = fault.facts.kind.as_str();
         // A fault is also recorded as healed if its node halts or refuses to start as expected. Don't count that as a
@@ -55,7 +57,11 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         let failed = fault
             .at(FaultStep::HealFailed)
             .filter(|_| terminating_faults.may_terminate(kind));
-        failures.extend(failed.map(failed_restart));
+        if failed.is_some_and(|event| is_starved_timeout(fault.start_ns(), event, expectations)) {
+            starved += 1;
+        } else {
+            failures.extend(failed.map(failed_restart));
+        }
     }
     let hidden = expectations
         .failed_processes
@@ -73,6 +79,10 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
                 counted(started.unknown, "restart")
             ),
         ),
+        0 if starved > 0 => {
+            let found = format!("{} timed out", counted(starved, "restart"));
+            inconclusive(ID, too_busy(&found, &expectations.starved))
+        }
         0 if unchecked > 0 => inconclusive(
             ID,
             format!(
@@ -106,6 +116,22 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             findings,
         ),
     })
+}
+
+/// Checks whether CPU starvation can explain a failed heal. That is the case if no process exited with an error since
+/// the fault started at `start_ns`, and nodes were starved for most of that time.
+fn is_starved_timeout(start_ns: u64, failed: &FaultEvent, expectations: &Expectations) -> bool {
+    let end_ns = failed.time_ns;
+    // Include later exits, because the log may record an exit only after the heal has failed.
+    let has_failed =
+        |process: &FailedProcess| process.started_ns <= end_ns && start_ns <= process.exited_ns;
+    let overlaps = expectations.starved.iter().map(|time| {
+        time.until_ns
+            .min(end_ns)
+            .saturating_sub(time.from_ns.max(start_ns))
+    });
+    !expectations.failed_processes.iter().any(has_failed)
+        && overlaps.sum::<u64>() > end_ns.saturating_sub(start_ns) / 2
 }
 
 /// Counts the failed starts for which the rollout model predicted no outcome, because the model had lost track of the

@@ -7,6 +7,7 @@ use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_judge::{
     Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, check_objects,
 };
+use keyquake_record::StarvedTime;
 
 pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistory {
     ObjectHistory {
@@ -19,6 +20,14 @@ pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistor
 }
 
 pub fn check_model(model: &str, path: &Path) -> Vec<InvariantVerdict> {
+    check_with_starvation(model, path, Vec::new())
+}
+
+fn check_with_starvation(
+    model: &str,
+    path: &Path,
+    starved: Vec<StarvedTime>,
+) -> Vec<InvariantVerdict> {
     let phase_start = Event::Phase(PhaseEvent {
         index: 0,
         time_ns: 0,
@@ -27,6 +36,7 @@ pub fn check_model(model: &str, path: &Path) -> Vec<InvariantVerdict> {
     let expectations = Expectations {
         min_ok_per_workload: 2,
         min_contended_per_workload: 0,
+        starved,
         ..Expectations::new(Default::default())
     };
     check_objects(
@@ -264,6 +274,19 @@ fn an_eventually_consistent_read_may_lag_by_the_recovery_bound() {
             .first()
             .map(|finding| finding.anomaly.as_str());
         assert_eq!(anomaly, expected, "{value} at {at} s: {}", object.reason);
+
+        // CPU starvation can explain a stale value, but not one that was never written.
+        let starved = StarvedTime {
+            from_ns: 0,
+            until_ns: 30_000_000_000,
+        };
+        let invariants = check_with_starvation("late-reads", &path, vec![starved]);
+        let discounted = invariants.iter().find(|one| one.id == "OBJ").unwrap();
+        let verdict = match expected {
+            Some("stale-read") => Verdict::Inconclusive,
+            _ => object.verdict,
+        };
+        assert_eq!(discounted.verdict, verdict, "{value} at {at} s");
     }
 }
 

@@ -2,8 +2,8 @@
 
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
-use keyquake_judge::{MemberChange, Verdict, check_events};
-use keyquake_record::FailedProcess;
+use keyquake_judge::{Expectations, MemberChange, Verdict, check_events};
+use keyquake_record::{FailedProcess, StarvedTime};
 
 use crate::build::{
     History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
@@ -52,6 +52,34 @@ fn violated_when_a_node_does_not_serve_after_a_terminating_fault() {
             explanation.starts_with(&format!("after {name} (fault 1)")),
             "{explanation}"
         );
+    }
+}
+
+#[test]
+fn cpu_starvation_explains_a_slow_restart_but_not_an_exit() {
+    const MINUTE_NS: u64 = 60_000_000_000;
+    let check = |from_ns: u64, failed_processes: Vec<FailedProcess>| {
+        let mut history = History::new();
+        history.ok(write(1, 10));
+        for step in [Armed, Effective, HealFailed] {
+            history.fault_of("kill", 0, step);
+        }
+        let until_ns = from_ns + MINUTE_NS;
+        history.check_with(&Expectations {
+            starved: vec![StarvedTime { from_ns, until_ns }],
+            failed_processes,
+            ..small_expectations()
+        })
+    };
+    assert_inconclusive(&check(0, Vec::new()), "ROL-RESTART", "overloaded");
+    let exit = FailedProcess {
+        node: 0,
+        started_ns: 0,
+        exited_ns: MINUTE_NS,
+        code: 1,
+    };
+    for result in [check(MINUTE_NS, Vec::new()), check(0, vec![exit])] {
+        assert_violated(&result, "ROL-RESTART", &["failed-restart"]);
     }
 }
 
