@@ -53,7 +53,8 @@ fn groups_of(pid: u32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap()
 }
 
-pub fn cpu_limit_slows_node() {
+/// Uses the kernel's throttling counter, because the node's speed also depends on the load of the host.
+pub fn cpu_limit_throttles_node() {
     let kind = enter_namespace();
     if !cgroups_available() {
         return;
@@ -63,33 +64,35 @@ pub fn cpu_limit_slows_node() {
         let pid = fixture.cluster.start(0).await.unwrap();
         let own = format!("/keyquake-{}/n1", fixture.journal.marker());
         assert!(groups_of(pid).contains(&own), "{}", groups_of(pid));
-        let free = work(&fixture).await;
         let cluster = &fixture.cluster;
-        assert_eq!(cluster.allowance(0).await.unwrap().throttled, 0);
+        assert_eq!(throttled_while_working(&fixture).await, 0);
         let read = cluster.limit_cpu(0, Some(0.05)).await.unwrap();
         assert_eq!(read, Some(0.05));
-        let slow = work(&fixture).await;
-        let seen = cluster.allowance(0).await.unwrap();
-        assert!(seen.throttled > 0 && seen.cores == Some(0.05), "{seen:?}");
+        wait_until_throttled(&fixture).await;
         // The limit must persist when the node's process is restarted.
         cluster.kill(0).await.unwrap();
         cluster.start(0).await.unwrap();
         assert_eq!(cluster.allowance(0).await.unwrap().cores, Some(0.05));
+        wait_until_throttled(&fixture).await;
         assert_eq!(cluster.limit_cpu(0, None).await.unwrap(), None);
-        let lifted = work(&fixture).await;
-        println!("free {free}, slow {slow}, lifted {lifted}");
-        assert!(slow < free / 2 && slow < lifted / 2);
+        assert_eq!(throttled_while_working(&fixture).await, 0);
         fixture.end().await;
     });
 }
 
-/// Returns how far the node's counter advances in half a second, in millions.
-async fn work(fixture: &Fixture) -> usize {
-    tokio::time::sleep(Duration::from_millis(200)).await;
-    let count = || fixture.log(0).matches(" out ").count();
-    let before = count();
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    count() - before
+async fn wait_until_throttled(fixture: &Fixture) {
+    let throttled = async { while throttled_while_working(fixture).await == 0 {} };
+    let waited = tokio::time::timeout(Duration::from_secs(60), throttled).await;
+    waited.expect("the node is throttled");
+}
+
+/// Returns how often the node is throttled while it logs ten lines.
+async fn throttled_while_working(fixture: &Fixture) -> u64 {
+    let throttled = async || fixture.cluster.allowance(0).await.unwrap().throttled;
+    let lines = || fixture.log(0).matches(" out ").count();
+    let (before, logged) = (throttled().await, lines());
+    until("it makes progress", || lines() >= logged + 10).await;
+    throttled().await - before
 }
 
 pub fn memory() {

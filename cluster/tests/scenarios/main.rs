@@ -52,7 +52,7 @@ const ANYWHERE: &[Scenario] = &[
     ("heal_kills_only_orphans", healing::orphan),
     ("ignored_sigchld_is_not_inherited", nodes::ignored_sigchld),
     ("broken_journals_are_reported", healing::broken_journals),
-    ("cpu_limit_slows_node", groups::cpu_limit_slows_node),
+    ("cpu_limit_throttles_node", groups::cpu_limit_throttles_node),
     ("oom_kill_is_reported", groups::memory),
     ("limits_require_cgroup", groups::no_groups),
     ("heal_removes_cgroups", groups::killed_suite),

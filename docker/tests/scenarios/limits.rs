@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keyquake_cluster::{Ending, NodeStatus, Runtime};
 
-use crate::stage::{Fixture, block_on, until};
+use crate::stage::{Fixture, block_on};
 
 const MEMORY: u64 = 96 << 20;
 
@@ -43,43 +43,28 @@ pub fn memory() {
     });
 }
 
-pub fn cpu_limit_slows_node() {
+/// Uses the kernel's throttling counter, because the node's speed also depends on the load of the host.
+pub fn cpu_limit_throttles_node() {
     block_on(async {
         let fixture = Fixture::new(1, "busy").await;
         fixture.cluster.start(0).await.unwrap();
-        until("it counts", || count(&fixture) > 0).await;
-        let free = work(&fixture).await;
-        let read = fixture.runtime.limit_cpu("n1", Some(0.05)).await.unwrap();
-        assert_eq!(read, Some(0.05));
-        let before = fixture.runtime.allowance("n1").await.unwrap();
-        let limited = work(&fixture).await;
-        let after = fixture.runtime.allowance("n1").await.unwrap();
-        assert_eq!(after.cores, Some(0.05));
-        assert!(after.throttled > before.throttled, "{after:?}");
-        assert_eq!(fixture.runtime.limit_cpu("n1", None).await.unwrap(), None);
-        let lifted = work(&fixture).await;
-        println!("free {free}, limited {limited}, lifted {lifted}");
-        assert!(limited < free / 2 && limited < lifted / 2);
+        let runtime = &fixture.runtime;
+        let allowance = async || runtime.allowance("n1").await.unwrap();
+        let before = allowance().await.throttled;
+        assert_eq!(
+            runtime.limit_cpu("n1", Some(0.05)).await.unwrap(),
+            Some(0.05)
+        );
+        let throttled = async {
+            while allowance().await.throttled < before + 5 {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let waited = tokio::time::timeout(Duration::from_secs(60), throttled).await;
+        waited.expect("the node is throttled");
+        assert_eq!(allowance().await.cores, Some(0.05));
+        assert_eq!(runtime.limit_cpu("n1", None).await.unwrap(), None);
+        assert_eq!(allowance().await.cores, None);
         fixture.end().await;
     });
-}
-
-/// Returns how far the node's counter advances in one second.
-async fn work(fixture: &Fixture) -> u64 {
-    // Wait for the quota that was granted under the previous limit to run out.
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    let before = count(fixture);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    count(fixture) - before
-}
-
-/// Returns the highest counter value in the node's log. The node's child process also logs a counter, which advances at
-/// about the same rate.
-fn count(fixture: &Fixture) -> u64 {
-    let log = fixture.log(0);
-    let output_lines = log.lines().filter_map(|line| line.split_once(" out "));
-    output_lines
-        .filter_map(|(_, number)| number.parse().ok())
-        .max()
-        .unwrap_or(0)
 }

@@ -27,7 +27,7 @@ const SCENARIOS: [Scenario; 19] = [
     ("partitions_are_applied_and_healed", links::partitions),
     ("cut_survives_restart_and_spares_clients", links::silence),
     ("oom_kill_is_reported", limits::memory),
-    ("cpu_limit_slows_node", limits::cpu_limit_slows_node),
+    ("cpu_limit_throttles_node", limits::cpu_limit_throttles_node),
     ("as_root::node_stores_data_on_its_disk", nodes::on_disk),
     ("uses_image_by_name", images::by_name),
     ("builds_image_from_static_binary", images::from_binary),
