@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
 use keyquake_record::counted;
 
-use super::down::ensure_all_serving;
-use super::join;
+use super::{ensure_serving, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::FaultKind;
 
@@ -213,16 +213,18 @@ impl Fault for MemoryLimit {
                 Err(error) => Err(error.to_string()),
             });
         }
-        let mut running = self.nodes.clone();
-        running.retain(|node| context.cluster.status(*node).is_up());
-        let mut serving = ensure_all_serving(context, &self.nodes).await;
-        // A process that the kernel killed just before the limit was lifted still appears to be up until it has exited.
-        let was_killed =
-            |node: &u16| context.cluster.status(*node) == NodeStatus::Exited(Ending::OutOfMemory);
-        if serving.is_err() && running.iter().any(was_killed) {
-            serving = ensure_all_serving(context, &self.nodes).await;
-        }
-        seen.push(serving);
+        seen.extend(join_all(self.nodes.iter().map(|&node| recover(context, node))).await);
         join(seen)
     }
+}
+
+/// Restarts a node if it was OOM-killed, and waits until it serves requests.
+async fn recover(context: &Context<'_>, node: u16) -> Result<String, String> {
+    let was_up = context.cluster.status(node).is_up();
+    let serving = ensure_serving(context, node).await;
+    // A process that the kernel killed just before the limit was lifted still appears to be up until it has exited.
+    if was_up && context.cluster.status(node) == NodeStatus::Exited(Ending::OutOfMemory) {
+        return ensure_serving(context, node).await;
+    }
+    serving
 }
