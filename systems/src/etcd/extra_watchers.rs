@@ -135,15 +135,21 @@ impl ExtraWatchers {
     }
 
     async fn write(&self) {
+        // A compaction cancels the watchers that are behind, so only runs without compactions test how they catch up.
+        let compacts = self.one_in(2);
         loop {
-            if self.write_through(self.any_node()).await.is_none() {
+            if self
+                .write_through(self.any_node(), compacts)
+                .await
+                .is_none()
+            {
                 sleep(PAUSE).await;
             }
         }
     }
 
     /// Sends some transactions and compactions to one node. Returns `None` after the first error.
-    async fn write_through(&self, node: usize) -> Option<()> {
+    async fn write_through(&self, node: usize, compacts: bool) -> Option<()> {
         let log = self.log.of_node(node as u16);
         let opened = Connection::open(self.nodes[node].address, log).await;
         let mut connection = opened.ok()?;
@@ -153,7 +159,7 @@ impl ExtraWatchers {
             timeout(REQUEST_TIMEOUT, written).await.ok()?.ok()?;
             let latest = connection.revision();
             self.latest.store(latest, Ordering::Relaxed);
-            if self.one_in(COMPACTION_EVERY) {
+            if compacts && self.one_in(COMPACTION_EVERY) {
                 // Give the workload's watchers time to receive this revision before it is compacted.
                 sleep(PAUSE).await;
                 let compacted = connection.compact(self.compaction_revision(latest));
