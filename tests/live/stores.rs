@@ -235,14 +235,13 @@ fn a_missing_response_of_a_python_adapter_fails_the_check() {
     assert!(output.stdout.contains(expected), "{}", output.stdout);
 }
 
-/// Returns the ROL-RESTART verdict for a node that prints `line` and exits like a Go panic when its disk is full.
-fn restart_verdict_after_a_full_disk(line: &str) -> String {
+/// Runs a shell script as the only node. In the script, `redis` starts Redis and `$3` is the data directory.
+fn run_script(script: &str, fault: &str) -> serde_json::Value {
     require_binary("redis-server");
     let scene = Scene::new();
-    let script = format!(
-        "redis-server --bind $1 --port $2 --protected-mode no --dir $3 --appendonly yes & \
-         while head -c 8192 /dev/zero >> $3/probe; do sleep 0.1; done; \
-         kill -9 $!; wait; echo '{line}' >&2; exit 2"
+    let script = script.replace(
+        "redis",
+        "redis-server --bind $1 --port $2 --protected-mode no --dir $3 --appendonly yes",
     );
     let store = format!(
         "format = 1\nname = \"my-redis\"\nports = [\"resp\"]\nclients = {{ speaks = \"redis\" }}\n\
@@ -250,9 +249,31 @@ fn restart_verdict_after_a_full_disk(line: &str) -> String {
          command = [\"{{binary}}\", \"-c\", \"{script}\", \"node\", \"{{ip}}\", \"{{resp}}\", \"{{data}}\"]\n"
     );
     scene.file("redis.toml", &store);
-    let args = "run --system ./redis.toml --nodes 1 --faults full-disk --time 6s --seed 1 --json";
-    let output = scene.run(&Vec::from_iter(args.split(' ')));
-    verdict_of(&output.json(), "ROL-RESTART").to_string()
+    let args =
+        format!("run --system ./redis.toml --nodes 1 --faults {fault} --time 6s --seed 1 --json");
+    scene.run(&Vec::from_iter(args.split(' '))).json()
+}
+
+/// Returns the ROL-RESTART verdict for a node that prints `line` and exits like a Go panic when its disk is full.
+fn restart_verdict_after_a_full_disk(line: &str) -> String {
+    let script = format!(
+        "redis & while head -c 8192 /dev/zero >> $3/probe; do sleep 0.1; done; \
+         kill -9 $!; wait; echo '{line}' >&2; exit 2"
+    );
+    verdict_of(&run_script(&script, "full-disk"), "ROL-RESTART").to_string()
+}
+
+#[test]
+fn a_failed_restart_of_redis_quotes_its_error() {
+    let script = "mkdir $3/lock 2>/dev/null && exec redis; echo 'fatal: stale lock' >&2; exit 1";
+    let result = run_script(script, "kill");
+    let mut invariants = result["invariants"].as_array().unwrap().iter();
+    let restart = invariants.find(|one| one["id"] == "ROL-RESTART").unwrap();
+    let mut findings = restart["findings"].as_array().unwrap().iter();
+    let failed = findings
+        .find(|one| one["anomaly"] == "failed-restart")
+        .unwrap();
+    assert_eq!(failed["said"], "fatal: stale lock");
 }
 
 #[test]

@@ -142,16 +142,11 @@ impl<'a> Defect<'a> {
     }
 
     fn former_name(&self) -> Signature {
-        let Finding {
-            anomaly,
-            said: log_line,
-            ..
-        } = self.finding;
         former_name(
             self.invariant,
-            anomaly,
+            &self.finding.anomaly,
             self.about().as_deref(),
-            log_line.as_deref(),
+            steps::released_log_line(self.finding),
         )
     }
 

@@ -3,7 +3,9 @@
 
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{ExitFacts, FailedProcess, StepOutcome, Timeline, counted, fault_number};
+use keyquake_record::{
+    ExitFacts, FailedProcess, FaultFacts, StepOutcome, Timeline, counted, fault_number,
+};
 use keyquake_rollout::Outcome;
 
 use crate::availability::too_busy;
@@ -60,7 +62,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         if failed.is_some_and(|event| is_starved_timeout(fault.start_ns(), event, expectations)) {
             starved += 1;
         } else {
-            failures.extend(failed.map(failed_restart));
+            failures.extend(failed.map(|event| failed_restart(event, &fault.facts)));
         }
     }
     let hidden = expectations
@@ -213,7 +215,7 @@ fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
     }
 }
 
-fn failed_restart(event: &FaultEvent) -> Finding {
+fn failed_restart(event: &FaultEvent, facts: &FaultFacts) -> Finding {
     let explanation = format!(
         "after {} (fault {}), the node had not recovered by {}: {}",
         event.name,
@@ -221,9 +223,15 @@ fn failed_restart(event: &FaultEvent) -> Finding {
         seconds(event.time_ns),
         event.evidence
     );
-    let node = event.nodes.first().filter(|_| event.nodes.len() == 1);
+    let (exited, said) = facts.failed_start.clone().unzip();
+    let only_target = event.nodes.first().filter(|_| event.nodes.len() == 1);
     Finding {
         time_ns: Some(event.time_ns),
-        ..Finding::of_node(Anomaly::FailedRestart, node.copied(), explanation)
+        said,
+        ..Finding::of_node(
+            Anomaly::FailedRestart,
+            exited.or(only_target.copied()),
+            explanation,
+        )
     }
 }

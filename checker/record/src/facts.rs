@@ -25,6 +25,9 @@ pub struct FaultFacts {
     /// The result of healing the fault, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
+    /// If healing failed because a node exited, that node and the line of its log that explains the exit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_start: Option<(u16, String)>,
 }
 
 /// The structured details of an operator step's outcome.

@@ -103,6 +103,7 @@ impl Timeline {
             (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
         }
         fault.facts.recovery = facts.recovery;
+        fault.facts.failed_start = facts.failed_start;
         fault.events.push(event.clone());
     }
 

@@ -161,6 +161,22 @@ impl Context<'_> {
         exit_log_line(exit_status, self.supervisor.exit_reason(self, node).await)
     }
 
+    /// Returns the first of these nodes that has exited with an exit code and logged why, together with that line.
+    pub(crate) async fn first_exited(&self, nodes: Vec<u16>) -> Option<(u16, String)> {
+        // A node with damaged files is allowed to exit.
+        for node in nodes
+            .into_iter()
+            .filter(|node| !self.active.is_damaged(*node))
+        {
+            if let NodeStatus::Exited(Ending::Code(_)) = self.cluster.status(node)
+                && let Some(line) = self.supervisor.exit_reason(self, node).await
+            {
+                return Some((node, line));
+            }
+        }
+        None
+    }
+
     /// Waits until there is a leader, and returns its name.
     pub async fn leader_by(&self, deadline: Instant) -> Result<String, String> {
         loop {

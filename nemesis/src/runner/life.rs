@@ -74,13 +74,18 @@ impl Runner<'_> {
         }
         drop(shown);
         let outcome = log.outcome(state == FaultStep::Effective, healed.is_ok());
-        let (state, recovery) = match healed {
-            Ok(evidence) => (FaultStep::Healed, evidence),
-            Err(reason) => (FaultStep::HealFailed, reason),
+        let (state, recovery, failed_start) = match healed {
+            Ok(evidence) => (FaultStep::Healed, evidence, None),
+            Err(reason) => (
+                FaultStep::HealFailed,
+                reason,
+                context.first_exited(fault.nodes()).await,
+            ),
         };
         let evidence = to_the_end + &recovery;
         let facts = FaultFacts {
             recovery: Some(recovery),
+            failed_start,
             ..FaultFacts::default()
         };
         log.record_with(state, None, facts, evidence);

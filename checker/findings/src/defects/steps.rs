@@ -25,9 +25,7 @@ pub fn name(
     context: Option<&FindingContext>,
 ) -> Option<(Kind, String)> {
     let log_line = || {
-        finding
-            .said
-            .as_deref()
+        released_log_line(finding)
             .map(reason)
             .filter(|log_line| !log_line.is_empty())
     };
@@ -68,6 +66,12 @@ pub fn name(
         }
         _ => (Kind::Step, format!("{invariant}: {step}: {observed}")),
     })
+}
+
+/// Returns the log line from which released versions derive a finding's name. They record none for a failed restart.
+pub fn released_log_line(finding: &Finding) -> Option<&str> {
+    let line = finding.said.as_deref();
+    line.filter(|_| finding.anomaly != Anomaly::FailedRestart)
 }
 
 /// Updates a defect to its current name. The name of a crash or halt is based on the store's error message, regardless

@@ -198,6 +198,21 @@ fn title_quotes_the_message_of_a_json_log_line() {
 }
 
 #[test]
+fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
+    let with = |line: Option<&str>| {
+        let failed = Finding {
+            said: line.map(str::to_owned),
+            ..finding("failed-restart", Some("n1"), Some(7))
+        };
+        occurrences(&[("ROL-RESTART", failed)]).remove(0)
+    };
+    let (released, current) = (with(None), with(Some("log is corrupt")));
+    assert_ne!(current.signature, with(Some("key is missing")).signature);
+    assert!(current.has_id(&released.signature.id()));
+    assert_eq!(current.former, released.former);
+}
+
+#[test]
 fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
     for mechanism in [
         "single entries are missing",
