@@ -6,6 +6,7 @@ use keyquake_record::{FaultFacts, FaultStep};
 use tokio::sync::watch;
 
 use super::log::FaultLog;
+use super::progress::EntryState;
 use super::{Runner, stopped_before};
 use crate::fault::Fault;
 use crate::planned::PlannedFault;
@@ -98,6 +99,8 @@ impl Runner<'_> {
             Ok(applied) => applied,
             Err(reason) => return (FaultStep::Ineffective, reason),
         };
+        self.progress
+            .set_state(number as usize, EntryState::Applied);
         match fault.check(&context).await {
             Ok(seen) => (FaultStep::Effective, format!("{applied}; {seen}")),
             Err(reason) => (FaultStep::Ineffective, format!("{applied}; {reason}")),

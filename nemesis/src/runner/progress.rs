@@ -20,6 +20,8 @@ pub(crate) enum EntryState {
     /// `when`, its trigger is armed.
     Armed,
     Running,
+    /// The fault or step has been applied, but not yet verified or healed.
+    Applied,
     /// The entry has finished, or will never run.
     Over,
 }
@@ -111,13 +113,20 @@ impl<'a> ScheduleProgress<'a> {
     }
 
     /// Waits until an entry with `at` may start. All earlier entries must have started, those that are planned to end
-    /// by its start time must have finished, and no operator step may be running.
+    /// by its start time must have finished, and no operator step may be running. A step also waits until earlier
+    /// faults are applied, because filling a disk takes a while. It does not wait for a node to shut down.
     pub(crate) async fn wait_for_predecessors(&self, number: usize) {
         let at = self.schedule[number].at;
         let lets = |earlier: usize, state: EntryState| {
             let planned = &self.schedule[earlier];
-            let has_started = planned.when.is_some() || state >= EntryState::Running;
-            let busy = planned.kind.step && state == EntryState::Running;
+            let required = if self.schedule[number].kind.step && !planned.kind.terminates_nodes {
+                EntryState::Applied
+            } else {
+                EntryState::Running
+            };
+            let has_started = planned.when.is_some() || state >= required;
+            let busy =
+                planned.kind.step && matches!(state, EntryState::Running | EntryState::Applied);
             let over = state == EntryState::Over || self.groups.ends(earlier) > at;
             has_started && over && !busy
         };
@@ -221,5 +230,30 @@ impl Drop for EntryGuard<'_> {
             flight.over();
         }
         progress.set_state(number, EntryState::Over);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::{FULL_DISK, FaultKind, KILL, Target};
+
+    #[test]
+    fn only_a_step_waits_until_an_overlapping_fault_is_applied() {
+        static STEP: FaultKind = FaultKind::STEP;
+        for (kind, waits) in [(&STEP, true), (&KILL, false)] {
+            let schedule = [
+                PlannedFault::held(0, 2_000, &FULL_DISK, Target::Leader),
+                PlannedFault::held(100, 0, kind, Target::Follower),
+            ];
+            let progress = ScheduleProgress::of(&schedule);
+            let is_waiting = || progress.wait_for_predecessors(1).now_or_never().is_none();
+            progress.set_state(0, EntryState::Running);
+            assert_eq!(is_waiting(), waits);
+            progress.set_state(0, EntryState::Applied);
+            assert!(!is_waiting());
+        }
     }
 }
