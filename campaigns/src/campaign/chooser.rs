@@ -116,12 +116,13 @@ impl<'a> Chooser<'a> {
         let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
-        let focus = self.round.next(&mut self.rng);
+        let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
+        let focus = self.round.next(&mut self.rng, has_rollout);
         let mix = FaultMix::random(&mut self.rng, focus);
         let avoids = !avoid.is_empty() && self.rng.once_in(2);
         let overdue = overdue(&self.file.combine, &self.planned);
         let mut narrowed = focus.narrow(&self.file.combine, &overdue);
-        if keyquake_systems::system(self.file.system).has_rollout() {
+        if has_rollout {
             focus.narrow_for_rollout(&mut narrowed, &overdue, &mut self.rng);
         }
         let tried = coverage.outcomes();
@@ -215,7 +216,7 @@ impl<'a> Chooser<'a> {
                 listed.push(NONE.to_owned());
             }
         }
-        let faults = mix.pick(&mut self.rng, listed);
+        let faults = mix.pick(&mut self.rng, listed, &self.planned);
         let operates = faults.iter().any(|name| name == OPERATOR);
         let workload = some(&mut self.rng, &combine.workload, 4);
         let mut levels = combine.encryption.clone();

@@ -1,6 +1,11 @@
 //! Picks the faults of one trial from those that the campaign file lists.
 
-use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
+use std::collections::BTreeSet;
+
+use keyquake_nemesis::{
+    CLOCK, DISK_SLOW, FILE_DAMAGE, FULL_DISK, FaultKind, KILL, NETWORK_DEGRADED, PAUSE, POWER_LOSS,
+    RESTART, SeededRng,
+};
 use keyquake_operator::CATALOGUE;
 use keyquake_plan::generate::TrialSchedule;
 use keyquake_plan::untried::{NONE, OPERATOR};
@@ -9,11 +14,15 @@ use super::available::unpromised;
 use super::file::CampaignFile;
 use super::focus::Focus;
 use super::kms::needs_kms;
+use super::named::{Named, NamedKind};
 
 /// The maximum number of faults that a trial picks, excluding `operator`.
 const FAULTS_MAX: u64 = 3;
 /// The maximum number of a trial's faults that are reserved for faults that stop nodes.
 const STOPPING_MAX: u64 = 2;
+
+/// A set of fault kinds, defined by a predicate.
+type FaultClass = fn(&FaultKind) -> bool;
 
 /// The classes of faults that a trial must include, if the campaign file lists them.
 ///
@@ -25,33 +34,53 @@ pub(super) struct FaultMix {
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
     /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
-    /// The fault that the trial concentrates on.
-    pub required: Option<&'static FaultKind>,
+    /// The trial concentrates on one fault of each of these classes.
+    pub required: &'static [FaultClass],
+    /// Whether to omit other faults, provided that the campaign file lists a required one.
+    pub is_exclusive: bool,
     pub schedule: TrialSchedule,
 }
 
 impl FaultMix {
     pub fn random(rng: &mut SeededRng, focus: Focus) -> FaultMix {
+        let required = required_classes(focus);
+        let is_exclusive = matches!(
+            focus,
+            Focus::Tasks
+                | Focus::Crashes
+                | Focus::StandaloneKills
+                | Focus::StandalonePowerLosses
+                | Focus::Failover
+                | Focus::Lag
+        );
         FaultMix {
             operates: focus.operates(),
-            stops_nodes: match focus {
-                Focus::Sustained => true,
-                Focus::CatchUp | Focus::Links => false,
-                _ => !rng.once_in(3),
-            },
-            required: focus.required_fault(),
+            stops_nodes: focus == Focus::Sustained || (required.is_empty() && !rng.once_in(3)),
+            required,
+            is_exclusive,
             schedule: focus.schedule(),
         }
     }
 
     /// Returns one to three of the `listed` faults, followed by `operator` if the trial has operator steps.
-    pub fn pick(self, rng: &mut SeededRng, listed: Vec<String>) -> Vec<String> {
+    pub fn pick(
+        self,
+        rng: &mut SeededRng,
+        listed: Vec<String>,
+        planned: &BTreeSet<Named>,
+    ) -> Vec<String> {
         let (operator, others): (Vec<_>, Vec<_>) =
             listed.into_iter().partition(|name| name == OPERATOR);
         let mut rest = rng.shuffled(&others);
-        let is_required = |name: &mut String| self.required.is_some_and(|kind| kind.name == name);
-        let mut faults = Vec::from_iter(rest.extract_if(.., is_required));
+        let mut faults = Vec::new();
+        for &class in self.required {
+            faults.extend(rest.extract_if(.., |name| has_kind(name, class)).take(1));
+        }
         let has_required = !faults.is_empty();
+        if has_required && self.is_exclusive {
+            // Keep the faults that no trial has included yet, because a short gate is inconclusive without them.
+            rest.retain(|name| !planned.contains(&Named::new(NamedKind::Fault, name)));
+        }
         if self.stops_nodes {
             let most = if has_required { 1 } else { STOPPING_MAX };
             let count = 1 + rng.below(most) as usize;
@@ -77,12 +106,31 @@ impl FaultMix {
     }
 }
 
+fn required_classes(focus: Focus) -> &'static [FaultClass] {
+    match focus {
+        // A restart would discard the state in memory that the snapshot has to replace.
+        Focus::CatchUp | Focus::Lag => &[|kind| kind == &PAUSE],
+        Focus::Sustained => &[|kind| kind == &CLOCK],
+        Focus::Links => &[|kind| kind == &NETWORK_DEGRADED],
+        Focus::Tasks => &[is_crash, |kind| kind == &FULL_DISK],
+        Focus::Crashes => &[is_crash, |kind| is_crash(kind) || kind == &RESTART],
+        Focus::StandaloneKills => &[|kind| kind == &KILL, |kind| kind == &RESTART],
+        Focus::StandalonePowerLosses => &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],
+        Focus::Failover => &[|kind| kind.isolates.is_some(), |kind| kind == &DISK_SLOW],
+        _ => &[],
+    }
+}
+
+fn is_crash(kind: &FaultKind) -> bool {
+    kind == &KILL || kind == &POWER_LOSS
+}
+
 fn stops_nodes(name: &str) -> bool {
     has_kind(name, FaultKind::stops_nodes)
 }
 
 /// Checks whether a fault, or any fault of a family, matches.
-fn has_kind(name: &str, matches: fn(&FaultKind) -> bool) -> bool {
+fn has_kind(name: &str, matches: FaultClass) -> bool {
     CATALOGUE
         .family(name)
         .is_ok_and(|kinds| kinds.into_iter().any(matches))
@@ -120,8 +168,6 @@ pub(super) fn promised(file: &CampaignFile, variant: Option<&str>) -> Vec<String
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     fn picks(stops_nodes: bool, listed: &str) -> Vec<Vec<String>> {
@@ -131,7 +177,13 @@ mod tests {
             stops_nodes,
             ..FaultMix::default()
         };
-        let mut pick = || mix.pick(&mut rng, listed.split(' ').map(str::to_owned).collect());
+        let mut pick = || {
+            mix.pick(
+                &mut rng,
+                listed.split(' ').map(str::to_owned).collect(),
+                &BTreeSet::new(),
+            )
+        };
         (0..200).map(|_| pick()).collect()
     }
 
@@ -152,6 +204,39 @@ mod tests {
         let has_kms = |faults: &&Vec<String>| faults.contains(&"kms".to_owned());
         assert_eq!(all.iter().filter(has_kms).count(), all.len());
         assert!(all.iter().all(|faults| faults.len() <= 3));
+    }
+
+    fn focused_picks(focus: Focus, planned: &str, listed: &str) -> BTreeSet<String> {
+        let mut rng = SeededRng::new([1; 32], 1);
+        let mix = FaultMix::random(&mut rng, focus);
+        let planned = BTreeSet::from([Named::new(NamedKind::Fault, planned)]);
+        let mut pick = || {
+            mix.pick(
+                &mut rng,
+                listed.split(' ').map(str::to_owned).collect(),
+                &planned,
+            )
+        };
+        (0..200).map(|_| pick().join(" ")).collect()
+    }
+
+    #[test]
+    fn required_fault_may_be_listed_by_its_family() {
+        let all = focused_picks(Focus::Links, "kill", "kill clock pause network");
+        assert!(all.iter().all(|one| one.starts_with("network")), "{all:?}");
+    }
+
+    #[test]
+    fn crash_trials_have_other_faults_only_if_necessary() {
+        let picks = |planned, listed| {
+            Vec::from_iter(focused_picks(Focus::StandaloneKills, planned, listed))
+        };
+        assert_eq!(picks("clock", "kill clock restart"), ["kill restart"]);
+        assert_eq!(
+            picks("kill", "kill clock restart"),
+            ["kill restart", "kill restart clock"]
+        );
+        assert_eq!(picks("clock", "clock"), ["clock"]);
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use keyquake_nemesis::{CLOCK, FaultKind, NETWORK_DEGRADED, PAUSE, SeededRng};
+use keyquake_nemesis::SeededRng;
 use keyquake_operator::Release;
 use keyquake_plan::Encryption;
 use keyquake_plan::generate::TrialSchedule;
@@ -50,10 +50,25 @@ pub(super) enum Focus {
     Sustained,
     /// Only faults, most of which degrade links, in a single Raft group.
     Links,
+    /// The maintenance tasks of a store file, under crashes and on full disks.
+    Tasks,
+    /// Crashes in quick succession, on any subset of a cluster.
+    Crashes,
+    /// Kills and clean restarts of a single node that stores the largest values.
+    StandaloneKills,
+    /// Power losses and clean restarts of a single node, where no replica can mask a lost write.
+    StandalonePowerLosses,
+    /// Repeated leader changes under full load.
+    Failover,
+    /// A paused follower that falls far enough behind to need a snapshot.
+    Lag,
 }
 
-/// The number of trials of each kind in one round. The rollout has by far the most rules to test.
-const ROUND: [(Focus, usize); 10] = [
+/// The number of trials of each kind in one round.
+type Shares = &'static [(Focus, usize)];
+
+/// The round of a store with the encryption rollout, which has by far the most rules to test.
+const ROLLOUT_ROUND: Shares = &[
     (Focus::Steps, 2),
     (Focus::Guards, 1),
     (Focus::CatchUp, 1),
@@ -66,15 +81,35 @@ const ROUND: [(Focus, usize); 10] = [
     (Focus::Links, 1),
 ];
 
+/// The round of any other store.
+const STORE_FILE_ROUND: Shares = &[
+    (Focus::Steps, 3),
+    (Focus::Tasks, 2),
+    (Focus::Crashes, 2),
+    (Focus::StandaloneKills, 1),
+    (Focus::StandalonePowerLosses, 1),
+    (Focus::Failover, 1),
+    (Focus::Lag, 1),
+    (Focus::Faults, 2),
+    (Focus::Sustained, 1),
+    (Focus::Links, 1),
+];
+
 /// The kinds that remain in the current round. Unlike independent random choices, rounds give a short campaign its
 /// share of each kind.
 #[derive(Default)]
 pub(super) struct FocusRound(Vec<Focus>);
 
 impl FocusRound {
-    pub fn next(&mut self, rng: &mut SeededRng) -> Focus {
+    pub fn next(&mut self, rng: &mut SeededRng, has_rollout: bool) -> Focus {
         if self.0.is_empty() {
-            self.0 = ROUND.map(|(focus, count)| vec![focus; count]).concat();
+            let shares = if has_rollout {
+                ROLLOUT_ROUND
+            } else {
+                STORE_FILE_ROUND
+            };
+            self.0
+                .extend(shares.iter().flat_map(|&(focus, count)| vec![focus; count]));
         }
         rng.one_of(&mut self.0).expect("a round is not empty")
     }
@@ -83,9 +118,15 @@ impl FocusRound {
 impl Focus {
     /// Returns whether the trial has operator steps, if the campaign file lists them.
     pub fn operates(self) -> bool {
-        !matches!(
+        matches!(
             self,
-            Focus::Faults | Focus::GroupFaults | Focus::Sustained | Focus::Links
+            Focus::Steps
+                | Focus::Migration
+                | Focus::CatchUp
+                | Focus::Guards
+                | Focus::Lifecycle
+                | Focus::GroupSteps
+                | Focus::Tasks
         )
     }
 
@@ -94,18 +135,12 @@ impl Focus {
             Focus::Sustained => TrialSchedule::Sustained,
             Focus::Links => TrialSchedule::Links,
             Focus::Guards => TrialSchedule::Guards,
+            Focus::Tasks => TrialSchedule::Tasks,
+            Focus::Crashes | Focus::StandalonePowerLosses => TrialSchedule::Crashes,
+            Focus::StandaloneKills => TrialSchedule::LateCrashes,
+            Focus::Failover => TrialSchedule::Failover,
+            Focus::Lag => TrialSchedule::Lag,
             _ => TrialSchedule::Random,
-        }
-    }
-
-    /// Returns the fault that the trial includes if the campaign file lists it.
-    pub fn required_fault(self) -> Option<&'static FaultKind> {
-        match self {
-            // A restart would discard the state in memory that the snapshot has to replace.
-            Focus::CatchUp => Some(&PAUSE),
-            Focus::Sustained => Some(&CLOCK),
-            Focus::Links => Some(&NETWORK_DEGRADED),
-            _ => None,
         }
     }
 
@@ -132,8 +167,20 @@ impl Focus {
             let suits = |release: &String| release == Release::DEFAULT.as_str();
             prefer(&mut narrowed.release, NamedKind::Release, overdue, suits);
         }
-        if matches!(self, Focus::CatchUp | Focus::Sustained | Focus::Links) {
-            prefer_small_cluster(&mut narrowed, overdue);
+        match self {
+            Focus::CatchUp
+            | Focus::Sustained
+            | Focus::Links
+            | Focus::Failover
+            | Focus::Lag
+            | Focus::Tasks => {
+                prefer_small_cluster(&mut narrowed, overdue);
+            }
+            Focus::Crashes | Focus::StandaloneKills | Focus::StandalonePowerLosses => {
+                let suits = |nodes: &u16| (*nodes > 1) == (self == Focus::Crashes);
+                prefer(&mut narrowed.nodes, NamedKind::Nodes, overdue, suits);
+            }
+            _ => {}
         }
         narrowed
     }
@@ -250,12 +297,20 @@ mod tests {
     #[test]
     fn each_round_has_every_kind() {
         let (mut round, mut rng) = (FocusRound::default(), SeededRng::new([1; 32], 1));
-        for _ in 0..3 {
-            let kinds = Vec::from_iter((0..12).map(|_| round.next(&mut rng)));
-            for (focus, count) in ROUND {
-                assert_eq!(kinds.iter().filter(|one| **one == focus).count(), count);
+        for (has_rollout, shares, trials, with_steps) in [
+            (true, ROLLOUT_ROUND, 12, 8),
+            (false, STORE_FILE_ROUND, 15, 5),
+        ]
+        .repeat(2)
+        {
+            let kinds = Vec::from_iter((0..trials).map(|_| round.next(&mut rng, has_rollout)));
+            for (focus, count) in shares {
+                assert_eq!(kinds.iter().filter(|one| *one == focus).count(), *count);
             }
-            assert_eq!(kinds.iter().filter(|one| one.operates()).count(), 8);
+            assert_eq!(
+                kinds.iter().filter(|one| one.operates()).count(),
+                with_steps
+            );
         }
     }
 

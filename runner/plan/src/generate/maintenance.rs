@@ -61,6 +61,14 @@ impl MaintenanceSteps {
         Ok(maintenance_steps)
     }
 
+    /// Returns one step for each task, on this node.
+    pub fn tasks(&self, node: u16) -> impl Iterator<Item = PlannedFault> {
+        self.tasks.iter().map(move |task| {
+            let details = Table::from_iter([("name".to_owned(), task.as_str().into())]);
+            planned(0, &TASK, Target::Nodes(vec![node]), &details)
+        })
+    }
+
     pub fn spares(&self) -> u16 {
         u16::from(self.spare.is_some())
     }
@@ -113,10 +121,7 @@ impl MaintenanceSteps {
         if self.replaces {
             steps.push(member(node, MemberChange::Replace));
         }
-        steps.extend(self.tasks.iter().map(|task| {
-            let details = Table::from_iter([("name".to_owned(), task.as_str().into())]);
-            planned(0, &TASK, Target::Nodes(vec![node]), &details)
-        }));
+        steps.extend(self.tasks(node));
         if self.has_keys {
             steps.push(PlannedFault::held(0, 0, &ROTATE_KEY, Target::All));
         }

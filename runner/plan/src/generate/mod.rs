@@ -1,6 +1,7 @@
 //! Generates a plan from a seed, subject to the given options.
 
 mod clocks;
+mod episodes;
 mod events;
 mod groups;
 mod length;
@@ -221,11 +222,11 @@ fn plan_with_duration(
     let has_long_fault = !is_swarm && !operator && variety::has_long_fault(seed);
     let focused = match shape.schedule {
         _ if operator => None,
-        TrialSchedule::Random | TrialSchedule::Guards => None,
         TrialSchedule::Sustained => {
             sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound())
         }
         TrialSchedule::Links => links::generate(seed, time, cluster.nodes, &by_name),
+        _ => None,
     };
     // The seeds of the candidate schedules differ only in their upper 32 bits. Choices that must cycle through all
     // values over consecutive seeds use the lower 32 bits, so they are the same for all candidates.
@@ -243,6 +244,7 @@ fn plan_with_duration(
                 cluster.nodes,
                 &enabled,
                 maintenance_steps.as_ref(),
+                shape.schedule,
             ),
             None => keyquake_nemesis::generate::generate(seed, time, cluster.nodes, &enabled),
         };
@@ -386,7 +388,7 @@ fn workloads(
     let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
     let named = list("--workload", &shape.workload)?;
     let chosen = if named.is_empty() {
-        variety::workloads(seed, time, &*store, protocol)
+        variety::workloads(seed, time, &*store, shape.schedule, protocol)
     } else {
         named
             .iter()
@@ -482,6 +484,55 @@ mod tests {
         assert!(longest("kill") > variety::LONGEST_SLOW);
         for fault in ["power-loss", "network-hold", "network-degraded"] {
             assert_eq!(longest(fault), variety::LONGEST_SLOW, "{fault}");
+        }
+    }
+
+    fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
+        let trial = |seed| {
+            let shape = PlanOptions {
+                seed: Some(seed),
+                faults: faults.split(',').map(str::to_owned).collect(),
+                schedule,
+                ..PlanOptions::new(ClusterPlan::new("etcd".parse().unwrap(), nodes))
+            };
+            let plan =
+                candidate_plan(&shape, &Programs::default(), host, &BTreeMap::new()).unwrap();
+            plan.check().unwrap();
+            plan
+        };
+        (0..30).map(trial).collect()
+    }
+
+    #[test]
+    fn late_crashes_follow_the_largest_values() {
+        for plan in etcd_trials(TrialSchedule::LateCrashes, 1, "kill,restart") {
+            let large = plan.workloads.iter().find(|one| one.large_values).unwrap();
+            assert!(large.longest_value > variety::LONGEST_SLOW);
+            assert!(plan.faults[0].at >= plan.time / 2);
+        }
+    }
+
+    #[test]
+    fn follower_lags_under_full_load_with_all_workloads() {
+        for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
+            assert!(plan.workloads.iter().any(|one| one.rate >= 5_000.0));
+            assert!(plan.workloads.iter().any(|one| one.extra_watchers));
+        }
+    }
+
+    #[test]
+    fn task_trials_combine_each_task_with_each_fault() {
+        for plan in etcd_trials(TrialSchedule::Tasks, 3, "kill,full-disk,operator") {
+            let pairs = plan
+                .faults
+                .chunks(2)
+                .map(|pair| [pair[0].title(), pair[1].title()]);
+            // The last of the six combinations does not always fit.
+            assert!(BTreeSet::from_iter(pairs).len() >= 5, "{}", plan.seed);
         }
     }
 

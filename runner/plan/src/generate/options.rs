@@ -47,6 +47,16 @@ pub enum TrialSchedule {
     Links,
     /// Nodes are restarted with flags or files that they must refuse.
     Guards,
+    /// Nodes crash and restart in quick succession.
+    Crashes,
+    /// Like `Crashes`, but the store first receives the largest values, undisturbed.
+    LateCrashes,
+    /// One leader after another becomes unavailable, under full load.
+    Failover,
+    /// A paused follower misses most of the trial, under full load.
+    Lag,
+    /// Each fault interrupts or overlaps a maintenance task.
+    Tasks,
 }
 
 impl PlanOptions {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use keyquake_nemesis::{PlannedFault, SeededRng};
 use keyquake_workloads::{APPEND, Load, REGISTER, WATCH, WorkloadOptions};
 
-use super::PlanOptions;
+use super::variety::LARGE_RATE;
+use super::{PlanOptions, TrialSchedule};
 use crate::{Encryption, Plan};
 
 const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
@@ -29,14 +30,26 @@ pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
         return;
     }
     let mut rng = SeededRng::new(KEY, plan.seed);
-    if shape.workload.is_empty() {
-        concentrate(plan, &mut rng, shape.rate.is_none());
+    if shape.workload.is_empty() && shape.schedule != TrialSchedule::Lag {
+        concentrate(plan, &mut rng, shape);
     }
-    match rng.below(5) {
-        0 => start_late(plan),
-        1 if shape.rate.is_none() => saturate(plan),
-        _ => {}
+    if shape.schedule == TrialSchedule::LateCrashes {
+        // The largest value is written only after about a hundred others.
+        return keep_steady(plan);
     }
+    let state = rng.below(5);
+    if state == 1 || needs_full_load(shape) {
+        if shape.rate.is_none() {
+            saturate(plan);
+        }
+    } else if state == 0 {
+        start_late(plan);
+    }
+}
+
+/// Checks whether the trial needs a backlog of entries for a new leader or a lagging follower.
+fn needs_full_load(shape: &PlanOptions) -> bool {
+    matches!(shape.schedule, TrialSchedule::Failover | TrialSchedule::Lag)
 }
 
 /// Runs all workloads and the availability probe without pauses, so that every outage is measured.
@@ -54,25 +67,32 @@ fn add_watchers(plan: &mut Plan) {
     }
 }
 
-/// Keeps only a few workloads and, if `may_change_rates` is set, raises their rates to make up for the dropped ones.
-fn concentrate(plan: &mut Plan, rng: &mut SeededRng, may_change_rates: bool) {
+/// Keeps only a few workloads and, unless the user chose a rate, raises their rates to make up for the dropped ones.
+fn concentrate(plan: &mut Plan, rng: &mut SeededRng, shape: &PlanOptions) {
     let all = plan.workloads.len();
+    let is_required = |one: &mut WorkloadOptions| {
+        one.large_values && shape.schedule == TrialSchedule::LateCrashes
+    };
+    let large = plan.workloads.extract_if(.., is_required).next();
     plan.workloads = rng.shuffled(&plan.workloads);
-    if plan.cluster.encryption != Encryption::Off {
-        // Always keep a register or list workload, because the disk audit needs values that remain on disk until the
-        // end.
+    if plan.cluster.encryption != Encryption::Off || needs_full_load(shape) {
+        // Always keep a register or list workload. The disk audit needs values that remain on disk until the end, and
+        // only these workloads run at full speed.
         let lasting = plan.workloads.iter().position(is_register_or_append);
         plan.workloads.swap(0, lasting.unwrap_or_default());
     }
     plan.workloads
         .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
-    if may_change_rates {
+    if shape.rate.is_none() {
         let factor = all as f64 / plan.workloads.len() as f64;
         // Workloads with large values keep their rate, because the disk limits it.
         for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
             workload.rate = (workload.rate * factor.min(RATE_FACTOR_MAX)).ceil();
         }
     }
+    let rate = shape.rate.unwrap_or(LARGE_RATE);
+    plan.workloads
+        .extend(large.map(|large| WorkloadOptions { rate, ..large }));
 }
 
 /// Starts the workloads after a quarter of the run, so that the first faults hit an empty store.

@@ -8,6 +8,8 @@ use keyquake_workloads::{
     APPEND, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, REGISTER, WORKLOADS, WorkloadOptions,
 };
 
+use super::TrialSchedule;
+
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
 /// The choices for the number of entries between snapshots, where `None` is the store's default. With an interval of a
 /// few hundred entries, a node that was down for a few seconds receives a snapshot instead of the entries that it
@@ -23,7 +25,7 @@ const FURTHER: usize = 2;
 /// value.
 const SECOND_RATE: f64 = 100.0;
 /// The operations per second on registers with values of up to 12 MB.
-const LARGE_RATE: f64 = 20.0;
+pub const LARGE_RATE: f64 = 20.0;
 /// The maximum value size in bytes for plans with operator steps. The nodes' disks are copied as evidence after each
 /// step, and a run may keep only 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
@@ -76,6 +78,7 @@ pub fn workloads(
     seed: u64,
     time: Duration,
     store: &dyn System,
+    schedule: TrialSchedule,
     protocol: Option<Protocol>,
 ) -> Vec<WorkloadOptions> {
     let can = |options: &WorkloadOptions| {
@@ -111,7 +114,12 @@ pub fn workloads(
         |options: &mut WorkloadOptions| [&DELETION, &INSERTS].contains(&options.name);
     chosen.extend(others.extract_if(.., is_always_there));
     let first = (seed % 1_000) as usize * FURTHER;
-    let turns = first..first + FURTHER.min(others.len());
+    let further = match schedule {
+        // A snapshot has to restore every kind of data.
+        TrialSchedule::Lag => others.len(),
+        _ => FURTHER.min(others.len()),
+    };
+    let turns = first..first + further;
     chosen.extend(turns.map(|turn| others[turn % others.len()].clone()));
     let second = Protocol::ALL.iter().map(|&protocol| WorkloadOptions {
         protocol,
@@ -140,7 +148,13 @@ pub fn workloads(
     // Cycle through the choices by seed. The cycle has one extra position, at which the plan gets no second register
     // workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;
-    chosen.extend(second.get(turn).cloned());
+    let second = match schedule {
+        // Large values would stall a store that is under full load.
+        TrialSchedule::Lag | TrialSchedule::Failover => None,
+        TrialSchedule::LateCrashes => second.last(),
+        _ => second.get(turn),
+    };
+    chosen.extend(second.cloned());
     // Scale the rates so that their total equals that of the register and list workloads alone. This lets small hosts
     // run all workloads too.
     let rate = |of: &[WorkloadOptions]| of.iter().map(|options| options.rate).sum::<f64>();
