@@ -70,6 +70,7 @@ const WITH_TUN: &[Scenario] = &[
     ),
     ("switch_resets_connections", switched::refused),
     ("switch_cuts_links", switched::cut),
+    ("switched_nodes_do_not_use_bbr", switched::without_bbr),
     (
         "proxy_withholds_responses_to_one_method",
         responses::one_method,

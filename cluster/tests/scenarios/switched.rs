@@ -81,6 +81,17 @@ pub fn refused() {
     });
 }
 
+/// On a host that uses BBR, checks that the nodes don't inherit it.
+pub fn without_bbr() {
+    play(async |network, _| {
+        let setting = "/proc/sys/net/ipv4/tcp_congestion_control";
+        let is_writable = std::fs::File::options().write(true).open(setting).is_ok();
+        let name = network.inside(0, || std::fs::read_to_string(setting));
+        let name = name.unwrap().unwrap();
+        assert!(!is_writable || !name.starts_with("bbr"), "{name}");
+    });
+}
+
 pub fn cut() {
     play(async |network, _| {
         let open = Matrix::all_open(3);
