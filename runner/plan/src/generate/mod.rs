@@ -525,6 +525,13 @@ mod tests {
     }
 
     #[test]
+    fn load_does_not_rise_on_a_saturated_store() {
+        for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
+            assert!(plan.workloads.iter().all(|one| one.load != Load::Ramp));
+        }
+    }
+
+    #[test]
     fn task_trials_combine_each_task_with_each_fault() {
         for plan in etcd_trials(TrialSchedule::Tasks, 3, "kill,full-disk,operator") {
             let pairs = plan

@@ -115,13 +115,20 @@ fn start_late(plan: &mut Plan) {
 /// Runs one workload of small writes as fast as the store allows.
 fn saturate(plan: &mut Plan) {
     let mut workloads = plan.workloads.iter_mut();
-    if let Some(workload) = workloads.find(|one| is_register_or_append(one)) {
-        workload.rate = FULL_SPEED;
-        workload.clients = FULL_SPEED_CLIENTS;
-        // Use at least one key per client, because concurrent operations on the same key are expensive to check.
-        workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
-        workload.load = Load::Steady;
-        workload.readers = 0;
+    let Some(workload) = workloads.find(|one| is_register_or_append(one)) else {
+        return;
+    };
+    workload.rate = FULL_SPEED;
+    workload.clients = FULL_SPEED_CLIENTS;
+    // Use at least one key per client, because concurrent operations on the same key are expensive to check.
+    workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
+    workload.load = Load::Steady;
+    workload.readers = 0;
+    // On a saturated store, a rising load increases latency but not throughput, which AVAIL reports as a slowdown.
+    for other in &mut plan.workloads {
+        if other.load == Load::Ramp {
+            other.load = Load::Steady;
+        }
     }
 }
 
