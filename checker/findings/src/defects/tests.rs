@@ -210,6 +210,8 @@ fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
     assert_ne!(current.signature, with(Some("key is missing")).signature);
     assert!(current.has_id(&released.signature.id()));
     assert_eq!(current.former, released.former);
+    assert_eq!(current.title(), "Node fails to restart: log is corrupt");
+    assert_eq!(released.title(), "Node fails to restart");
 }
 
 #[test]

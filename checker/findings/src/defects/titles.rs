@@ -129,10 +129,13 @@ fn of_exit(defect: &Defect<'_>) -> String {
         .mechanism
         .as_ref()
         .map_or(String::new(), |frame| format!(" in {frame}"));
-    if error.is_empty() {
-        format!("{event} without logging a reason")
-    } else {
+    if !error.is_empty() {
         format!("{event}{frame}: {error}")
+    } else if finding.anomaly == Anomaly::FailedRestart {
+        // The log is searched for a reason only if the process exited, and it may be running but not serving.
+        event.to_owned()
+    } else {
+        format!("{event} without logging a reason")
     }
 }
 
