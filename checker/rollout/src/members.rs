@@ -64,19 +64,19 @@ impl MemberStep {
         if self.collides {
             next.colliding.push(self.node);
         }
-        let mut members = Members::new();
-        if let Some(halt) = apply::advance(&mut next, self.node, &self.setup) {
-            let mut outcomes = vec![halt.outcome()];
-            // A node on release 5D may serve instead of halting, because it catches up from a snapshot and ignores the
-            // keys in it.
-            if self.setup.release == Release::R5D || !halt.certain {
-                outcomes.push(Outcome::Serves);
-            }
-            members.insert(self.node, outcomes);
-        } else {
+        // Apply the log to a copy, because `node_served` treats a node that already has keys as restarted.
+        let mut halted = next.clone();
+        let Some(halt) = apply::advance(&mut halted, self.node, &self.setup) else {
             apply::node_served(&mut next, self.node, &self.setup);
+            return (next, Members::new());
+        };
+        let mut outcomes = vec![halt.outcome()];
+        // A node on release 5D may serve instead of halting, because it catches up from a snapshot and ignores the keys
+        // in it.
+        if self.setup.release == Release::R5D || !halt.certain {
+            outcomes.push(Outcome::Serves);
         }
-        (next, members)
+        (halted, Members::from([(self.node, outcomes)]))
     }
 
     fn add(&self, world: &World, role: Role) -> Prediction {

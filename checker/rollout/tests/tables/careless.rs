@@ -1,8 +1,10 @@
 //! Tests of deliberately invalid requests.
 
-use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Release, Send, Setup, Step, Tamper};
+use keyquake_rollout::{
+    Call, EpochChoice, MemberChange, Mistake, Outcome, Release, Send, Setup, Step, Tamper,
+};
 
-use crate::kit::{ALL, Run, call, refused, sent, start, tampered};
+use crate::kit::{ALL, Run, call, member, refused, sent, start, tampered};
 
 fn with_epoch(of: Call, choice: EpochChoice) -> Step {
     let mut step = call(of);
@@ -76,6 +78,26 @@ fn rejects_lower_epoch_after_a_restart_under_the_key() {
     run.assert_allows(&step, &[Outcome::Accepted]);
     restart(&mut run);
     assert_lower(&run);
+}
+
+#[test]
+fn joined_node_has_epoch_zero_until_it_restarts() {
+    for (choice, invariant) in [
+        (EpochChoice::LOWER, "ROL-GATE"),
+        (0.into(), "ROL-IDEMPOTENT"),
+    ] {
+        let mut step = with_epoch(Call::RegisterWriter, choice);
+        if let Step::Call { at, .. } = &mut step {
+            *at = 3;
+        }
+        let mut run = Run::with_keys(ALL);
+        run.assert_outcome(&member(MemberChange::AddVoter, 3, ALL), Outcome::Accepted);
+        run.assert_outcome(&call(Call::Resync), Outcome::Accepted);
+        run.assert_allows(&step, &[Outcome::Accepted]);
+        run.assert_outcome(&start(3, ALL), Outcome::Serves);
+        run.assert_outcome(&call(Call::Resync), Outcome::Accepted);
+        run.assert_refused(&step, invariant, "epoch-behind-registry");
+    }
 }
 
 #[test]
