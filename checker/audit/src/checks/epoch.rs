@@ -58,12 +58,19 @@ impl InvariantChecker for Epochs {
         let node = disk.node.name;
         // For each key, epoch and kind of file, find the envelope with the highest log index that this node encrypted.
         let mut latest: BTreeMap<(u32, u16, Place), (u64, &Item<'_>)> = BTreeMap::new();
+        let mut rows_end = disk.rows_end();
         for item in &disk.items {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
                 continue;
             };
             // The rows of a snapshot may have been encrypted by the node that sent the snapshot.
-            if opened.nonce.node_id() != disk.node.id() || item.place == Place::Snapshots {
+            if opened.nonce.node_id() != disk.node.id() {
+                continue;
+            }
+            if item.place == Place::Snapshots {
+                // A power loss can leave the tables behind the snapshot. The next process then restores these rows
+                // without encrypting them again.
+                rows_end = rows_end.max(index);
                 continue;
             }
             let of_epoch = latest.entry((key_id, opened.nonce.epoch(), item.place));
@@ -104,7 +111,7 @@ impl InvariantChecker for Epochs {
         self.log_end = self.log_end.max(log_end);
         if disk.node.is_down {
             let end_index = self.ended.entry(node.to_owned()).or_default();
-            end_index.rows_end = end_index.rows_end.max(disk.rows_end());
+            end_index.rows_end = end_index.rows_end.max(rows_end);
             end_index.log_end = end_index.log_end.max(log_end);
             end_index.log_term = end_index.log_term.max(log_term);
             for (key_id, epoch, _) in latest.into_keys() {

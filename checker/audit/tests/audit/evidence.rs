@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{
     Disks, EPOCH, NODE_IDS, NODES, OLD_KEY, RAFT_CUTOVER, RAFT_KEY, STORAGE_CUTOVER, STORAGE_KEY,
-    VALUES, log_key, nonce, row_key,
+    VALUES, log_key, nonce, row_key, version_2,
 };
 
 /// Returns the record of a node process whose release and flags allow key changes.
@@ -383,6 +383,31 @@ fn detects_epoch_reuse_after_restart() {
         });
         let audit = audited(&disks, evidence);
         let expected: &[&str] = if found { &["epoch-used-again"] } else { &[] };
+        assert_eq!(anomalies(&audit, "ENC-EPOCH"), expected, "{audit}");
+    }
+}
+
+#[test]
+fn row_restored_from_own_snapshot_is_not_epoch_reuse() {
+    let in_snapshot = VALUES + 5;
+    for (snapshot_writer, in_table, expected) in [
+        (NODE_IDS[0], in_snapshot, &[][..]),
+        (NODE_IDS[0], in_snapshot + 1, &["epoch-used-again"]),
+        (NODE_IDS[1], in_snapshot, &["epoch-used-again"]),
+    ] {
+        let disks = registered();
+        let row = |writer, index| {
+            let key = row_key(index);
+            let value = disks.sealed_row(index, &key, nonce(writer, EPOCH, 500 + index));
+            (key, value)
+        };
+        let rows = [row(snapshot_writer, in_snapshot)];
+        disks.write_snapshot("n1", &version_2(RAFT_CUTOVER), rows.into_iter());
+        let mut evidence = evidence();
+        evidence.index.collections = vec![copy(&disks, "n1", "1", true)];
+        let (key, value) = row(NODE_IDS[0], in_table);
+        disks.edit_table("n1", |rows| rows.insert(key, value).unwrap());
+        let audit = audited(&disks, evidence);
         assert_eq!(anomalies(&audit, "ENC-EPOCH"), expected, "{audit}");
     }
 }
