@@ -131,11 +131,11 @@ fn of_exit(defect: &Defect<'_>) -> String {
         .map_or(String::new(), |frame| format!(" in {frame}"));
     if !error.is_empty() {
         format!("{event}{frame}: {error}")
-    } else if finding.anomaly == Anomaly::FailedRestart {
-        // The log is searched for a reason only if the process exited, and it may be running but not serving.
-        event.to_owned()
-    } else {
+    } else if finding.anomaly == Anomaly::Exit {
         format!("{event} without logging a reason")
+    } else {
+        // The node may still be running, in which case its log can have a reason that the finding does not quote.
+        event.to_owned()
     }
 }
 
