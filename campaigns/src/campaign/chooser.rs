@@ -166,22 +166,25 @@ impl<'a> Chooser<'a> {
     }
 
     /// Returns a random choice and its plan. If operator steps cannot be generated, as for a release without a stage
-    /// name, tries once more without them. Otherwise, only the faults that exclude steps would be left.
+    /// name, retries the same choice without them. Otherwise, only the faults that exclude steps would be left.
     fn candidate(
         &mut self,
         combine: &Combine,
         mix: FaultMix,
         tried: &BTreeMap<String, u32>,
     ) -> anyhow::Result<(Choice, Plan)> {
-        let choice = self.choice(combine, mix);
-        match self.plan(&choice, tried) {
-            Ok(plan) => Ok((choice, plan)),
-            Err(_) if mix.operates => {
-                let operates = false;
-                self.candidate(combine, FaultMix { operates, ..mix }, tried)
+        let mut choice = self.choice(combine, mix);
+        let plan = self.plan(&choice, tried).or_else(|error| {
+            let had_steps = choice.named.remove(&Named::new(NamedKind::Fault, OPERATOR));
+            choice.shape.faults.retain(|name| name != OPERATOR);
+            choice.shape.without.clear();
+            // An empty list would select all faults.
+            if !had_steps || choice.shape.faults.is_empty() {
+                return Err(error);
             }
-            Err(error) => Err(error),
-        }
+            self.plan(&choice, tried)
+        })?;
+        Ok((choice, plan))
     }
 
     fn plan(&self, choice: &Choice, tried: &BTreeMap<String, u32>) -> anyhow::Result<Plan> {
@@ -328,4 +331,36 @@ fn some(rng: &mut SeededRng, all: &[String], most: u64) -> Vec<String> {
     let mut taken = rng.shuffled(all);
     taken.truncate(1 + rng.below(most) as usize);
     taken
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn incompatible_settings_do_not_yield_candidates_without_steps() {
+        // Release 6a cannot start with keys.
+        let text = r#"
+            format = 1
+            system = "reference"
+            time = "20s"
+            [combine]
+            release = ["6a", "6f"]
+            encryption = ["raft"]
+            faults = ["kill", "operator"]
+        "#;
+        let (file, programs) = (CampaignFile::parse(text).unwrap(), Programs::default());
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
+        let mut chooser = Chooser::new(&file, &programs, host, 1, Shard::UNSHARDED);
+        let mix = FaultMix {
+            operates: true,
+            ..FaultMix::default()
+        };
+        let valid = (0..40).flat_map(|_| chooser.candidate(&file.combine, mix, &BTreeMap::new()));
+        let faults = BTreeSet::from_iter(valid.map(|(choice, _)| choice.shape.faults.join(" ")));
+        assert_eq!(Vec::from_iter(faults), ["kill operator"]);
+    }
 }
