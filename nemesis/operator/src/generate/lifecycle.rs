@@ -58,11 +58,7 @@ pub fn generate_lifecycle(
             Some(Episode::OfflineReplica) => builder.offline_replica(),
             Some(Episode::Rewrap) => builder.rewrap(),
             Some(Episode::StartWithoutKms(kind)) => builder.start_without_kms(kind),
-            Some(Episode::KeyChangesWithoutKms) => {
-                for kind in builder.kms_faults() {
-                    builder.key_change_without_kms(kind);
-                }
-            }
+            Some(Episode::KeyChangesWithoutKms) => builder.key_changes_without_kms(),
             Some(Episode::Fault(kind)) => builder.fault(kind),
             None => break,
         }
@@ -210,14 +206,28 @@ impl Episodes<'_> {
         });
     }
 
-    /// Rotates and rewraps keys during a KMS fault.
-    fn key_change_without_kms(&mut self, kind: &'static FaultKind) {
-        // Prefer a follower. A leader without access to the KMS rejects the calls, so no node has to apply them.
-        let target = if self.nodes > 1 && !self.rng.once_in(4) {
+    /// Changes keys during each KMS fault on a follower, and occasionally during one on any target. A leader without
+    /// access to the KMS rejects the calls, so only a fault on a follower tests how a node applies them.
+    fn key_changes_without_kms(&mut self) {
+        let mut kinds = self.kms_faults();
+        let replica = if self.nodes > 1 {
             Target::Follower
         } else {
-            target(&mut self.rng, kind, self.nodes)
+            Target::Leader
         };
+        for &kind in &kinds {
+            self.key_change_without_kms(kind, replica.clone());
+        }
+        if self.rng.once_in(4)
+            && let Some(kind) = self.rng.one_of(&mut kinds)
+        {
+            let target = target(&mut self.rng, kind, self.nodes);
+            self.key_change_without_kms(kind, target);
+        }
+    }
+
+    /// Rotates and rewraps keys during a KMS fault.
+    fn key_change_without_kms(&mut self, kind: &'static FaultKind, target: Target) {
         self.fault_with_steps(kind, target, OUTAGE_AT_CHANGE, |episodes| {
             // A step does not finish until the nodes have applied its entry, which the fault may delay. Send the rewrap
             // while the rotation is in flight, because it would otherwise not start until the fault is over.
@@ -361,6 +371,7 @@ mod tests {
         );
         let on_follower =
             count(|fault, step| fault.target == Target::Follower && step.kind == &ADMIN);
-        assert!((70..100).contains(&on_follower), "{on_follower}");
+        assert_eq!(on_follower, 100);
+        assert!(count(|fault, step| fault.target == Target::Leader && step.kind == &ADMIN) > 0);
     }
 }
