@@ -1,5 +1,5 @@
-//! Tests for violations that only a run's evidence reveals, such as sidecars that regress, reused epochs, and entries
-//! that no accepted request explains.
+//! Tests for violations that only a run's evidence reveals, such as sidecars that regress, and entries that no
+//! accepted request explains.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{
     Disks, EPOCH, NODE_IDS, NODES, OLD_KEY, RAFT_CUTOVER, RAFT_KEY, STORAGE_CUTOVER, STORAGE_KEY,
-    VALUES, log_key, nonce, row_key, version_2,
+    VALUES, log_key, nonce, row_key,
 };
 
 /// Returns the record of a node process whose release and flags allow key changes.
@@ -352,63 +352,6 @@ pub fn copy_dir(from: &Path, to: &Path) {
         } else {
             keyquake_audit::copy_sparse(&path, &target).unwrap();
         }
-    }
-}
-
-#[test]
-fn detects_epoch_reuse_after_restart() {
-    for (epoch, down, found) in [
-        (EPOCH, true, true),
-        (EPOCH, false, false),
-        (EPOCH + 1, true, false),
-    ] {
-        let disks = registered();
-        let mut evidence = evidence();
-        evidence.index.collections = vec![copy(&disks, "n1", "1", down)];
-        let mut sidecar = sidecar(&disks);
-        for node in NODES {
-            // The new epoch is persisted and registered, so only the epoch in the nonce can be wrong.
-            sidecar["keys"][STORAGE_KEY.to_string()]["local_epoch"] = json!(EPOCH + 1);
-            disks.write_sidecar(node, &sidecar);
-            disks.edit_table(node, |rows| {
-                let (key, value) = registry_row(STORAGE_KEY, NODE_IDS[0], EPOCH + 1);
-                rows.insert(key, value).unwrap();
-            });
-        }
-        disks.edit_table("n1", |rows| {
-            let index = VALUES + 5;
-            let key = row_key(index);
-            let sealed = disks.sealed_row(index, &key, nonce(NODE_IDS[0], epoch, 500));
-            rows.insert(key, sealed).unwrap();
-        });
-        let audit = audited(&disks, evidence);
-        let expected: &[&str] = if found { &["epoch-used-again"] } else { &[] };
-        assert_eq!(anomalies(&audit, "ENC-EPOCH"), expected, "{audit}");
-    }
-}
-
-#[test]
-fn row_restored_from_own_snapshot_is_not_epoch_reuse() {
-    let in_snapshot = VALUES + 5;
-    for (snapshot_writer, in_table, expected) in [
-        (NODE_IDS[0], in_snapshot, &[][..]),
-        (NODE_IDS[0], in_snapshot + 1, &["epoch-used-again"]),
-        (NODE_IDS[1], in_snapshot, &["epoch-used-again"]),
-    ] {
-        let disks = registered();
-        let row = |writer, index| {
-            let key = row_key(index);
-            let value = disks.sealed_row(index, &key, nonce(writer, EPOCH, 500 + index));
-            (key, value)
-        };
-        let rows = [row(snapshot_writer, in_snapshot)];
-        disks.write_snapshot("n1", &version_2(RAFT_CUTOVER), rows.into_iter());
-        let mut evidence = evidence();
-        evidence.index.collections = vec![copy(&disks, "n1", "1", true)];
-        let (key, value) = row(NODE_IDS[0], in_table);
-        disks.edit_table("n1", |rows| rows.insert(key, value).unwrap());
-        let audit = audited(&disks, evidence);
-        assert_eq!(anomalies(&audit, "ENC-EPOCH"), expected, "{audit}");
     }
 }
 

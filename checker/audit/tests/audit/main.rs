@@ -4,6 +4,7 @@
 
 mod clean;
 mod elastickv;
+mod epochs;
 mod evidence;
 mod fixture;
 mod lifecycle;
