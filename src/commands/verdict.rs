@@ -93,6 +93,7 @@ pub fn print_check_result(check_result: &Judgement) {
             verdict: invariant.verdict,
             reason: with_name(&invariant.id, &invariant.reason),
             findings: Vec::new(),
+            exercised: None,
         };
         text += &format!("{line}\n");
     }

@@ -120,6 +120,7 @@ mod tests {
             verdict: Verdict::Violated,
             reason: String::new(),
             findings: vec![finding],
+            exercised: None,
         };
         let run = RecordedRun {
             path: run.join("history.kqh"),

@@ -74,6 +74,7 @@ mod tests {
             verdict: Verdict::Violated,
             reason: "broken".to_owned(),
             findings,
+            exercised: None,
         }
     }
 

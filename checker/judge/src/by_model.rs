@@ -61,6 +61,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
+        exercised: None,
     }
 }
 
@@ -146,5 +147,6 @@ pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
+        exercised: None,
     }
 }

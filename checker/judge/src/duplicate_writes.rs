@@ -211,6 +211,7 @@ mod tests {
                     verdict: Verdict::Violated,
                     reason: "broken".to_owned(),
                     findings: vec![stale(ops)],
+                    exercised: None,
                 }],
                 causes: Vec::new(),
                 stats: Default::default(),

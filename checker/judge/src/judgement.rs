@@ -86,6 +86,9 @@ impl Judgement {
             }
             old.verdict = old.verdict.max(new.verdict);
             old.findings.extend(new.findings);
+            if let Some(count) = new.exercised {
+                *old.exercised.get_or_insert(0) += count;
+            }
         } else {
             let own = all
                 .iter()
@@ -120,6 +123,16 @@ pub struct InvariantVerdict {
     pub reason: String,
     /// The findings. Empty unless the invariant is violated.
     pub findings: Vec<Finding>,
+    /// The number of events that could have violated the invariant. Verdicts written by earlier versions have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercised: Option<u64>,
+}
+
+impl InvariantVerdict {
+    /// Returns whether the invariant is valid only because nothing in the run could have violated it.
+    pub fn is_unexercised(&self) -> bool {
+        self.verdict == Verdict::Valid && self.exercised == Some(0)
+    }
 }
 
 /// Formats the verdict as one line.

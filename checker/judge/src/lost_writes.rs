@@ -67,6 +67,7 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
             counted(total, "acknowledged write")
         ),
         findings: findings.collect(),
+        exercised: None,
     });
 }
 
@@ -105,6 +106,7 @@ mod tests {
             verdict,
             reason: reason.to_owned(),
             findings: Vec::new(),
+            exercised: None,
         }
     }
 

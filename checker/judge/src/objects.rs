@@ -118,6 +118,7 @@ pub(crate) fn check(
         verdict,
         reason,
         findings: findings.collect(),
+        exercised: None,
     });
     verdicts
 }

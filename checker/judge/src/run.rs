@@ -177,6 +177,7 @@ fn verdict(
         verdict,
         reason,
         findings,
+        exercised: None,
     }
 }
 

@@ -226,6 +226,7 @@ pub fn invariant(
         verdict,
         reason: reason.to_owned(),
         findings,
+        exercised: None,
     }
 }
 

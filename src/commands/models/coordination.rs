@@ -96,5 +96,6 @@ fn to_verdict(report: &coordination::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
+        exercised: None,
     }
 }

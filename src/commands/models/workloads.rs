@@ -123,6 +123,7 @@ fn to_verdict(report: &Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
+        exercised: None,
     }
 }
 

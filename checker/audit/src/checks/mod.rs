@@ -217,6 +217,7 @@ impl AuditState<'_> {
             verdict,
             reason,
             findings: found.kept,
+            exercised: None,
         })
     }
 

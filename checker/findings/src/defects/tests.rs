@@ -38,6 +38,7 @@ fn judgement(found: &[(&str, Finding)]) -> Judgement {
         verdict: Verdict::Violated,
         reason: "broken".to_owned(),
         findings: vec![finding.clone()],
+        exercised: None,
     };
     let invariants = found.iter().map(broken).collect();
     Judgement {
