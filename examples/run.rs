@@ -1,4 +1,4 @@
-//! Runs a plan on the reference store and prints the verdict: `cargo run --release --example run`.
+//! Runs a plan on the reference store and prints the verdict: `cargo run --example run`.
 
 use std::process::ExitCode;
 

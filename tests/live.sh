@@ -141,14 +141,14 @@ grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "
 # The global limit on concurrent clusters. A cluster mostly waits, and takes about a third of a core.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 export KEYQUAKE_TEST_RETRIES=$TMPDIR/retries
-cargo build --release --locked --workspace --example run
+cargo build --locked --workspace --example run
 status=0
-cargo nextest run --release --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
+cargo nextest run --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
     status=$?
 
 # The container test binaries remove their images only when they run outside nextest, so run them once without tests.
 if [ -z "$dockerd_pid" ] && docker_responds; then
-    cargo test --quiet --release --locked --workspace --test live --test live-containers -- --exact no-test >/dev/null
+    cargo test --quiet --locked --workspace --test live --test live-containers -- --exact no-test >/dev/null
 fi
 
 if [ "$tier" = slow ] && [ $# = 0 ]; then

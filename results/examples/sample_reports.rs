@@ -1,5 +1,5 @@
 //! Writes sample reports (valid, violated, inconclusive, and a single operation) for previewing changes to the page:
-//! `cargo run --release -p keyquake-results --example sample_reports -- DIR`.
+//! `cargo run -p keyquake-results --example sample_reports -- DIR`.
 
 #[path = "../tests/results/support.rs"]
 mod support;

@@ -3,7 +3,7 @@
 #
 #   tests/recorded/record.sh NAME PLAN
 #
-# KEYQUAKE names the binary (default: target/release/keyquake).
+# KEYQUAKE names the binary (default: target/debug/keyquake).
 set -eu
 
 if [ $# -ne 2 ]; then
@@ -22,7 +22,7 @@ work=/tmp/keyquake/$1
 mkdir -p /tmp/keyquake
 mkdir "$work"
 trap 'rm -rf "$work"' EXIT
-cp "${KEYQUAKE:-$here/../../target/release/keyquake}" "$work/keyquake"
+cp "${KEYQUAKE:-$here/../../target/debug/keyquake}" "$work/keyquake"
 cp "$2" "$work/plan.toml"
 cd "$work"
 

@@ -1,5 +1,5 @@
 //! Checks that the checked-in protobuf code matches the `.proto` files. The code is checked in so that builds do not
-//! need the generator. After changing a `.proto` file, run `KEYQUAKE_WRITE_CODE=1 cargo test --release --workspace
+//! need the generator. After changing a `.proto` file, run `KEYQUAKE_WRITE_CODE=1 cargo test --workspace
 //! --test tidy`.
 
 use std::fs;

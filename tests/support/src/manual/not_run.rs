@@ -7,11 +7,11 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "the binary is already built",
     ),
     (
-        "cargo run --release -- run --scenario rollout",
+        "cargo run -- run --scenario rollout",
         "first-run.md runs it with the binary that is already built",
     ),
     (
-        "cargo run --release -- run --scenario rollout --bug epoch-restarts",
+        "cargo run -- run --scenario rollout --bug epoch-restarts",
         "`scenarios` runs it with the binary that is already built",
     ),
     ("./test", "it would run this test recursively"),
