@@ -24,10 +24,14 @@ mkdir "$work"
 trap 'rm -rf "$work"' EXIT
 cp "${KEYQUAKE:-$here/../../target/debug/keyquake}" "$work/keyquake"
 cp "$2" "$work/plan.toml"
+# Vault is usually installed in a conda environment, whose path must not be stored either.
+if vault=$(command -v vault); then
+    ln -s "$vault" "$work/vault"
+fi
 cd "$work"
 
 status=0
-env -i PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin ./keyquake run --plan plan.toml --results runs || status=$?
+env -i PATH="$work:/usr/local/bin:/usr/bin:/usr/sbin:/bin" ./keyquake run --plan plan.toml --results runs || status=$?
 case $status in
     0 | 1 | 3) ;; # valid, violated, inconclusive
     *) exit "$status" ;;

@@ -1,6 +1,7 @@
 //! The recorded runs in `tests/recorded`: complete run directories that tests use instead of starting a cluster.
 
 use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// Returns the directory that holds the archives and their snapshots.
@@ -21,13 +22,29 @@ pub fn names() -> Vec<String> {
     names
 }
 
+fn open(name: &str) -> tar::Archive<impl Read> {
+    let path = directory().join(format!("{name}.tar.zst"));
+    let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    tar::Archive::new(zstd::Decoder::new(file).expect("a zstd decoder"))
+}
+
+/// Returns the paths in a recording, relative to the run directory.
+pub fn paths(name: &str) -> Vec<PathBuf> {
+    let mut archive = open(name);
+    let entries = archive.entries().expect("a tar archive");
+    entries
+        .map(|entry| {
+            let entry = entry.expect("an archive entry");
+            entry.path().expect("a path").iter().skip(1).collect()
+        })
+        .collect()
+}
+
 /// Unpacks a recording into `results_dir`, which is created if necessary, and returns the run directory.
 ///
 /// The run directory is named after the run's original ID, which is different for each recording.
 pub fn unpack(name: &str, results_dir: &Path) -> PathBuf {
-    let path = directory().join(format!("{name}.tar.zst"));
-    let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let mut archive = tar::Archive::new(zstd::Decoder::new(file).expect("a zstd decoder"));
+    let mut archive = open(name);
     archive.set_preserve_mtime(false);
     fs::create_dir_all(results_dir).expect("the results directory");
     let mut run = None;
