@@ -21,15 +21,15 @@ fn generated_code_is_up_to_date() {
             .out_dir(out_dir.path())
             .compile_fds(files)
             .expect("code is generated");
-        let out_dir =
+        let code =
             fs::read_to_string(out_dir.path().join(format!("{package}.rs"))).expect("the code");
         let stored = dir.join("generated.rs");
         if std::env::var_os("KEYQUAKE_WRITE_CODE").is_some() {
-            fs::write(&stored, &out_dir).expect("the code is stored");
+            fs::write(&stored, &code).expect("the code is stored");
         }
         let stored_code = fs::read_to_string(&stored).unwrap_or_default();
         assert!(
-            stored_code == out_dir,
+            stored_code == code,
             "{} does not match its .proto files; see the top of {} for how to regenerate it",
             stored.display(),
             file!()

@@ -6,6 +6,7 @@ mod features;
 mod generated;
 mod type_names;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -302,34 +303,42 @@ const KNOWN_CYCLES: &[(&str, &str)] = &[
     ("checker/audit/src/inspect", "reader rows state"),
     ("checker/elle-rs/src", "graph levels txn"),
     ("checker/elle-rs/src/history", "file stream"),
-    (
-        "checker/elle-rs/src/txn",
-        "graph_check schedule schedule/complete",
-    ),
-    ("nemesis/src", "catalogue faults schedule"),
+    ("checker/elle-rs/src/txn", "graph_check schedule"),
+    ("checker/elle-rs/src/txn", "graph_check schedule/complete"),
     ("node/src", "api groups"),
     ("node/src", "encryption fsm"),
     ("node/src/consensus", "generations log"),
+    ("node/src/consensus", "driver handle pending seeded"),
     (
         "node/src/consensus",
-        "driver driver/membership driver/transfer handle pending seeded",
+        "driver/membership driver/transfer handle pending",
     ),
     ("results/src", "report run_info"),
     ("nemesis/operator/src", "expected generate"),
 ];
 
 #[test]
-fn modules_have_no_new_import_cycles() {
-    let mut cycles = cycles::cycles(&files(&[".rs"]));
-    for (dir, names) in KNOWN_CYCLES {
-        let known: Vec<_> = names
-            .split(' ')
-            .map(|name| format!("{dir}/{name}"))
-            .collect();
-        cycles.retain(|cycle| !cycle.iter().all(|module| known.contains(module)));
-    }
-    let complaint = |cycle: &Vec<String>| format!("import cycle: {}", cycle.join(", "));
-    assert_none(cycles.iter().map(complaint).collect());
+fn import_cycles_are_exactly_the_known_ones() {
+    let found: BTreeSet<BTreeSet<String>> = cycles::cycles(&files(&[".rs"]))
+        .into_iter()
+        .map(BTreeSet::from_iter)
+        .collect();
+    let known: BTreeSet<BTreeSet<String>> = KNOWN_CYCLES
+        .iter()
+        .map(|(dir, names)| {
+            names
+                .split(' ')
+                .map(|name| format!("{dir}/{name}"))
+                .collect()
+        })
+        .collect();
+    let new = found
+        .difference(&known)
+        .map(|cycle| format!("import cycle: {cycle:?}"));
+    let obsolete = known
+        .difference(&found)
+        .map(|cycle| format!("obsolete entry in KNOWN_CYCLES: {cycle:?}"));
+    assert_none(new.chain(obsolete).collect());
 }
 
 #[test]

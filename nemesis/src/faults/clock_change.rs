@@ -9,7 +9,7 @@ use toml::{Table, Value};
 
 use crate::kind::Field;
 use crate::rng::SeededRng;
-use crate::schedule::Seconds;
+use crate::seconds::Seconds;
 use crate::target::Target;
 
 pub(super) const FIELDS: [Field; 6] = [

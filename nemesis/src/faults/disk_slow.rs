@@ -9,7 +9,7 @@ use super::down::SIGKILL;
 use super::failing_disk::{self, FailingDisks};
 use crate::fault::{Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Field};
-use crate::schedule::Seconds;
+use crate::seconds::Seconds;
 
 /// The default delay of a sync.
 const DELAY: Duration = Duration::from_millis(200);

@@ -13,7 +13,7 @@ use super::join;
 use crate::fault::{Context, Fault, HEAL_WITHIN, ResolvedTarget};
 use crate::kind::{FaultKind, Field};
 use crate::record::OutcomeRecord;
-use crate::schedule::Seconds;
+use crate::seconds::Seconds;
 use crate::target::Target;
 
 /// The default delay that `kms-slow` adds to each request.

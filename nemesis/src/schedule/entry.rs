@@ -10,12 +10,12 @@ use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
 
-use super::Seconds;
 use super::trigger::WrittenTrigger;
 use crate::catalogue::Catalogue;
 use crate::faults::FAULTS;
 use crate::kind::{FaultKind, Isolation};
 use crate::planned::PlannedFault;
+use crate::seconds::Seconds;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;

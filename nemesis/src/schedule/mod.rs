@@ -10,7 +10,6 @@
 
 mod entry;
 mod minority;
-mod seconds;
 mod trigger;
 
 use std::time::Duration;
@@ -25,7 +24,6 @@ use crate::target::Target;
 use crate::trigger::{Trigger, When};
 
 pub use minority::confine_damage;
-pub use seconds::Seconds;
 
 #[derive(Debug, thiserror::Error)]
 #[error("fault {number} of the schedule (`{kind}` {at}) is invalid: {reason}")]

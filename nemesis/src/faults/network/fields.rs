@@ -8,7 +8,7 @@ use toml::{Table, Value};
 
 use crate::kind::Field;
 use crate::planned::PlannedFault;
-use crate::schedule::Seconds;
+use crate::seconds::Seconds;
 use crate::target::Target;
 
 /// The minimum delay. A shorter one is indistinguishable from the latency of a busy host.
