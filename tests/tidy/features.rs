@@ -9,7 +9,7 @@ use super::{assert_none, root};
 /// Returns each dependency with its features, as `cargo tree` lists them with these extra arguments.
 fn dependencies(of: &[&str]) -> BTreeSet<String> {
     let listing = Command::new(env!("CARGO"))
-        .args(["tree", "--offline", "--locked", "--no-dedupe"])
+        .args(["tree", "--offline", "--locked"])
         .args(["--prefix", "none", "--format", "{p} {f}"])
         .args(of)
         .current_dir(root())
@@ -18,7 +18,11 @@ fn dependencies(of: &[&str]) -> BTreeSet<String> {
     let stderr = String::from_utf8_lossy(&listing.stderr);
     assert!(listing.status.success(), "cargo tree failed: {stderr}");
     let listing = String::from_utf8(listing.stdout).expect("names are UTF-8");
-    listing.lines().map(str::to_owned).collect()
+    // Cargo marks a package whose dependencies it has already listed.
+    listing
+        .lines()
+        .map(|line| line.trim_end_matches(" (*)").to_owned())
+        .collect()
 }
 
 #[test]
