@@ -3,7 +3,6 @@
 
 mod steps;
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -27,8 +26,6 @@ pub struct RunProgress {
     last: Mutex<(Duration, u64)>,
     /// `None` if steps are not shown.
     steps: Option<Mutex<StepLines>>,
-    /// Whether the warning about a schedule that outlasts the workloads has been printed.
-    has_warned: AtomicBool,
 }
 
 impl RunProgress {
@@ -40,7 +37,6 @@ impl RunProgress {
             total: plan.time,
             last: Mutex::default(),
             steps: None,
-            has_warned: AtomicBool::new(false),
         }
     }
 
@@ -57,18 +53,6 @@ impl RunProgress {
         match &self.bar {
             Some(bar) => bar.suspend(|| eprintln!("{line}")),
             None => eprintln!("{line}"),
-        }
-    }
-
-    /// Warns once if steps are still running after the workloads have ended, because steps test much less without
-    /// client load.
-    fn warn_if_late(&self, state: &RunState) {
-        let is_late = self.steps.is_some() && state.elapsed > self.total && state.fault.is_some();
-        if is_late && !self.has_warned.swap(true, Ordering::Relaxed) {
-            self.print_above_bar(
-                "warning: the scenario is behind schedule, and its remaining steps run without client load; \
-                 repeat it with a longer --time",
-            );
         }
     }
 
@@ -126,9 +110,6 @@ impl Observer for RunProgress {
     }
 
     fn progress(&self, state: Option<&RunState>) {
-        if let Some(state) = state {
-            self.warn_if_late(state);
-        }
         match (&self.bar, state) {
             (Some(bar), Some(state)) => {
                 bar.set_position(state.elapsed.min(self.total).as_millis() as u64);

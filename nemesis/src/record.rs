@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keyquake_invariants::Invariant;
-use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts};
+use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts, fault_number};
 
 use crate::kind::FaultKind;
 
@@ -69,4 +69,28 @@ pub struct ScheduleReport {
     pub faults: Vec<FaultOutcome>,
     /// The number of faults that had not started when the run ended.
     pub not_reached: u32,
+}
+
+/// After this many faults have failed to heal, no further entry starts. The run can no longer be valid, and each
+/// further fault would probably wait for the same broken node until it timed out.
+pub(crate) const FAILED_HEALS_MAX: usize = 2;
+
+impl ScheduleReport {
+    /// Returns an explanation if entries were skipped because too many faults failed to heal.
+    pub fn abandonment(&self) -> Option<String> {
+        let unhealed: Vec<_> = self
+            .faults
+            .iter()
+            .filter(|outcome| !outcome.healed)
+            .map(|outcome| format!("fault {} ({})", fault_number(outcome.fault), outcome.kind))
+            .collect();
+        (unhealed.len() >= FAILED_HEALS_MAX && self.not_reached > 0).then(|| {
+            format!(
+                "{} failed to heal; skipped {} of {} faults and steps",
+                unhealed.join(" and "),
+                self.not_reached,
+                self.faults.len() + self.not_reached as usize
+            )
+        })
+    }
 }

@@ -11,8 +11,8 @@ use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
 use keyquake_results::{counted, describe_targets};
 use keyquake_systems::Canary;
-use keyquake_workloads::{LeaderHint, RunSummary, Setup};
-use tokio::sync::watch;
+use keyquake_workloads::{LeaderHint, RunSummary, ScheduleEnd, Setup};
+use tokio::sync::{SetOnce, watch};
 
 use super::catch_up::wait_for_catch_up;
 use super::disk_steps::write_disk_steps;
@@ -31,15 +31,32 @@ const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the final reads after the majority was lost. It is short because a correct store cannot serve reads
 /// without a majority.
 const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
-/// After the majority is lost, clients continue for the store's maximum recovery time plus this margin, so that the
-/// history shows the outage.
-const LOST_MARGIN: Duration = Duration::from_secs(1);
+/// After the schedule is abandoned, clients continue for the store's maximum recovery time plus this margin, so that the
+/// history shows any outage.
+const OUTAGE_MARGIN: Duration = Duration::from_secs(1);
 /// The timeout for restarting the nodes that are down at the end of the run.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval for polling whether all faults are healed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval between progress reports to the observer.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The reasons why the rest of the schedule was abandoned.
+#[derive(Default)]
+struct EarlyEnd {
+    lost_majority: OnceLock<String>,
+    failed_heals: SetOnce<String>,
+}
+
+impl EarlyEnd {
+    /// Returns the reason to record. A lost majority takes precedence, because it also explains failed heals.
+    fn cause(&self) -> Option<String> {
+        self.lost_majority
+            .get()
+            .or(self.failed_heals.get())
+            .cloned()
+    }
+}
 
 /// Starts the cluster, executes the plan and reads back every key. On success, the history on disk is complete and
 /// closed.
@@ -89,6 +106,7 @@ async fn phases(
         leader: running.leader.clone(),
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
+        schedule: (!running.plan.faults.is_empty()).then(ScheduleEnd::default),
     };
     let revisions = running.recorder.revision_log();
     setup.connect.record_revisions(revisions);
@@ -100,13 +118,13 @@ async fn phases(
         result
     };
     let (result, probes) = tokio::join!(main, probe(&running, probe_stopped));
-    let (summary, lost) = result?;
+    let (summary, early) = result?;
     environment.end_phase("main");
-    let read_within = match lost {
+    let read_within = match early.lost_majority.get() {
         Some(_) => LOST_FINAL_READS_TIMEOUT,
         None => FINAL_READS_TIMEOUT,
     };
-    environment.info.ended_early = lost;
+    environment.info.ended_early = early.cause();
     repair(environment, &running).await?;
     // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
     // ignored, since the reads themselves reveal a group that has no leader.
@@ -156,14 +174,14 @@ async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, O
     Ok((cluster, evidence))
 }
 
-/// Runs the workloads and the nemesis concurrently, for the plan's duration or until the run is stopped. If the
-/// majority was permanently lost, the result includes the cause.
+/// Runs the workloads and the nemesis concurrently, until the plan's time has passed and its schedule has finished, or
+/// until the run ends early.
 async fn main_phase(
     running: &Arc<RunningCluster>,
     setup: &Setup,
     stop: &watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
-) -> anyhow::Result<(RunSummary, Option<String>)> {
+) -> anyhow::Result<(RunSummary, EarlyEnd)> {
     let watches = [
         tokio::spawn(report_progress(running.clone())),
         tokio::spawn(watch_exits(running.clone())),
@@ -178,10 +196,24 @@ async fn main_phase(
         summary
     };
     let (end_faults, faults_done) = watch::channel(false);
-    let lost = OnceLock::new();
+    let early = EarlyEnd::default();
+    let nemesis = async {
+        let report = running.run_nemesis(faults_done).await;
+        if let Some(cause) = report.abandonment() {
+            let _ = early.failed_heals.set(cause);
+        }
+        if let Some(end) = &setup.schedule {
+            end.reach();
+        }
+    };
+    let end_after_failed_heals = async {
+        early.failed_heals.wait().await;
+        stop_after_recovery_bound(running, stop).await
+    };
     let (summary, ()) = tokio::select! {
-        both = async { tokio::join!(workloads, running.run_nemesis(faults_done)) } => both,
-        never = end_early(running, &end_faults, &lost, stop, stopped.clone()) => match never {},
+        both = async { tokio::join!(workloads, nemesis) } => both,
+        never = end_early(running, &end_faults, &early.lost_majority, stop, stopped.clone()) => match never {},
+        never = end_after_failed_heals => match never {},
     };
     for task in watches {
         task.abort();
@@ -198,7 +230,7 @@ async fn main_phase(
             ));
         }
     }
-    Ok((summary, lost.into_inner()))
+    Ok((summary, early))
 }
 
 /// Stops the nemesis when the run is stopped or the majority is permanently lost. In the latter case, clients
@@ -218,10 +250,19 @@ async fn end_early(
             while !running.active.now().is_empty() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            tokio::time::sleep(running.system.recovery_bound() + LOST_MARGIN).await;
-            stop.send_replace(true);
+            return stop_after_recovery_bound(running, stop).await;
         }
     }
+    std::future::pending().await
+}
+
+/// Stops the run once the history can show whether the store has recovered.
+async fn stop_after_recovery_bound(
+    running: &RunningCluster,
+    stop: &watch::Sender<bool>,
+) -> Infallible {
+    tokio::time::sleep(running.system.recovery_bound() + OUTAGE_MARGIN).await;
+    stop.send_replace(true);
     std::future::pending().await
 }
 

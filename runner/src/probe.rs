@@ -1,7 +1,7 @@
 //! The availability probe, which writes and reads a dedicated key on every node, independently of the workloads.
 //!
-//! Workloads can miss an outage: their clients may all wait at a dead leader, or may have stopped while operator steps
-//! continue. The probe starts its requests on a timer, so a request that hangs does not delay the next one.
+//! Workloads can miss an outage: their clients may all wait at a dead leader, or may be in a pause. The probe starts
+//! its requests on a timer, so a request that hangs does not delay the next one.
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_judge::NodeOutages;
 use keyquake_nemesis::{
     ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
-    OutcomeRecord, Probes, Progress, Supervisor, Watcher,
+    OutcomeRecord, Probes, Progress, ScheduleReport, Supervisor, Watcher,
 };
 use keyquake_operator::{LeaderKeeper, Maintained, Operator, Outcome, Rollout, Supervision};
 use keyquake_plan::Plan;
@@ -82,7 +82,7 @@ impl RunningCluster {
     }
 
     /// Executes the plan's faults and steps until `faults_done` becomes true.
-    pub async fn run_nemesis(&self, faults_done: watch::Receiver<bool>) {
+    pub async fn run_nemesis(&self, faults_done: watch::Receiver<bool>) -> ScheduleReport {
         let operator = self.operator.as_deref();
         let supervision = operator.map(|operator| Supervision {
             operator,
@@ -109,7 +109,7 @@ impl RunningCluster {
             watcher: self,
         };
         let (faults, cluster) = (&self.plan.faults, self.cluster.clone());
-        keyquake_nemesis::run(faults, cluster, probes, self, &self.active, faults_done).await;
+        keyquake_nemesis::run(faults, cluster, probes, self, &self.active, faults_done).await
     }
 
     /// Returns the time on the history's clock.

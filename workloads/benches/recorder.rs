@@ -86,6 +86,7 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: recorder.clone(),
+        schedule: None,
     };
     let (_stop, stopped) = watch::channel(false);
     let started = Instant::now();

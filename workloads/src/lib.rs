@@ -6,6 +6,7 @@
 
 mod client;
 mod client_error;
+mod deadline;
 mod drain;
 mod final_reads;
 pub mod generator;
@@ -29,6 +30,7 @@ mod workload;
 
 pub use client::{CORRUPT_VALUE, Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
 pub use client_error::{ClientError, ClientErrorKind};
+pub use deadline::ScheduleEnd;
 pub use final_reads::{FinalSummary, final_reads};
 pub use generator::{
     APPEND, BANK, COLLECTION, COUNTER, DELETION, EXPIRY, INSERTS, LISTING, LONG_FORK, QUEUE,

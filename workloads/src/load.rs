@@ -35,12 +35,14 @@ impl Load {
         }
     }
 
-    /// Returns the remaining length of the current pause, or zero outside of a pause.
-    pub(crate) fn quiet_for(self, passed: Duration) -> Duration {
+    /// Returns the remaining length of the current pause, or zero outside of a pause. There are no pauses after
+    /// `total_duration`, when the clients only continue for the sake of late faults and steps.
+    pub(crate) fn quiet_for(self, passed: Duration, total_duration: Duration) -> Duration {
         let (busy_s, quiet_s) = PAUSES_S;
         let at_s = passed.as_secs_f64() % (busy_s + quiet_s);
         match self {
-            Load::Pauses if at_s >= busy_s => Duration::from_secs_f64(busy_s + quiet_s - at_s),
+            Load::Pauses if at_s >= busy_s => Duration::from_secs_f64(busy_s + quiet_s - at_s)
+                .min(total_duration.saturating_sub(passed)),
             _ => Duration::ZERO,
         }
     }
@@ -65,7 +67,7 @@ mod tests {
     fn reports_remaining_pause() {
         let at = |ms| {
             Load::Pauses
-                .quiet_for(Duration::from_millis(ms))
+                .quiet_for(Duration::from_millis(ms), Duration::MAX)
                 .as_millis()
         };
         assert_eq!(
@@ -73,7 +75,7 @@ mod tests {
             [0, 0, 2_500, 100, 0]
         );
         assert_eq!(
-            Load::Bursts.quiet_for(Duration::from_secs(6)),
+            Load::Bursts.quiet_for(Duration::from_secs(6), Duration::MAX),
             Duration::ZERO
         );
     }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::deadline::Deadline;
 use crate::generator::{Purpose, below, stream};
 use crate::logical_client::{ClientContext, LogicalClient};
 use crate::operation::Operation;
@@ -33,13 +34,13 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Starts the readers. They stop at `end`, or when `stop` becomes true.
+    /// Starts the readers. They stop at the deadline, or when `stop` becomes true.
     pub(crate) fn start(
         options: &WorkloadOptions,
         context: &Arc<ClientContext>,
         seed: u64,
         keys_end: Key,
-        (start, end): (Instant, Instant),
+        (start, deadline): (Instant, &Deadline),
         stop: &watch::Receiver<bool>,
     ) -> Readers {
         let keys_end = Arc::new(AtomicU64::new(keys_end));
@@ -57,7 +58,7 @@ impl Readers {
                 options: options.clone(),
                 random,
                 start,
-                end,
+                deadline: deadline.clone(),
                 pace,
             };
             tasks.spawn(reader.read_on(stop.clone()));
@@ -95,7 +96,7 @@ struct Reader {
     options: WorkloadOptions,
     random: ChaCha8Rng,
     start: Instant,
-    end: Instant,
+    deadline: Deadline,
     /// The delay between two reads.
     pace: Duration,
 }
@@ -104,11 +105,12 @@ impl Reader {
     async fn read_on(mut self, mut stop: watch::Receiver<bool>) -> Result<u64, RecordError> {
         loop {
             let now = Instant::now();
-            let left = self.end.saturating_duration_since(now);
+            let left = self.deadline.earliest(now).saturating_duration_since(now);
             if left.is_zero() || *stop.borrow() {
                 return Ok(self.client.sent);
             }
-            let quiet = self.options.load.quiet_for(now - self.start);
+            let planned = self.deadline.planned - self.start;
+            let quiet = self.options.load.quiet_for(now - self.start, planned);
             if !quiet.is_zero() {
                 rest(quiet.min(left), &mut stop).await;
                 continue;

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::client::{Connect, LeaderHint};
+use crate::deadline::{Deadline, ScheduleEnd};
 use crate::generator::{Purpose, generator, stream};
 use crate::lifetimes::Lifetimes;
 use crate::listeners::{Listeners, PendingOperation, Progress};
@@ -46,6 +47,8 @@ pub struct Setup {
     /// The number of nodes, which must be at least 1.
     pub nodes: u16,
     pub recorder: Recorder,
+    /// The end of the faults and steps, or `None` if the run has none.
+    pub schedule: Option<ScheduleEnd>,
 }
 
 /// An error that prevents a workload from running to completion.
@@ -123,7 +126,8 @@ impl Setup {
     }
 }
 
-/// Runs each workload from its `starts_at` until the duration `until` has passed, or until `stop` becomes true.
+/// Runs each workload from its `starts_at` until the duration `until` has passed and the schedule has finished, or
+/// until `stop` becomes true.
 ///
 /// Returns once every operation that was sent has completed, which takes at most an additional `op_timeout`. Fails
 /// early if the history cannot be written. The caller must record the run's phase changes in the history.
@@ -160,7 +164,7 @@ struct Driver {
     generator: Box<dyn Generator>,
     node_rng: ChaCha8Rng,
     arrivals: Arrivals,
-    end: Instant,
+    deadline: Deadline,
     seed: u64,
     idle: VecDeque<LogicalClient>,
     open: FuturesUnordered<PendingOperation>,
@@ -187,7 +191,10 @@ impl Driver {
                 &options,
                 stream(setup.seed, position, Purpose::Arrivals),
             ),
-            end,
+            deadline: Deadline {
+                planned: end,
+                schedule: setup.schedule.clone(),
+            },
             seed: setup.seed,
             idle: (0..options.clients)
                 .map(|client| LogicalClient::new(context.clone(), client))
@@ -216,7 +223,7 @@ impl Driver {
             &context,
             self.seed,
             keys_end,
-            (self.arrivals.start, self.end),
+            (self.arrivals.start, &self.deadline),
             &stop,
         );
         // Dropping this handle at the end of the workload closes any connections that the quitter clients still have
@@ -225,7 +232,7 @@ impl Driver {
             &self.options,
             &context,
             self.generator.keys(),
-            (self.arrivals.start, self.end),
+            (self.arrivals.start, self.deadline.planned),
         );
         // Dropping this set at the end of the workload closes the watches.
         let mut watchers = JoinSet::new();
@@ -238,10 +245,11 @@ impl Driver {
                 self.take_back(done)?;
             }
             let now = Instant::now();
-            if now >= self.end || *stop.borrow() {
+            let end = self.deadline.earliest(now);
+            if now >= end || *stop.borrow() {
                 break;
             }
-            let due = self.arrivals.due.min(self.end);
+            let due = self.arrivals.due.min(end);
             if due <= now && !self.idle.is_empty() {
                 self.send(now)?;
                 readers.may_read_up_to(self.generator.keys().end);
@@ -254,7 +262,7 @@ impl Driver {
                 Some(done) = self.open.next(), if !self.open.is_empty() => self.take_back(done)?,
                 error = context.recorder.failed() => return Err(error.into()),
                 () = stopped(&mut stop) => {}
-                () = tokio::time::sleep_until(if self.idle.is_empty() { self.end } else { due }) => {}
+                () = tokio::time::sleep_until(if self.idle.is_empty() { end } else { due }) => {}
             }
         }
         let over = Instant::now();
@@ -294,7 +302,9 @@ impl Driver {
         let next = is_relay.then_some((node + 1) % self.context.nodes);
         let options = self.options.clone();
         let position = client.position;
-        client.op_timeout = self.listeners.timeout(position, self.end - now);
+        client.op_timeout = self
+            .listeners
+            .timeout(position, self.deadline.earliest(now) - now);
         let performing = async move {
             let result = match next {
                 Some(next) => {
@@ -345,7 +355,7 @@ impl Driver {
         // Estimate the number of unsent operations from the rate. Generating each arrival time could take longer than
         // the run itself.
         let backlog = over
-            .min(self.end)
+            .min(self.deadline.earliest(over))
             .saturating_duration_since(self.arrivals.due);
         let unserved = (backlog.as_secs_f64() * self.options.rate).round() as u64;
         let live = self.context.recorder.snapshot();
@@ -397,7 +407,9 @@ impl Arrivals {
         let uniform = ((self.rng.next_u64() >> 11) + 1) as f64 / (1u64 << 53) as f64;
         let share = self.load.share(self.due - self.start, self.total_duration);
         self.due += Duration::from_secs_f64(-uniform.ln() * self.mean_s / share);
-        self.due += self.load.quiet_for(self.due - self.start);
+        self.due += self
+            .load
+            .quiet_for(self.due - self.start, self.total_duration);
     }
 }
 

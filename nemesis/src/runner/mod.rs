@@ -11,7 +11,7 @@ mod resolve_target;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -24,13 +24,9 @@ use self::progress::{EntryState, ScheduleProgress};
 use crate::active::ActiveFaults;
 use crate::fault::{Context, Fault, Health, LeaderFinder, Supervisor};
 use crate::planned::PlannedFault;
-use crate::record::{FaultOutcome, FaultSink, ScheduleReport};
+use crate::record::{FAILED_HEALS_MAX, FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::{Fired, Watcher, When};
-
-/// After this many faults have failed to heal, no further entry starts. The run can no longer be valid, and each
-/// further fault would probably wait for the same broken node until it timed out.
-const FAILED_HEALS_MAX: u32 = 2;
 
 /// The store-specific components that a schedule needs to query and restart nodes.
 #[derive(Clone, Copy)]
@@ -67,7 +63,7 @@ pub async fn run(
         watcher: probes.watcher,
         progress: &progress,
         started: Instant::now(),
-        failed_heals: AtomicU32::new(0),
+        failed_heals: AtomicUsize::new(0),
         sink,
         active,
     };
@@ -104,7 +100,7 @@ struct Runner<'a> {
     watcher: &'a dyn Watcher,
     progress: &'a ScheduleProgress<'a>,
     started: Instant,
-    failed_heals: AtomicU32,
+    failed_heals: AtomicUsize,
     sink: &'a dyn FaultSink,
     active: &'a ActiveFaults,
 }
@@ -119,6 +115,9 @@ impl Runner<'_> {
         'groups: while let Some((at, group)) = self.progress.group_from(first) {
             let mut start_timer = pin!(tokio::time::sleep_until((self.started + at).into()));
             loop {
+                if self.is_abandoned() {
+                    break 'groups;
+                }
                 tokio::select! {
                     biased;
                     _ = stop.wait_for(|&stop| stop) => break 'groups,
@@ -143,7 +142,7 @@ impl Runner<'_> {
             _ = stop.wait_for(|&stop| stop) => return None,
             ready = self.ready(number) => ready,
         };
-        if self.failed_heals.load(Ordering::Relaxed) >= FAILED_HEALS_MAX {
+        if self.is_abandoned() {
             return None;
         }
         let outcome = self.perform(number, ready, &mut stop).await;
@@ -151,6 +150,10 @@ impl Runner<'_> {
             self.failed_heals.fetch_add(1, Ordering::Relaxed);
         }
         Some(outcome)
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.failed_heals.load(Ordering::Relaxed) >= FAILED_HEALS_MAX
     }
 
     fn context_of(&self, fault: u32) -> Context<'_> {

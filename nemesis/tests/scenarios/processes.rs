@@ -84,10 +84,17 @@ pub fn kill_not_healed() {
 
 pub fn schedule_stops_after_two_failed_heals() {
     play(2, async |fixture| {
-        let schedule =
-            [0, 100, 200, 300].map(|at| PlannedFault::held(at, 50, &KILL, Target::Nodes(vec![1])));
+        // The schedule must end without waiting for its last entry to become due.
+        let schedule = [0, 100, 200, 3_600_000]
+            .map(|at| PlannedFault::held(at, 50, &KILL, Target::Nodes(vec![1])));
         let (_, report) = run_with(fixture, Leads(Some(0)), &NeverHealthy, &schedule).await;
         assert_eq!((report.faults.len(), report.not_reached), (2, 2));
+        assert_eq!(
+            report.abandonment().as_deref(),
+            Some(
+                "fault 1 (kill) and fault 2 (kill) failed to heal; skipped 2 of 4 faults and steps"
+            )
+        );
     });
 }
 

@@ -48,7 +48,7 @@ pub struct Plan {
     pub format: u32,
     /// The seed of all random choices in the run.
     pub seed: u64,
-    /// How long the workloads run.
+    /// How long the workloads run. They continue if the faults and steps take longer.
     #[serde(with = "duration_text")]
     pub time: Duration,
     /// The requested faults that did not fit in the schedule. They make the run inconclusive.

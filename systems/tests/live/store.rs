@@ -146,6 +146,7 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
         leader: watch.clone(),
         nodes: NODES,
         recorder: recorder.clone(),
+        schedule: None,
     };
     recorder.phase(Phase::Main).unwrap();
     let (_stop, stopped) = watch::channel(false);

@@ -66,6 +66,7 @@ async fn string_may_expire_before_write_is_acknowledged() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
+        schedule: None,
     };
     let (_stop, stopped) = watch::channel(false);
     run(&setup, stopped, LATE / 4).await.unwrap();

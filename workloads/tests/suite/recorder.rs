@@ -198,6 +198,7 @@ async fn full_disk_stops_run_with_error() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
+        schedule: None,
     };
     let (_stop, stopped) = watch::channel(false);
     let running = run(&setup, stopped, Duration::from_secs(3600));

@@ -44,6 +44,7 @@ fn setup(misbehave: Misbehave, hint: Option<u16>, recorder: &Recorder) -> Setup 
         leader,
         nodes: NODES,
         recorder: recorder.clone(),
+        schedule: None,
     }
 }
 
