@@ -13,6 +13,7 @@ mod docs;
 mod encrypted;
 mod evidence;
 mod exact;
+mod exercised;
 mod exported;
 mod gate;
 mod groups;

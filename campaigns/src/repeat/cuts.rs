@@ -128,7 +128,16 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     next.faults.retain(|_| left.next() == Some(true));
     let mut left = workloads.into_iter();
     next.workloads.retain(|_| left.next() == Some(true));
-    (next != *plan && !next.workloads.is_empty() && next.check().is_ok()).then_some(next)
+    (next != *plan && !next.workloads.is_empty())
+        .then_some(next)
+        .and_then(runnable)
+}
+
+/// Returns a simplified plan if it is valid. It requires no invariants, because it may no longer exercise them, and
+/// would then stay inconclusive after the bug is fixed.
+fn runnable(mut plan: Plan) -> Option<Plan> {
+    plan.require.clear();
+    plan.check().is_ok().then_some(plan)
 }
 
 /// If two plan entries differ only in their start time and target nodes, returns a target with the nodes of both.
@@ -159,7 +168,7 @@ pub fn until(plan: &Plan, seen_at: Duration) -> Option<Plan> {
     next.time = next.time.min((rounded(seen_at) + AFTERWARDS).max(SHORTEST));
     let end = keyquake_nemesis::validate(&next.faults, next.cluster.nodes, next.cluster.spares);
     next.time = next.time.max(end.ok()? + AFTERWARDS).min(plan.time);
-    (next.time < plan.time && next.check().is_ok()).then_some(next)
+    (next.time < plan.time).then_some(next).and_then(runnable)
 }
 
 /// Returns the plan without the idle time after its last fault.
@@ -204,7 +213,9 @@ fn trim_duration(before: &Plan, mut next: Plan) -> Option<Plan> {
         next.time = next.time.min((end + AFTERWARDS).max(SHORTEST));
     }
     // A reduction of less than 10 % is not worth the extra trials.
-    (next.time * 10 <= before.time * 9 && next.check().is_ok()).then_some(next)
+    (next.time * 10 <= before.time * 9)
+        .then_some(next)
+        .and_then(runnable)
 }
 
 #[cfg(test)]
@@ -222,6 +233,20 @@ mod tests {
             [cluster]\nsystem = \"reference\"\nnodes = 5\nencryption = \"raft\"\n\
             [[workloads]]\nname = \"register\"\nkeys = 1\nclients = 2\nreaders = 0\nrelays = 0\n";
         Plan::parse(text).unwrap()
+    }
+
+    #[test]
+    fn simplified_plans_require_no_invariants() {
+        let mut plan = plan();
+        plan.require = vec!["ENC-ROTATE".to_owned()];
+        assert_eq!(without(&plan, &[]), None);
+        for simplified in [
+            without(&plan, &[Cut::Entry(3)]),
+            until(&plan, Duration::from_secs(3)),
+            faster(&plan),
+        ] {
+            assert!(simplified.unwrap().require.is_empty());
+        }
     }
 
     #[test]

@@ -1,14 +1,15 @@
 //! SELF-NONEMPTY: the run exercised the store enough for its verdict to be meaningful. Operations of every kind
-//! succeeded, some of them contended for a key, and every planned fault took effect and was healed.
+//! succeeded, some of them contended for a key, and every planned fault took effect and was healed. The invariants
+//! that the plan requires were exercised.
 
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Event, FaultStep};
-use keyquake_invariants::Invariant;
+use keyquake_invariants::{Invariant, label};
 use keyquake_record::{counted, fault_number, grouped};
 
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, WorkloadStats};
+use crate::judgement::{InvariantVerdict, Judgement, WorkloadStats};
 use crate::run::{Run, first_few, inconclusive, valid};
 
 const ID: Invariant = Invariant::SelfNonempty;
@@ -52,6 +53,28 @@ pub(crate) fn too_few(
     let mut problems = Vec::new();
     operations(workloads, expectations, &mut problems);
     (!problems.is_empty()).then(|| inconclusive(ID, problems.join("; ")))
+}
+
+impl Judgement {
+    /// Makes the run inconclusive if it did not exercise one of these invariants. Call it after all verdicts are merged.
+    pub fn require(&mut self, ids: &[String]) {
+        let missing: Vec<String> = ids
+            .iter()
+            .filter(|id| {
+                self.invariant(id)
+                    .is_none_or(InvariantVerdict::is_unexercised)
+            })
+            .map(|id| label(id))
+            .collect();
+        if !missing.is_empty() {
+            let reason = format!(
+                "required by the plan but not exercised: {}; add the missing workloads, faults or steps, or change \
+                 `require`",
+                missing.join(", ")
+            );
+            self.merge_history(inconclusive(ID, reason));
+        }
+    }
 }
 
 fn operations(

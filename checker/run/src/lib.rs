@@ -91,6 +91,7 @@ impl StoredRun {
             };
             keyquake_judge::check(&self.history, &objects, disks, &expectations)
         })?;
+        checked.judgement.require(&self.plan.require);
         add_crash_frames(&mut checked.judgement, &self.folder.logs());
         let findings = checked
             .judgement

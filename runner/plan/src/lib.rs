@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use keyquake_cluster::{KmsKind, NetworkMode, NodeSpec, Wiring};
+use keyquake_invariants::Invariant;
 use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
 use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
 use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file};
@@ -54,6 +55,9 @@ pub struct Plan {
     /// The requested faults that did not fit in the schedule. They make the run inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untried: Vec<String>,
+    /// The IDs of the invariants that the run must exercise. It is inconclusive otherwise.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub require: Vec<String>,
     /// Whether the availability probe sends requests to every node. A plan that needs an idle cluster turns it off.
     #[serde(default = "enabled", skip_serializing_if = "is_enabled")]
     pub probe: bool,
@@ -316,6 +320,12 @@ impl Plan {
             !self.cluster.collide || spares > 0,
             "`collide` applies to the first spare node, but there is none; add `spares = 1`"
         );
+        let ids = Vec::from_iter(Invariant::ALL.iter().map(|one| one.as_str()));
+        if let Some(id) = self.require.iter().find(|id| !ids.contains(&id.as_str())) {
+            let error =
+                format!("unknown invariant `{id}` in `require` (see `keyquake invariants`)");
+            return Err(names::unknown(error, id, &ids));
+        }
         variant::check(&self.cluster)?;
         groups::check(self)?;
         kms::check(self)?;

@@ -161,6 +161,7 @@ fn plan_with_duration(
         seed,
         time,
         untried: Vec::new(),
+        require: Vec::new(),
         probe: true,
         cluster: ClusterPlan {
             release,

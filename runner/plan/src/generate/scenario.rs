@@ -49,6 +49,7 @@ pub fn plan(
         seed,
         time,
         untried: Vec::new(),
+        require: Vec::new(),
         probe: true,
         cluster: ClusterPlan {
             runtime: cluster.runtime,
