@@ -22,6 +22,11 @@ fn a_required_invariant_must_be_exercised() {
     assert_eq!(output.code, 3);
     let expected = "not exercised: ENC-ROTATE (Key rotation);";
     assert!(output.stdout.contains(expected), "{}", output.stdout);
+    // This run has a valid verdict on the invariant, but only transferred the leadership.
+    assert_eq!(
+        check_requiring("valid-halt", &["ROL-STARTUP-ROTATE"]).code,
+        3
+    );
     assert_eq!(check_requiring("stale-read", &["ENC-ROTATE"]).code, 1);
 }
 

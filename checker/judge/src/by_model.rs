@@ -61,7 +61,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
-        exercised: None,
+        exercised: Some(operations - pending),
     }
 }
 
@@ -147,6 +147,6 @@ pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
-        exercised: None,
+        exercised: Some(counts.committed),
     }
 }

@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::InvariantVerdict;
-use crate::run::{Checker, Operation, Run, anomalies, seconds, valid, violated};
+use crate::run::{Checker, Operation, Run, anomalies, seconds, unexercised, valid, violated};
 
 const ID: Invariant = Invariant::Err;
 
@@ -69,6 +69,10 @@ impl Checker for ErrorCheck {
         if let Some(verdict) = run.malformed(ID) {
             return Some(verdict);
         }
+        let failed_writes = self.failed_writes as u64;
+        if failed_writes == 0 {
+            return Some(unexercised(ID, "No write failed with a definite error"));
+        }
         self.findings.sort_by_key(|&(at, _)| at);
         let findings: Vec<Finding> = self.findings.into_iter().map(|(_, found)| found).collect();
         if findings.is_empty() {
@@ -77,7 +81,7 @@ impl Checker for ErrorCheck {
                 counted(failed, "failed operation"),
                 counted(self.failed_writes, "write")
             );
-            return Some(valid(ID, reason));
+            return Some(valid(ID, reason).exercised_by(failed_writes));
         }
         let reason = format!(
             "{} of {} took effect ({})",
@@ -85,7 +89,7 @@ impl Checker for ErrorCheck {
             counted(failed, "failed operation"),
             anomalies(&findings)
         );
-        Some(violated(ID, reason, findings))
+        Some(violated(ID, reason, findings).exercised_by(failed_writes))
     }
 }
 

@@ -366,4 +366,5 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
             format!("Responses match the recorded additions and deletions: {summary}"),
         ),
     }
+    .exercised_by(observations as u64)
 }

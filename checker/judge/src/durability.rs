@@ -68,7 +68,8 @@ impl Checker for DurabilityCheck {
         }
         let malformed = run.malformed(ID);
         if malformed.is_some() || run.final_phase.is_some() {
-            return malformed.or_else(|| Some(self.conclude()));
+            let writes = self.acknowledged as u64;
+            return malformed.or_else(|| Some(self.conclude().exercised_by(writes)));
         }
         let reason = "The history has no final phase, so nothing was read back after the faults";
         Some(inconclusive(ID, reason.to_owned()))

@@ -11,32 +11,67 @@ use elle_rs::history::Kind;
 use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::run::{inconclusive, valid};
+use crate::run::{inconclusive, unexercised, valid};
 
 /// The anomalies that violate snapshot isolation but not atomicity: no read observes only part of a transaction.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
-/// The indeterminate transactions that write to several groups. Such a transaction may have taken effect in only some
-/// of its groups. This can cause an anomaly even if no single read spans the groups, and checking each group separately
-/// can't detect it.
+/// The transactions that span several groups.
 #[derive(Default)]
-pub(crate) struct OpenWrites {
-    /// The invocation indices of the transactions.
-    all: BTreeSet<u64>,
+pub(crate) struct CrossGroup {
+    /// The number of acknowledged transactions that access several groups, and of those that write to several.
+    accesses: u64,
+    writes: u64,
+    /// The invocation indices of the indeterminate writes to several groups. Such a transaction may have taken effect in
+    /// only some of its groups. This can cause an anomaly even if no single read spans the groups, and checking each
+    /// group separately can't detect it.
+    indeterminate: BTreeSet<u64>,
     by_process: BTreeMap<u32, u64>,
 }
 
-impl OpenWrites {
-    /// Processes the next event of a history. `written` is the set of groups that the event's operation writes to.
-    pub(crate) fn add(&mut self, (index, process, kind): (u64, u32, Kind), written: BTreeSet<u16>) {
+impl CrossGroup {
+    /// Processes the next event of a history. `steps` has the group of each step, and whether the step writes.
+    pub(crate) fn add(
+        &mut self,
+        (index, process, kind): (u64, u32, Kind),
+        steps: impl Iterator<Item = (u16, bool)>,
+    ) {
+        let (mut accessed, mut written) = (BTreeSet::new(), BTreeSet::new());
+        for (group, writes) in steps {
+            accessed.insert(group);
+            written.extend(writes.then_some(group));
+        }
+        if kind == Kind::Ok {
+            self.accesses += u64::from(accessed.len() > 1);
+            self.writes += u64::from(written.len() > 1);
+        }
         if kind == Kind::Invoke && written.len() > 1 {
-            self.all.insert(index);
+            self.indeterminate.insert(index);
             self.by_process.insert(process, index);
         } else if let Some(invoked) = self.by_process.remove(&process)
             && kind != Kind::Info
         {
-            self.all.remove(&invoked);
+            self.indeterminate.remove(&invoked);
         }
+    }
+
+    /// Sets the number of transactions that exercised GROUP-ATOMIC or GROUP-ORDER.
+    fn count(&self, verdict: InvariantVerdict) -> InvariantVerdict {
+        let (count, missing) = if verdict.id == Invariant::GroupAtomic {
+            (
+                self.writes,
+                "No acknowledged transaction wrote to several groups",
+            )
+        } else {
+            (
+                self.accesses,
+                "No acknowledged transaction accessed several groups",
+            )
+        };
+        if count == 0 && verdict.verdict == Verdict::Valid {
+            return unexercised(verdict.id, missing);
+        }
+        verdict.exercised_by(count)
     }
 }
 
@@ -59,7 +94,28 @@ pub(crate) fn split_verdict<E>(
     workload: &str,
     groups: &[u16],
     recheck: impl Fn(Recheck) -> Result<Option<InvariantVerdict>, E>,
-    open_writes: impl FnOnce() -> Result<OpenWrites, E>,
+    cross_group: impl FnOnce() -> Result<CrossGroup, E>,
+) -> Result<Vec<InvariantVerdict>, E> {
+    let transactions = cross_group()?;
+    let verdicts = attribute(
+        combined,
+        workload,
+        groups,
+        recheck,
+        &transactions.indeterminate,
+    )?;
+    Ok(verdicts
+        .into_iter()
+        .map(|one| transactions.count(one))
+        .collect())
+}
+
+fn attribute<E>(
+    combined: &mut InvariantVerdict,
+    workload: &str,
+    groups: &[u16],
+    recheck: impl Fn(Recheck) -> Result<Option<InvariantVerdict>, E>,
+    open: &BTreeSet<u64>,
 ) -> Result<Vec<InvariantVerdict>, E> {
     let both = |verdict: fn(Invariant, String) -> InvariantVerdict, reason: &str| {
         let of = |invariant: Invariant| verdict(invariant, format!("{workload}: {reason}"));
@@ -103,7 +159,6 @@ pub(crate) fn split_verdict<E>(
     if !atomic.findings.is_empty() {
         return Ok(vec![as_of(Invariant::GroupAtomic, atomic)]);
     }
-    let open = open_writes()?.all;
     let mut findings = across.findings.iter();
     if findings.any(|one| one.ops.iter().any(|op| open.contains(op))) {
         return Ok(vec![as_of(Invariant::GroupAtomic, across)]);

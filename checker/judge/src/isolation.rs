@@ -8,11 +8,11 @@ use keyquake_record::{counted, grouped};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::groups::{self, OpenWrites, Recheck};
+use crate::groups::{self, CrossGroup, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::last_attempts::reopened;
 use crate::recorded::Recorded;
-use crate::run::{Checker, Run, Workload, anomalies, inconclusive, valid, violated};
+use crate::run::{Checker, Run, Workload, anomalies, inconclusive, unexercised, valid, violated};
 use crate::{half_transactions, invalid_values};
 
 const ID: Invariant = Invariant::Sser;
@@ -113,27 +113,24 @@ pub(crate) fn split_by_group<H: Recorded + ?Sized>(
             Err(verdict) => verdict,
         }))
     };
-    let open_writes = || {
-        let mut open = OpenWrites::default();
-        let group = |step: &Step| match step {
-            Step::Append { key, .. } => Some(key_groups.of(*key)),
-            Step::Read { .. } => None,
+    let cross_group = || {
+        let mut transactions = CrossGroup::default();
+        let access = |step: &Step| match step {
+            Step::Append { key, .. } => (key_groups.of(*key), true),
+            Step::Read { key, .. } => (key_groups.of(*key), false),
         };
         history.each(|event| {
             if let Event::Op(op) = &*reopened(event)
                 && let Action::Txn { steps } = &op.action
             {
-                open.add(
-                    (op.index, op.process, op.kind),
-                    steps.iter().filter_map(group).collect(),
-                );
+                transactions.add((op.index, op.process, op.kind), steps.iter().map(access));
             }
         })?;
-        Ok(open)
+        Ok(transactions)
     };
     let combined = &mut invariants[position];
     let was_violated = combined.verdict == Verdict::Violated;
-    let mut across = groups::split_verdict(combined, "append", &groups, recheck, open_writes)?;
+    let mut across = groups::split_verdict(combined, "append", &groups, recheck, cross_group)?;
     if was_violated {
         // If an acknowledged transaction is missing from one group, that group is inconsistent by itself, and the
         // checks above attribute the anomaly to that group. Partially applied transactions therefore need a separate
@@ -169,6 +166,7 @@ fn verdict(outcome: &Outcome) -> InvariantVerdict {
         grouped(counts.seen),
     );
     match &outcome.decision {
+        Decision::Valid if counts.reads == 0 => return unexercised(ID, "No list was read"),
         Decision::Valid => valid(ID, format!("Strict serializable: {summary}")),
         Decision::Undecided { reason } => {
             inconclusive(ID, format!("Undecided: {reason}; checked {summary}"))
@@ -183,4 +181,5 @@ fn verdict(outcome: &Outcome) -> InvariantVerdict {
             violated(ID, reason, named.collect::<Vec<_>>())
         }
     }
+    .exercised_by(counts.committed)
 }

@@ -13,7 +13,7 @@ use crate::finding::Finding;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// The invariant holds, and there was enough data to check it.
+    /// The invariant holds. That is a pass only if it was [exercised](InvariantVerdict::is_unexercised).
     Valid,
     /// The invariant could not be decided, or there was too little data.
     Inconclusive,
@@ -81,6 +81,9 @@ impl Judgement {
         if let Some(old) = all.iter_mut().find(|old| old.id == new.id) {
             match new.verdict.cmp(&old.verdict) {
                 Ordering::Less => {}
+                // A check that had no subject says nothing about the invariant if another check had one.
+                Ordering::Equal if new.is_unexercised() => {}
+                Ordering::Equal if old.is_unexercised() => old.reason = new.reason,
                 Ordering::Equal => old.reason += &format!("; {source}{}", new.reason),
                 Ordering::Greater => old.reason = new.reason,
             }
@@ -132,6 +135,13 @@ impl InvariantVerdict {
     /// Returns whether the invariant is valid only because nothing in the run could have violated it.
     pub fn is_unexercised(&self) -> bool {
         self.verdict == Verdict::Valid && self.exercised == Some(0)
+    }
+
+    /// Sets the number of events that could have violated the invariant. A violation proves that there was one.
+    #[must_use]
+    pub fn exercised_by(mut self, events: u64) -> Self {
+        self.exercised = Some(events.max(u64::from(self.verdict == Verdict::Violated)));
+        self
     }
 }
 

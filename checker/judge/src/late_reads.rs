@@ -180,6 +180,7 @@ fn conclude(
         (true, 0) => inconclusive(id, "No read succeeded".to_owned()),
         (true, _) => valid(id, summary),
     }
+    .exercised_by(reads as u64)
 }
 
 fn why(anomaly: Anomaly) -> &'static str {

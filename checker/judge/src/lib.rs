@@ -8,7 +8,8 @@
 //! the keys.
 //!
 //! An invariant that does not apply to the run is omitted, for example if its workload did not run or no operation
-//! failed. An invariant with too little data is inconclusive, never valid.
+//! failed. An invariant with too little data is inconclusive, never valid. Each verdict counts the events that could
+//! have violated its invariant.
 
 #![allow(
     missing_docs,
@@ -69,6 +70,7 @@ mod stale_read;
 mod stalls;
 mod stats;
 mod step_latency;
+mod step_subjects;
 mod survey;
 mod unserved;
 mod unserved_majority;

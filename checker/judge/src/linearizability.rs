@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use elle_rs::Finding;
 use elle_rs::certificate::{Certificate, CertifiedPart};
-use elle_rs::history::Key;
+use elle_rs::history::{Action, Key};
 use elle_rs::linear::{ModelName, Options, Outcome, certificate, check_run};
 use keyquake_invariants::Invariant;
 use keyquake_record::{Leadership, counted, grouped};
@@ -13,7 +13,9 @@ use crate::certified::{Certified, OPERATIONS_MAX};
 use crate::expectations::Expectations;
 use crate::invalid_values;
 use crate::judgement::{InvariantVerdict, Stats};
-use crate::run::{Checker, Run, Workload, anomalies, first_few, inconclusive, valid, violated};
+use crate::run::{
+    Checker, Run, Workload, anomalies, first_few, inconclusive, unexercised, valid, violated,
+};
 use crate::stale_read::{self, StaleRead};
 
 const ID: Invariant = Invariant::Lin;
@@ -25,6 +27,8 @@ pub(crate) struct Registers {
     operations: u64,
     pending: u64,
     refused: u64,
+    /// Whether any response revealed the value of a register. Writes alone are linearizable in any order.
+    is_observed: bool,
     violations: Vec<(Key, Finding)>,
     /// The stale reads among the violations, by key.
     stale_reads: BTreeMap<Key, StaleRead>,
@@ -35,6 +39,10 @@ pub(crate) struct Registers {
 
 impl Checker for Registers {
     fn check_keys(&mut self, run: &Run<'_>) {
+        self.is_observed |= run.operations().any(|one| {
+            one.response.is_some()
+                && !matches!(one.action(), Action::Write { .. } | Action::Txn { .. })
+        });
         let known = self.violations.len();
         // Ignore the error if invocations and completions can't be paired, because SELF-HISTORY reports it.
         for register in check_run(run.events, Options::BUDGET).unwrap_or_default() {
@@ -91,6 +99,10 @@ impl Registers {
         if self.operations == self.pending {
             return inconclusive(ID, "No register operation was acknowledged".to_owned());
         }
+        if !self.is_observed {
+            return unexercised(ID, "No register was read");
+        }
+        let acknowledged = self.operations - self.pending;
         let summary = format!(
             "{} on {}, {} indeterminate, {}",
             counted(self.operations, "operation"),
@@ -114,14 +126,14 @@ impl Registers {
             };
             let findings: Vec<crate::Finding> =
                 violations.iter().zip(findings).map(with_details).collect();
-            return violated(ID, reason, findings);
+            return violated(ID, reason, findings).exercised_by(acknowledged);
         }
         if !self.undecided.is_empty() {
             let reasons: Vec<&str> = self.undecided.iter().map(|(_, reason)| &**reason).collect();
             let reason = format!("Undecided: {}; checked {summary}", first_few(&reasons));
-            return inconclusive(ID, reason);
+            return inconclusive(ID, reason).exercised_by(acknowledged);
         }
-        valid(ID, format!("Linearizable: {summary}"))
+        valid(ID, format!("Linearizable: {summary}")).exercised_by(acknowledged)
     }
 }
 

@@ -67,7 +67,8 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
             counted(total, "acknowledged write")
         ),
         findings: findings.collect(),
-        exercised: None,
+        // The check of the final reads has already counted these writes.
+        exercised: Some(0),
     });
 }
 

@@ -42,7 +42,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> InvariantVerd
         1 => "1 fault took effect and was healed".to_owned(),
         faults => format!("{faults} faults took effect and were healed"),
     });
-    valid(ID, parts.join("; "))
+    // The subject is the run as a whole.
+    valid(ID, parts.join("; ")).exercised_by(1)
 }
 
 /// Returns an inconclusive verdict if a workload that records its own history file had too few operations.

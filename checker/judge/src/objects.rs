@@ -110,6 +110,7 @@ pub(crate) fn check(
         .filter(|(_, one)| one.verdict == verdict)
         .map(|(history, one)| format!("{}: {}", history.workload, one.reason));
     let reason = reasons.collect::<Vec<_>>().join("; ");
+    let exercised = all.iter().filter_map(|(_, one)| one.exercised).sum();
     let findings = all
         .into_iter()
         .flat_map(|(history, one)| history.locate(one).findings);
@@ -118,7 +119,7 @@ pub(crate) fn check(
         verdict,
         reason,
         findings: findings.collect(),
-        exercised: None,
+        exercised: Some(exercised),
     });
     verdicts
 }
@@ -247,14 +248,14 @@ impl ObjectHistory {
             && let Ok(model) = self.model.parse()
         {
             let recheck = |recheck| self.recheck(model, &expectations.key_groups, recheck);
-            let open = || {
-                Ok(register_steps::open_writes(
+            let cross_group = || {
+                Ok(register_steps::cross_group(
                     &self.path,
                     &expectations.key_groups,
                 )?)
             };
             let across =
-                groups::split_verdict(&mut verdict, self.workload, &groups, recheck, open)?;
+                groups::split_verdict(&mut verdict, self.workload, &groups, recheck, cross_group)?;
             let across = across.into_iter().map(|one| self.locate(one));
             verdicts.invariants.extend(across);
         }

@@ -72,7 +72,13 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     isolation::split_by_group(history, expectations, &mut invariants, &mut certified)?;
     invariants.extend(restart::check(&frame, expectations));
     invariants.extend(rollout::check(&frame, &expectations.starved));
-    invariants.push(survey.checks.clone().conclude(&frame));
+    invariants.push(
+        survey
+            .checks
+            .clone()
+            .conclude(&frame)
+            .exercised_by(frame.stats.events),
+    );
     invariants.push(nonempty::check(&frame, expectations));
     let mut named = consequences::operations(&invariants);
     if expectations.has_rollout && !named.is_empty() {

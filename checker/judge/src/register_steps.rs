@@ -8,7 +8,7 @@ use elle_rs::history::Kind;
 use serde_json::Value;
 
 use crate::expectations::KeyGroups;
-use crate::groups::OpenWrites;
+use crate::groups::CrossGroup;
 
 fn group_of(step: &Value, groups: &KeyGroups) -> Option<u16> {
     step[1].as_u64().map(|key| groups.of(key))
@@ -30,8 +30,8 @@ pub(crate) fn of_group(history: &Path, groups: &KeyGroups, group: u16) -> io::Re
     Ok(lines)
 }
 
-pub(crate) fn open_writes(history: &Path, groups: &KeyGroups) -> io::Result<OpenWrites> {
-    let mut open = OpenWrites::default();
+pub(crate) fn cross_group(history: &Path, groups: &KeyGroups) -> io::Result<CrossGroup> {
+    let mut transactions = CrossGroup::default();
     for (index, line) in (0..).zip(BufReader::new(File::open(history)?).lines()) {
         let entry: Value = serde_json::from_str(&line?).unwrap_or_default();
         let kind = match entry["type"].as_str() {
@@ -41,11 +41,15 @@ pub(crate) fn open_writes(history: &Path, groups: &KeyGroups) -> io::Result<Open
             _ => Kind::Info,
         };
         let steps = entry["value"].as_array().into_iter().flatten();
-        let written = steps
-            .filter(|step| step[0] == "w")
-            .filter_map(|step| group_of(step, groups));
+        let steps = steps.filter_map(|step| Some((group_of(step, groups)?, step[0] != "r")));
+        // A bank transfer has no steps, and writes two accounts.
+        let accounts = ["from", "to"].map(|field| entry["value"][field].as_u64());
+        let accounts = accounts
+            .into_iter()
+            .flatten()
+            .map(|key| (groups.of(key), true));
         let process = entry["process"].as_u64().unwrap_or_default() as u32;
-        open.add((index, process, kind), written.collect());
+        transactions.add((index, process, kind), steps.chain(accounts));
     }
-    Ok(open)
+    Ok(transactions)
 }

@@ -13,7 +13,7 @@ use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::rollout::Tally;
-use crate::run::{Run, inconclusive, seconds, valid, violated};
+use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
 
 const ID: Invariant = Invariant::RolRestart;
 
@@ -24,7 +24,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     }
     let started = Tally::of(run, ID.as_str(), &expectations.starved);
     let mut findings = started.findings;
-    let mut restarts = started.allowed;
+    let mut restarts = started.exercised;
     let timeline = run.timeline;
     let (lost, exits): (Vec<_>, Vec<_>) = timeline
         .exits
@@ -49,6 +49,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             since_ns.is_some_and(|since_ns| *since_ns <= fault.start_ns())
         };
         if fault.at(FaultStep::Healed).is_some()
+            && fault.at(FaultStep::Effective).is_some()
             && !fault.nodes.iter().any(is_damaged)
             && terminating_faults.always.contains(&kind)
             && !timeline.outcomes.iter().any(stays_down)
@@ -73,7 +74,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     failures.sort_by_key(|finding| finding.time_ns);
     findings.extend(failures);
     let unchecked = unchecked_failures(timeline);
-    Some(match findings.len() {
+    let exercised = (restarts + findings.len()) as u64;
+    let verdict = match findings.len() {
         0 if started.unknown > 0 => inconclusive(
             ID,
             format!(
@@ -101,6 +103,9 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
                 counted(lost, "node")
             ),
         ),
+        0 if restarts == 0 => {
+            unexercised(ID, "No node was restarted, and none exited unexpectedly")
+        }
         0 => valid(
             ID,
             format!(
@@ -117,7 +122,8 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             ),
             findings,
         ),
-    })
+    };
+    Some(verdict.exercised_by(exercised))
 }
 
 /// Checks whether CPU starvation can explain a failed heal. That is the case if no process exited with an error since

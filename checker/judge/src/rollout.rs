@@ -9,7 +9,8 @@ use keyquake_rollout::Outcome;
 
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
-use crate::run::{Run, inconclusive, seconds, valid, violated};
+use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
+use crate::step_subjects::{exercises, missing_subject};
 
 /// The errors with which a store rejects a step if a member or the KMS does not respond in time.
 const TIMEOUTS: [&str; 2] = ["member-unreachable", "kms-unavailable"];
@@ -35,7 +36,9 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
         tally.allowed + tally.unknown + tally.findings.len(),
         "outcome",
     );
+    let exercised = (tally.exercised + tally.findings.len()) as u64;
     match (tally.findings.len(), tally.unknown) {
+        (0, 0) if exercised == 0 => unexercised(id, missing_subject(id)),
         (0, 0) => valid(id, format!("{outcomes} as expected: {}", tally.describe())),
         (0, unknown) if unknown == tally.starved => inconclusive(
             id,
@@ -52,13 +55,15 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
             let reason = format!("{unmet} of {outcomes} differed from the expected result");
             violated(id, reason, tally.findings)
         }
-    }
+    }.exercised_by(exercised)
 }
 
 /// The counts and findings for the step outcomes that test one invariant.
 #[derive(Default)]
 pub(crate) struct Tally {
-    pub allowed: usize,
+    allowed: usize,
+    /// How many of the allowed outcomes concern the invariant's subject.
+    pub exercised: usize,
     pub unknown: usize,
     /// How many of the unknown outcomes are rejections that CPU starvation can explain.
     starved: usize,
@@ -69,11 +74,13 @@ pub(crate) struct Tally {
 impl Tally {
     pub(crate) fn of(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> Tally {
         let mut tally = Tally::default();
-        let outcomes = run.timeline.outcomes.iter();
-        for outcome in outcomes.filter(|outcome| outcome.event.invariant == id) {
+        let outcomes = run.timeline.outcomes.iter().enumerate();
+        for (position, outcome) in outcomes.filter(|(_, outcome)| outcome.event.invariant == id) {
             match outcome.is_allowed() {
                 Some(true) => {
                     tally.allowed += 1;
+                    tally.exercised +=
+                        usize::from(exercises(outcome, &run.timeline.outcomes[..position]));
                     tally.count(&outcome.event.observed);
                 }
                 Some(false) if is_starved_rejection(run, outcome, starved) => {

@@ -153,6 +153,11 @@ pub(crate) fn valid(id: impl Into<String>, reason: String) -> InvariantVerdict {
     verdict(id, Verdict::Valid, reason, Vec::new())
 }
 
+/// Returns the verdict on an invariant that nothing in the run could have violated.
+pub(crate) fn unexercised(id: impl Into<String>, reason: &str) -> InvariantVerdict {
+    valid(id, reason.to_owned()).exercised_by(0)
+}
+
 pub(crate) fn inconclusive(id: impl Into<String>, reason: String) -> InvariantVerdict {
     verdict(id, Verdict::Inconclusive, reason, Vec::new())
 }
@@ -176,8 +181,9 @@ fn verdict(
         id: id.into(),
         verdict,
         reason,
+        // Only the checker knows how many events support a valid verdict.
+        exercised: (verdict != Verdict::Valid).then_some(findings.len() as u64),
         findings,
-        exercised: None,
     }
 }
 

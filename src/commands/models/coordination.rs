@@ -96,6 +96,12 @@ fn to_verdict(report: &coordination::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
-        exercised: None,
+        exercised: Some(
+            report
+                .parts
+                .iter()
+                .map(|part| part.operations - part.pending)
+                .sum(),
+        ),
     }
 }

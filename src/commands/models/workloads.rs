@@ -123,7 +123,7 @@ fn to_verdict(report: &Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
-        exercised: None,
+        exercised: Some(report.operations),
     }
 }
 

@@ -83,7 +83,7 @@ pub(crate) fn check(
         }
         (true, 0, 0) => inconclusive(id, "No message was delivered".to_owned()),
         (true, 0, _) => valid(id, summary),
-    })
+    }.exercised_by(deliveries as u64))
 }
 
 /// Returns the first successful send of a message.

@@ -71,7 +71,12 @@ fn check_log(
             counted(check.reads, "read")
         )),
     });
-    let mut verdicts = vec![check.found.verdict(Invariant::Rev, checked)];
+    let mut verdicts = vec![
+        check
+            .found
+            .verdict(Invariant::Rev, checked)
+            .exercised_by(check.writes + check.reads),
+    ];
     verdicts.extend(watches);
     verdicts
 }

@@ -58,7 +58,11 @@ impl Watches {
                 counted(watches, "watch")
             )),
         });
-        Some(found.verdict(Invariant::Watch, checked))
+        Some(
+            found
+                .verdict(Invariant::Watch, checked)
+                .exercised_by(events as u64),
+        )
     }
 }
 

@@ -6,6 +6,7 @@ mod consequences;
 mod consistency;
 mod deletions;
 mod durability;
+mod exercised;
 mod expiry;
 mod former_leader;
 mod groups;

@@ -155,8 +155,7 @@ fn an_expected_halt_is_not_a_successful_restart() {
     history.fault(3, Healed);
     let result = history.check();
     assert_valid(&result, "ROL-RESTART");
-    let reason = &on(&result, "ROL-RESTART").reason;
-    assert!(reason.ends_with("0 successful restarts"), "{reason}");
+    assert!(on(&result, "ROL-RESTART").is_unexercised());
 }
 
 #[test]

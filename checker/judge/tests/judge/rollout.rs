@@ -109,6 +109,36 @@ fn start_outcomes_are_checked_by_rol_restart() {
 }
 
 #[test]
+fn only_the_subject_of_an_invariant_exercises_it() {
+    let count = |id: &str, expected: &[&str], observed: &str| {
+        let mut history = History::new();
+        history.outcome("ROL-HALT", &["any"], "halts");
+        on(&history.outcome(id, expected, observed).check(), id).exercised
+    };
+    for (id, subject, other) in [
+        (
+            GATE,
+            "refused proposer-not-configured",
+            "refused not-leader",
+        ),
+        ("ROL-CAPABLE", "refused member-not-capable", "accepted"),
+        ("ROL-REFUSE", "refused ErrKEKMismatch", "serves"),
+        ("ROL-HALT", "halts", "serves"),
+        ("ROL-RECOVER", "serves", "indeterminate"),
+        ("ROL-RESTART", "serves", "unchanged"),
+        ("ROL-BARRIER", "accepted", "failed"),
+        ("ROL-IDEMPOTENT", "refused already-bootstrapped", "failed"),
+        ("ROL-MEMBER", "accepted", "refused not-leader"),
+    ] {
+        assert_eq!(count(id, &[subject], subject), Some(1), "{id}");
+        assert_eq!(count(id, &[other], other), Some(0), "{id}");
+        assert_eq!(count(id, &["any"], subject), Some(0), "{id}");
+    }
+    assert_eq!(count(GATE, &["accepted", "refused"], "refused"), Some(0));
+    assert_eq!(count(GATE, &["accepted"], "refused"), Some(1));
+}
+
+#[test]
 fn omitted_without_steps() {
     assert!(check_outcomes(&[]).invariant(GATE).is_none());
 }
