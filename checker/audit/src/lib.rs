@@ -34,7 +34,7 @@ mod subject;
 mod wording;
 
 pub use canaries::{Canaries, ClearAllowed};
-pub use checks::{audit, audit_with_nonces};
+pub use checks::{audit, audit_with_nonces, audited_invariants};
 pub use contents::Contents;
 pub use disk::DiskError;
 pub use disk::sparse::{copy as copy_sparse, punch_holes};

@@ -153,6 +153,7 @@ impl Serialize for Audit {
                 "id": one.id,
                 "verdict": one.verdict,
                 "reason": one.reason,
+                "exercised": one.exercised,
                 "findings_total": self.findings_total.get(&*one.id).unwrap_or(&0),
                 "findings": Vec::from_iter(findings),
             })
@@ -273,10 +274,15 @@ impl fmt::Display for Audit {
             writeln!(f, "not inspected: {gap}")?;
         }
         for invariant in &self.invariants {
-            let (id, verdict) = (&invariant.id, invariant.verdict);
+            let id = &invariant.id;
+            let verdict = if invariant.is_unexercised() {
+                "not exercised"
+            } else {
+                invariant.verdict.as_str()
+            };
             let name =
                 keyquake_invariants::name(id).map_or_else(String::new, |name| format!("({name}) "));
-            writeln!(f, "{id:<19} {verdict:<12} {name}{}", invariant.reason)?;
+            writeln!(f, "{id:<19} {verdict:<13} {name}{}", invariant.reason)?;
             for finding in invariant.findings.iter().take(SHOWN_MAX) {
                 writeln!(f, "  {finding}")?;
             }

@@ -69,7 +69,7 @@ fn unreadable(StoredRun { plan, .. }: &StoredRun, reason: &str) -> DiskResults {
         verdict: Verdict::Inconclusive,
         reason: format!("the disks could not be audited: {reason}"),
         findings: Vec::new(),
-        exercised: None,
+        exercised: Some(0),
     });
     DiskResults {
         invariants: invariants.collect(),

@@ -39,7 +39,7 @@ impl InvariantChecker for Agreement {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let (known, findings) = (all.known, &mut all.findings);
         let (own, recovered) = (known.own_sidecars(), known.recovered_sidecars());
         let at_the_end = own
@@ -66,7 +66,16 @@ impl InvariantChecker for Agreement {
         };
         keys_complete(known, &own, &recovered, is_past, findings);
         let sidecars = known.sidecars().count();
-        (sidecars > 1).then(|| summarize(known, own.len() + recovered.len(), sidecars, lagging))
+        let compared = || own.iter().chain(&recovered);
+        let with_keys = compared().filter(|(_, one)| !one.keys.is_empty()).count() as u64;
+        let comparisons = with_keys.saturating_sub(1);
+        let absent = "Fewer than two nodes ended the run with keys in an untampered sidecar";
+        (sidecars > 1).then(
+            || match summarize(known, compared().count(), sidecars, lagging) {
+                Ok(summary) => Basis::optional(comparisons, absent, summary),
+                unknown => Basis::new(comparisons, unknown),
+            },
+        )
     }
 }
 

@@ -16,12 +16,13 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     new_checker: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut AuditState<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
     let evidence = all.known.evidence()?;
     let starved = evidence.starved_at_the_end();
     let replicas = evidence.index.settled.as_ref()?;
     let unknown = services(replicas, starved.as_deref(), &mut all.findings);
-    (!unknown.is_empty()).then(|| Err(unknown.join("; ")))
+    let queried = replicas.nodes.iter().filter(|one| one.service.is_some());
+    (!unknown.is_empty()).then(|| Basis::new(queried.count() as u64, Err(unknown.join("; "))))
 }
 
 /// Adds a finding for each member that is not serving requests.

@@ -62,7 +62,7 @@ impl InvariantChecker for Barrier {
         }
     }
 
-    fn verdict(&mut self, _: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, _: &mut AuditState<'_>) -> Option<Basis> {
         None
     }
 }

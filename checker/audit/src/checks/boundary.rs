@@ -8,7 +8,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 use keyquake_record::{counted, grouped};
 
-use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::Snapshot;
 use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Known, Need, sidecar_location};
@@ -76,7 +76,7 @@ impl InvariantChecker for Boundary {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let cutover = all.known.raft_cutover;
         for ((is_final, node, _, term), entry) in std::mem::take(&mut self.clear) {
             // Terms never decrease within a log. An entry with a lower term than the cutover therefore came from a
@@ -101,20 +101,19 @@ impl InvariantChecker for Boundary {
         let log = all.tally.total(Place::Log);
         (cutover > 0 || log.envelopes > 0).then(|| {
             if cutover == 0 {
-                return Err("No sidecar records that Raft log encryption was enabled".to_owned());
+                let reason = "No sidecar records that Raft log encryption was enabled";
+return Basis::new(log.envelopes, Err(reason.to_owned()));
             }
             // If the log was just compacted, the snapshot's header still records the cutover.
             let nothing = "No log entry or snapshot after the cutover remains to be checked";
-            some(log.envelopes + self.headers, nothing, || {
-                format!(
+            Basis::required(log.envelopes + self.headers, nothing, format!(
                     "Raft log encryption was enabled at index {}: checked {} after it, {} at or before it, and the \
                      header of {}",
                     grouped(cutover),
                     counted(log.envelopes, "encrypted entry"),
                     counted(log.clear_by_right, "plaintext entry"),
                     counted(self.headers, "snapshot")
-                )
-            })
+                ))
         })
     }
 }

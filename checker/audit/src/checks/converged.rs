@@ -34,7 +34,7 @@ impl InvariantChecker for Groups {
         group.see(disk, findings);
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let has_several = self.0.len() > 1;
         let (mut held, mut unknown) = (Vec::new(), Vec::new());
         for (&group, convergence) in &mut self.0 {
@@ -56,10 +56,11 @@ impl InvariantChecker for Groups {
                 None => {}
             }
         }
+        let rows = self.0.values().map(|group| group.replicas.rows()).sum();
         if unknown.is_empty() {
-            (!held.is_empty()).then(|| Ok(held.join("; ")))
+            (!held.is_empty()).then(|| Basis::new(rows, Ok(held.join("; "))))
         } else {
-            Some(Err(unknown.join("; ")))
+            Some(Basis::new(rows, Err(unknown.join("; "))))
         }
     }
 }
@@ -76,7 +77,7 @@ impl Convergence {
         }
     }
 
-    fn verdict(&mut self, group: u64, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, group: u64, all: &mut AuditState<'_>) -> Option<Result<String, String>> {
         let evidence = all.known.evidence();
         let excused = |node: &str| evidence.and_then(|evidence| evidence.excused(node));
         let mut compared = self.replicas.compare(

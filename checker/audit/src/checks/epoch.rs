@@ -121,7 +121,7 @@ impl InvariantChecker for Epochs {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         all.known.evidence()?;
         let members = all.known.members();
         for ((node_id, key_id, epoch), location) in &all.facts.sealed {
@@ -155,7 +155,7 @@ impl InvariantChecker for Epochs {
         }
         let writers = all.facts.sealed.len();
         (writers > 0 || all.may_have_missed_sidecars()).then(|| {
-            Ok(format!(
+            Basis::optional(writers as u64, "No node encrypted any data", format!(
                 "No unregistered or reused epoch: checked {} (one per node, key and epoch) in {}",
                 counted(writers, "writer"),
                 counted(all.tally.evidence.copies, "disk copy")

@@ -1,15 +1,15 @@
 //! Checks ENC-KEYS-SECRET: neither the KEK nor any unwrapped DEK appears in any file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
-use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::evidence::SidecarCopy;
 use crate::finding::Findings;
-use crate::inspect::{Need, Needle, Occurrence};
+use crate::inspect::{Known, Need, Needle, Occurrence};
 use crate::{Location, Place};
 
 const ID: Invariant = Invariant::EncKeysSecret;
@@ -35,21 +35,37 @@ impl InvariantChecker for KeysSecret {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         if let Some(evidence) = all.known.evidence() {
             accessible_sidecars(&evidence.index.sidecars, &mut all.findings);
         }
         let scanned = &all.tally.scanned;
         (all.known.kek.is_some() || all.tally.missing.has_no_kek()).then(|| {
-            some(scanned.bytes, "There were no bytes to scan", || {
-                format!(
-                    "No KEK or DEK exposed: scanned {} in {}",
-                    counted(scanned.bytes, "byte"),
-                    counted(scanned.files, "file")
-                )
-            })
+            let keys = keys_in_use(all.known);
+            if scanned.bytes == 0 {
+                return Basis::new(keys, Err("There were no bytes to scan".to_owned()));
+            }
+            let summary = format!(
+                "No KEK or DEK exposed: scanned {} in {}",
+                counted(scanned.bytes, "byte"),
+                counted(scanned.files, "file")
+            );
+            Basis::optional(keys, "No node ran with encryption enabled", summary)
         })
     }
+}
+
+/// Returns the number of keys that the nodes could have exposed: the DEKs, and the KEK if any node loaded it.
+fn keys_in_use(known: &Known<'_>) -> u64 {
+    let at_the_end = known.sidecars().map(|(_, sidecar)| sidecar);
+    let sidecars = at_the_end.chain(known.states.all().map(|(_, sidecar)| sidecar));
+    let deks = BTreeSet::from_iter(sidecars.flat_map(|sidecar| sidecar.keys.keys()));
+    let mut processes = known
+        .evidence()
+        .into_iter()
+        .flat_map(|one| &one.index.loads);
+    let has_kek = !deks.is_empty() || processes.any(|process| process.capable);
+    deks.len() as u64 + u64::from(has_kek)
 }
 
 /// Reports sidecars that a node wrote with group or world permissions.

@@ -7,6 +7,7 @@ mod agree;
 mod auditor;
 mod available;
 mod barrier;
+mod basis;
 mod boundary;
 mod catch_up;
 mod converged;
@@ -48,6 +49,7 @@ use crate::report::{Audit, EvidenceCounts};
 use crate::scan::Needles;
 use crate::subject::{AuditError, Subject};
 use auditor::Auditor;
+use basis::Basis;
 use facts::Facts;
 use versions::Versions;
 
@@ -102,20 +104,17 @@ trait InvariantChecker {
     /// Processes a canary or an unwrapped key that the scan found in a forbidden location.
     fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
 
-    /// Adds the findings that depend on all disk snapshots, and returns the reason for the verdict.
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis;
+    /// Adds the findings that depend on all disk snapshots, and returns what was checked. Returns `None` if the
+    /// invariant does not apply to these disks.
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis>;
 }
 
 /// Lets a function act as a checker that runs only after all disk snapshots have been read.
-impl<F: FnMut(&mut AuditState<'_>) -> Basis> InvariantChecker for F {
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+impl<F: FnMut(&mut AuditState<'_>) -> Option<Basis>> InvariantChecker for F {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         self(all)
     }
 }
-
-/// The explanation that accompanies a valid verdict (`Ok`) or an inconclusive one (`Err`), or `None` if the invariant
-/// does not apply to these disks.
-type Basis = Option<Result<String, String>>;
 
 /// The data accumulated from all disk snapshots.
 struct AuditState<'a> {
@@ -127,6 +126,11 @@ struct AuditState<'a> {
     nonces: u64,
     facts: Facts,
     findings: Findings,
+}
+
+/// Returns the invariants that an audit can decide, in report order.
+pub fn audited_invariants() -> impl Iterator<Item = Invariant> {
+    INVARIANTS.iter().map(|invariant| invariant.id)
 }
 
 /// Audits a cluster's disks without modifying or locking any of its files.
@@ -197,9 +201,18 @@ fn conclude(
 impl AuditState<'_> {
     /// Builds an invariant's verdict. It is violated if there are findings, and otherwise inconclusive if `basis` is
     /// an error or a required input is missing.
-    fn build_verdict(&self, invariant: &DiskInvariant, basis: Basis) -> Option<InvariantVerdict> {
+    fn build_verdict(
+        &self,
+        invariant: &DiskInvariant,
+        basis: Option<Basis>,
+    ) -> Option<InvariantVerdict> {
         let found = self.findings.of(invariant.id);
-        let (verdict, reason) = match basis {
+        // A finding proves that the invariant was exercised, even if its usual subject did not occur.
+        let exercised = basis
+            .as_ref()
+            .map_or(0, |basis| basis.exercised)
+            .max(found.findings);
+        let (verdict, reason) = match basis.map(|basis| basis.reason) {
             _ if found.findings > 0 => {
                 let location_count = counted(found.places, "location");
                 let causes = counted(found.findings, "finding");
@@ -217,7 +230,7 @@ impl AuditState<'_> {
             verdict,
             reason,
             findings: found.kept,
-            exercised: None,
+            exercised: Some(exercised),
         })
     }
 
@@ -287,13 +300,5 @@ impl AuditState<'_> {
             registry_rows: self.facts.registered.len() as u64,
             ..self.tally.evidence.clone()
         })
-    }
-}
-
-/// Returns `Ok(reason())` if `count` is nonzero. Otherwise the verdict is inconclusive, and `else_reason` explains why.
-fn some(count: u64, else_reason: &str, reason: impl FnOnce() -> String) -> Result<String, String> {
-    match count {
-        0 => Err(else_reason.to_owned()),
-        _ => Ok(reason()),
     }
 }

@@ -3,7 +3,7 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
-use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Need};
 use crate::nonces::SetReuse;
@@ -40,16 +40,18 @@ impl InvariantChecker for Nonce {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let (_, opened) = all.envelopes();
         all.is_encrypting().then(|| {
-            some(opened, "No envelope was decrypted", || {
+            Basis::required(
+                opened,
+                "No envelope was decrypted",
                 format!(
                     "No nonce reused: checked {} and {}",
                     counted(opened, "envelope"),
                     counted(all.nonces, "distinct nonce")
-                )
-            })
+                ),
+            )
         })
     }
 }

@@ -7,7 +7,7 @@ use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
-use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Known, Need};
 
@@ -80,15 +80,17 @@ impl InvariantChecker for NonceForm {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let (_, opened) = all.envelopes();
         all.is_encrypting().then(|| {
-            some(opened, "No envelope was decrypted", || {
+            Basis::required(
+                opened,
+                "No envelope was decrypted",
                 format!(
                     "All nonces are well-formed: checked {}",
                     counted(opened, "envelope")
-                )
-            })
+                ),
+            )
         })
     }
 }

@@ -17,18 +17,22 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     new_checker: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut AuditState<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
+    let expected = all.tally.canary_counts(all.known).living;
+    Some(Basis::new(expected, check_scan(all)))
+}
+
+fn check_scan(all: &AuditState<'_>) -> Result<String, String> {
     if all.known.subject.canaries.is_none() {
-        return Some(Err(
+        return Err(
             "The written values are unknown, so there is no way to confirm that the disk scan finds them"
                 .to_owned(),
-        ));
+        );
     }
     if all.known.subject.encrypts_itself {
-        return Some(
-            all.check_size_for_values()
-                .map(|text| format!("Plausible size: {text}")),
-        );
+        return all
+            .check_size_for_values()
+            .map(|text| format!("Plausible size: {text}"));
     }
     let canaries = all.tally.canary_counts(all.known);
     let (living, seen) = (canaries.living, canaries.living_seen);
@@ -37,11 +41,11 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
         grouped(seen),
         counted(living, "expected value")
     );
-    Some(if living == 0 {
+    if living == 0 {
         Err("No value is known to be on disk, so the scan proves nothing".to_owned())
     } else if seen * 100 >= living * SEEN_PERCENT_MIN {
         Ok(text)
     } else {
         Err(format!("{text}, too few to trust the scan"))
-    })
+    }
 }

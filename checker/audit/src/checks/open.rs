@@ -4,7 +4,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 use keyquake_record::{counted, grouped};
 
-use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::{Damage, DiskContents};
 use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Item, Need};
@@ -46,7 +46,7 @@ impl InvariantChecker for Open {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         for location in &all.known.unwrap_failures {
             let key_id = location.key_id.unwrap_or_default();
             let text = format!("key {key_id} cannot be unwrapped with the KEK");
@@ -56,30 +56,28 @@ impl InvariantChecker for Open {
         let (envelopes, opened) = all.envelopes();
         all.is_encrypting().then(|| {
             if all.known.kek.is_none() && envelopes > 0 {
-                return Err(format!(
-                    "Found {} but no KEK for decryption",
-                    counted(envelopes, "envelope")
-                ));
+                let found = counted(envelopes, "envelope");
+                return Basis::new(0, Err(format!("Found {found} but no KEK for decryption")));
             }
-            some(opened, "No envelope was decrypted", || {
-                let opened_in = |place| all.tally.total(place).opened;
-                let [tables, log, snapshots] = [Place::Tables, Place::Log, Place::Snapshots]
-                    .map(|place| grouped(opened_in(place)));
-                let table_logs = match opened_in(Place::TableLogs) {
-                    0 => String::new(),
-                    some => format!("{} in table logs, ", grouped(some)),
-                };
-                let deleted = match opened_in(Place::Deleted) {
-                    0 => String::new(),
-                    some => format!(", {} in deleted rows", grouped(some)),
-                };
-                format!(
-                    "Decrypted {} of {}: {tables} in tables, {table_logs}{log} in the Raft log, \
-                     {snapshots} in snapshots{deleted}",
-                    grouped(opened),
-                    counted(envelopes, "envelope")
-                )
-            })
+
+            let opened_in = |place| all.tally.total(place).opened;
+            let [tables, log, snapshots] = [Place::Tables, Place::Log, Place::Snapshots]
+                .map(|place| grouped(opened_in(place)));
+            let table_logs = match opened_in(Place::TableLogs) {
+                0 => String::new(),
+                some => format!("{} in table logs, ", grouped(some)),
+            };
+            let deleted = match opened_in(Place::Deleted) {
+                0 => String::new(),
+                some => format!(", {} in deleted rows", grouped(some)),
+            };
+            let summary = format!(
+                "Decrypted {} of {}: {tables} in tables, {table_logs}{log} in the Raft log, \
+                 {snapshots} in snapshots{deleted}",
+                grouped(opened),
+                counted(envelopes, "envelope")
+            );
+            Basis::required(opened, "No envelope was decrypted", summary)
         })
     }
 }

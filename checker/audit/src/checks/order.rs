@@ -4,7 +4,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant};
-use crate::evidence::CallKind;
+use crate::evidence::{CallKind, KeyCall};
 use crate::inspect::Need;
 
 const ID: Invariant = Invariant::EncOrder;
@@ -14,7 +14,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     new_checker: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut AuditState<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
     let (evidence, states) = (all.known.evidence()?, &all.known.states);
     states.report(ID, &[Anomaly::KeysReplaced], &mut all.findings);
     let calls = evidence.calls.iter();
@@ -38,9 +38,19 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
     }
     (states.keys_max() > 0 || all.may_have_missed_sidecars()).then(|| {
         let states = states.count();
-        Ok(format!(
+        Basis::optional(ordered_requests(&evidence.calls), "Encryption was never enabled, and bootstrap was not repeated", format!(
             "Keys were created before encryption was enabled and were never replaced: checked {}",
             counted(states, "sidecar state")
         ))
     })
+}
+
+/// Counts the requests that may have enabled encryption, and the bootstrap requests after the first accepted one.
+fn ordered_requests(calls: &[KeyCall]) -> u64 {
+    let cutovers = calls.iter().filter(|call| {
+        matches!(call.kind, CallKind::EnableStorage | CallKind::EnableRaft) && call.entries_max > 0
+    });
+    let bootstraps = calls.iter().filter(|call| call.kind == CallKind::Bootstrap);
+    let repeated = bootstraps.skip_while(|call| !call.accepted).skip(1);
+    cutovers.chain(repeated).count() as u64
 }

@@ -46,7 +46,7 @@ impl InvariantChecker for Plain {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let totals =
             [Place::Tables, Place::Snapshots, Place::TableLogs].map(|place| all.tally.total(place));
         let is_late = |clear_allowed| clear_allowed > ClearAllowed::Anywhere;
@@ -57,22 +57,30 @@ impl InvariantChecker for Plain {
                 .planted()
                 .iter()
                 .any(|one| is_late(one.clear_allowed));
+        let rows = totals
+            .iter()
+            .map(|counts| counts.envelopes + counts.clear_by_wrong)
+            .sum();
         is_about.then(|| {
             if all.known.subject.canaries.is_none() {
                 let reason =
                     "The written values are unknown, so the disks were not scanned for them";
-                return Err(reason.to_owned());
+                return Basis::new(rows, Err(reason.to_owned()));
             }
             if all.known.subject.encrypts_itself {
                 let planted = counted(all.known.planted().len(), "canary");
                 let none = |text| format!("No plaintext leak: scanned for {planted}; {text}");
-                return all.check_size_for_values().map(none);
+                return Basis::new(all.known.planted().len() as u64, all.check_size_for_values().map(none));
             }
             if all.known.storage_cutover == 0 {
-                return Err("No sidecar records that storage encryption was enabled".to_owned());
+                let reason = "No sidecar records that storage encryption was enabled";
+return Basis::new(rows, Err(reason.to_owned()));
             }
-            let by_right: u64 = totals.iter().map(|counts| counts.clear_by_right).sum();
-            Ok(format!(
+            // Overwritten values have no row on the final disks, and the rows of objects may have no canary.
+let canaries = all.known.planted().iter().zip(&all.tally.canary_presence);
+let stored = canaries.filter(|(one, seen)| is_late(one.clear_allowed) && seen.as_version).count();
+let by_right: u64 = totals.iter().map(|counts| counts.clear_by_right).sum();
+            Basis::optional(rows.max(stored as u64), "No value was stored after storage encryption was enabled", format!(
                 "No plaintext leak: scanned for {}; ignored {} written before encryption was enabled",
                 counted(all.known.planted().len(), "canary"),
                 counted(by_right, "plaintext value")

@@ -75,7 +75,7 @@ impl InvariantChecker for Registry {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         all.known.evidence()?;
         let members = all.known.members();
         for ((node_id, key_id, _), location) in &all.facts.sealed {
@@ -93,11 +93,15 @@ impl InvariantChecker for Registry {
         let rows = all.facts.registered.len();
         (rows > 0 || all.may_have_missed_sidecars()).then(|| {
             let copies = all.tally.evidence.copies;
-            Ok(format!(
-                "The writer registry is consistent: checked {} in {}",
-                counted(rows, "row"),
-                counted(copies, "disk copy")
-            ))
+            Basis::optional(
+                rows as u64,
+                "No writer was registered",
+                format!(
+                    "The writer registry is consistent: checked {} in {}",
+                    counted(rows, "row"),
+                    counted(copies, "disk copy")
+                ),
+            )
         })
     }
 }

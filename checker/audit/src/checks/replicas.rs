@@ -97,6 +97,11 @@ impl Replicas {
         !self.all.is_empty() && self.all.len() + self.apart.len() > 1
     }
 
+    /// Returns the total number of rows in the replicas' states.
+    pub(super) fn rows(&self) -> u64 {
+        self.all.iter().map(|one| one.rows.len() as u64).sum()
+    }
+
     pub(super) fn are_all_empty(&self) -> bool {
         self.apart.is_empty() && self.all.iter().all(|one| one.rows.is_empty())
     }

@@ -1,11 +1,13 @@
 //! Checks ENC-RETIRE: no key is removed while data is still encrypted with it.
 
+use std::collections::BTreeSet;
+
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
-use crate::inspect::{Content, DiskSnapshot, Need};
+use crate::inspect::{AT_THE_END, Content, DiskSnapshot, Need};
 
 const ID: Invariant = Invariant::EncRetire;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -44,14 +46,24 @@ impl InvariantChecker for Retired {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         all.known.evidence()?;
-        let keys = all.known.states.keys_max();
+        let states = &all.known.states;
+        let dropped = states
+            .by_node
+            .keys()
+            .flat_map(|node| states.dropped(node, AT_THE_END));
+        let removed = BTreeSet::from_iter(dropped.chain(states.retired.keys().copied()));
+        let keys = states.keys_max();
         (keys > 2 || all.may_have_missed_sidecars()).then(|| {
-            Ok(format!(
-                "No key was removed while in use: checked {}",
-                counted(keys, "key")
-            ))
+            Basis::optional(
+                removed.len() as u64,
+                "No key was retired or removed",
+                format!(
+                    "No key was removed while in use: checked {}",
+                    counted(removed.len(), "removed key")
+                ),
+            )
         })
     }
 }

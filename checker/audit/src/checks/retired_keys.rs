@@ -111,7 +111,7 @@ impl InvariantChecker for Leftovers {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let known = all.known;
         let keys = retired_count(known)?;
         let nodes = known
@@ -120,14 +120,15 @@ impl InvariantChecker for Leftovers {
             .iter()
             .filter(|node| is_covered(known, &node.name));
         let scanned = Vec::from_iter(nodes.map(|node| self.scan(known, node, &mut all.findings)));
-        Some(match scanned.into_iter().sum::<Result<usize, _>>() {
+        let reason = match scanned.into_iter().sum::<Result<usize, _>>() {
             Ok(0) => Err("No member has an untampered disk to scan".to_owned()),
             Ok(files) => Ok(format!(
                 "Found no data encrypted with the {keys}: scanned {}",
                 counted(files, "file")
             )),
             Err(error) => Err(error.to_string()),
-        })
+        };
+        Some(Basis::new(known.states.retired.len() as u64, reason))
     }
 }
 
@@ -161,21 +162,27 @@ impl InvariantChecker for LiveRows {
         self.decrypted += rows.count() as u64;
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let keys = retired_count(all.known)?;
-        Some(Ok(format!(
-            "Decrypted {} without {keys}",
-            counted(self.decrypted, "row")
-        )))
+        Some(Basis::optional(
+            self.decrypted,
+            "No encrypted row remained after the retirement",
+            format!(
+                "Decrypted {} without {keys}",
+                counted(self.decrypted, "row")
+            ),
+        ))
     }
 }
 
-fn permanent(all: &mut AuditState<'_>) -> Basis {
+fn permanent(all: &mut AuditState<'_>) -> Option<Basis> {
     let keys = retired_count(all.known)?;
     let states = &all.known.states;
+    let mut later_states = 0;
     for state in states.by_node.values().flatten() {
         let applied = state.sidecar.raft_applied_index;
         for (&key_id, &index) in &states.retired {
+            later_states += u64::from(applied >= index);
             if applied >= index && state.sidecar.keys.contains_key(&key_id) {
                 let text = format!(
                     "key {key_id} was retired at or before log index {index}, but is present in the sidecar at \
@@ -192,8 +199,12 @@ fn permanent(all: &mut AuditState<'_>) -> Basis {
             }
         }
     }
-    Some(Ok(format!(
-        "No retired key reappeared: checked {keys} in {}",
-        counted(states.count(), "sidecar state")
-    )))
+    Some(Basis::optional(
+        later_states,
+        "No sidecar was collected after the retirement",
+        format!(
+            "No retired key reappeared: checked {keys} in {}",
+            counted(states.count(), "sidecar state")
+        ),
+    ))
 }

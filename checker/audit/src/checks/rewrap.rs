@@ -3,7 +3,7 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
-use super::{AuditState, Basis, DiskInvariant, some};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CallKind, KeyCall};
 use crate::inspect::{Known, Need, SidecarState};
 
@@ -50,22 +50,18 @@ fn rewraps<'a>(known: &'a Known<'_>) -> Option<Vec<Rewrap<'a>>> {
     (!accepted.is_empty()).then(|| on_nodes.collect())
 }
 
-fn basis(summary: &str, rewraps: &[Rewrap<'_>]) -> Basis {
-    Some(some(
+fn basis(summary: &str, rewraps: &[Rewrap<'_>]) -> Option<Basis> {
+    let sidecars = counted(rewraps.len(), "sidecar");
+    Some(Basis::required(
         rewraps.len() as u64,
         "No sidecar was collected after a rewrap",
-        || {
-            format!(
-                "{summary}: checked {} after a rewrap",
-                counted(rewraps.len(), "sidecar")
-            )
-        },
+        format!("{summary}: checked {sidecars} after a rewrap"),
     ))
 }
 
 /// Checks that every key that existed when the request was sent has been rewrapped. A key that is created concurrently
 /// with the request need not be rewrapped.
-fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
+fn all_rewrapped(all: &mut AuditState<'_>) -> Option<Basis> {
     let known = all.known;
     let rewraps = rewraps(known)?;
     for Rewrap { call, index, after } in &rewraps {
@@ -108,7 +104,7 @@ fn all_rewrapped(all: &mut AuditState<'_>) -> Basis {
 
 /// Checks that a rewrap neither lost nor changed a key. The baseline is the newest sidecar that any node had before the
 /// rewrap, because a node's own earlier sidecar may already have been missing a key.
-fn same_keys(all: &mut AuditState<'_>) -> Basis {
+fn same_keys(all: &mut AuditState<'_>) -> Option<Basis> {
     let known = all.known;
     let rewraps = rewraps(known)?;
     for Rewrap { index, after, .. } in &rewraps {

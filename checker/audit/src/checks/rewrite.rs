@@ -129,12 +129,13 @@ impl InvariantChecker for Rewrites {
         }
     }
 
-    fn verdict(&mut self, _: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, _: &mut AuditState<'_>) -> Option<Basis> {
         (self.compared > 0).then(|| {
-            Ok(format!(
-                "No value or expiry changed: compared {}",
-                counted(self.compared, "rewritten row")
-            ))
+            let rows = counted(self.compared, "rewritten row");
+            Basis::new(
+                self.compared,
+                Ok(format!("No value or expiry changed: compared {rows}")),
+            )
         })
     }
 }

@@ -64,7 +64,7 @@ fn impossible(all: &mut AuditState<'_>, id: Invariant, anomaly: Anomaly) {
     }
 }
 
-fn gate(all: &mut AuditState<'_>) -> Basis {
+fn gate(all: &mut AuditState<'_>) -> Option<Basis> {
     let evidence = all.known.evidence()?;
     if !evidence.could_change_keys() {
         // If every node runs release 6a or earlier, ROL-6A-INERT reports the committed key changes instead.
@@ -109,7 +109,7 @@ fn gate(all: &mut AuditState<'_>) -> Basis {
     None
 }
 
-fn inert(all: &mut AuditState<'_>) -> Basis {
+fn inert(all: &mut AuditState<'_>) -> Option<Basis> {
     let loads = &all.known.evidence()?.index.loads;
     if !loads.is_empty() && loads.iter().all(|load| load.is_of_inert_release()) {
         impossible(all, INERT.id, Anomaly::EntryInAnInertCluster);
@@ -118,14 +118,14 @@ fn inert(all: &mut AuditState<'_>) -> Basis {
 }
 
 /// Checks that repeating a request to enable encryption does not change the log index at which it was enabled.
-fn idempotent(all: &mut AuditState<'_>) -> Basis {
+fn idempotent(all: &mut AuditState<'_>) -> Option<Basis> {
     let states = &all.known.states;
     states.report(IDEMPOTENT.id, &[Anomaly::CutoverMoved], &mut all.findings);
     None
 }
 
 /// Checks that only the leader rotates a key because of rotate-on-startup, and at most once per term.
-fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
+fn startup_rotate(all: &mut AuditState<'_>) -> Option<Basis> {
     let evidence = all
         .known
         .evidence()
@@ -167,11 +167,13 @@ fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
                 .add(STARTUP_ROTATE.id, anomaly, one.location.clone(), text);
         }
     }
-    Some(Ok(format!(
+    let summary = format!(
         "No node rotated a key on startup twice in one term: checked {}, of which {attributed} could be attributed \
          to the term's leader",
         counted(rotations, "rotation")
-    )))
+    );
+    let absent = "No rotation on startup was found in the Raft logs";
+    Some(Basis::optional(rotations, absent, summary))
 }
 
 /// Returns the encryption entries that appeared in the logs of a majority of nodes.

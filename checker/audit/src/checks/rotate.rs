@@ -10,7 +10,7 @@ use keyquake_formats::node_id::node_id;
 use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
-use keyquake_record::counted;
+use keyquake_record::{counted, grouped};
 
 use super::rollout::committed;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
@@ -99,6 +99,28 @@ impl Rotations {
         let bound = bounds.map(|(_, index)| *index).min();
         bound.filter(|_| writer.epoch > 0).unwrap_or(0)
     }
+
+    /// Counts the registrations for a rotated key after which the node encrypted data late enough that the use of an
+    /// older key would have been a violation.
+    fn tested_registrations(&self, keys: &Keys) -> u64 {
+        let rotated_to = keys.rotated_to();
+        let is_tested = |new: u32, node_id: u16, since: u64| {
+            let is_rotated = rotated_to.contains(&new)
+                || keys.created.keys().any(|old| keys.is_newer(new, *old));
+            is_rotated
+                && self.last.iter().any(|(&(purpose, writer), last)| {
+                    let used = writer.key_id;
+                    let is_same_purpose =
+                        used == new || keys.is_newer(used, new) || keys.is_newer(new, used);
+                    let due = since.max(self.bound_since(writer)) + grace_entries(purpose);
+                    writer.node_id == node_id && is_same_purpose && last.index > due
+                })
+        };
+        let registrations = keys.registered.iter();
+        registrations
+            .filter(|&(&(key_id, node_id), &since)| is_tested(key_id, node_id, since))
+            .count() as u64
+    }
 }
 
 struct LastUse {
@@ -137,7 +159,7 @@ impl InvariantChecker for Rotations {
         }
     }
 
-    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         all.known.evidence()?;
         let mut keys = Keys::default();
         // Determine the order of the keys from all entries, including those seen on only a minority of nodes. Such an
@@ -181,11 +203,20 @@ impl InvariantChecker for Rotations {
             }
         }
         let registrations = keys.registered.len() as u64;
-        Some(Ok(format!(
-            "No old key used after rotation: checked {} and {}",
-            counted(rotations, "rotation"),
-            counted(registrations, "registration")
-        )))
+        let absent = format!(
+            "No node encrypted data after a rotation's grace period ({} log entries for storage keys, {} for Raft keys)",
+            grouped(grace_entries(Purpose::Storage)),
+            grouped(grace_entries(Purpose::Raft))
+        );
+        Some(Basis::optional(
+            self.tested_registrations(&keys),
+            &absent,
+            format!(
+                "No old key used after rotation: checked {} and {}",
+                counted(rotations, "rotation"),
+                counted(registrations, "registration")
+            ),
+        ))
     }
 }
 

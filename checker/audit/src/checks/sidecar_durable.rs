@@ -16,7 +16,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     new_checker: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut AuditState<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
     let (known, findings) = (all.known, &mut all.findings);
     for (location, text) in known
         .malformed_sidecars
@@ -32,10 +32,11 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
             0 => "no power loss was tested".to_owned(),
             losses => format!("sidecars survived {}", counted(losses, "power loss")),
         };
-        Ok(format!(
+        let summary = format!(
             "Key changes reached a sidecar before they were acknowledged: checked {}; {lost}",
             counted(acknowledged, "change")
-        ))
+        );
+        Basis::new(acknowledged + power_losses, Ok(summary))
     })
 }
 

@@ -21,7 +21,7 @@ const BACKWARDS: &[Anomaly] = &[
     Anomaly::EpochRegressed,
 ];
 
-fn verdict(all: &mut AuditState<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
     all.known.evidence()?;
     let states = &all.known.states;
     for location in &states.disappeared {
@@ -32,9 +32,13 @@ fn verdict(all: &mut AuditState<'_>) -> Basis {
     states.report(ID, BACKWARDS, &mut all.findings);
     let total = states.count();
     (total > 1 || all.may_have_missed_sidecars()).then(|| {
-        Ok(format!(
-            "No sidecar regressed: checked {}",
-            counted(total, "sidecar state")
-        ))
+        Basis::optional(
+            states.replaced().count() as u64,
+            "No sidecar changed during the run",
+            format!(
+                "No sidecar regressed: checked {}",
+                counted(total, "sidecar state")
+            ),
+        )
     })
 }

@@ -148,6 +148,14 @@ impl SidecarStates {
         })
     }
 
+    /// Returns each sidecar state that a node replaced with different contents.
+    pub(crate) fn replaced(&self) -> impl Iterator<Item = &Sidecar> {
+        let pairs = self.by_node.values().flat_map(|states| states.windows(2));
+        pairs
+            .filter(|pair| pair[0].sidecar != pair[1].sidecar)
+            .map(|pair| &pair[0].sidecar)
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.by_node.values().map(Vec::len).sum()
     }

@@ -10,7 +10,7 @@ use crate::fixture::{Disks, EPOCH, HEADER, NODE_IDS, NODES, OLD_KEY, STORAGE_KEY
 use crate::one_cause::{seen, without_key};
 
 /// The log index of the call under test. The fixture's sidecars are at an earlier index.
-const INDEX: u64 = 80;
+pub const INDEX: u64 = 80;
 
 fn at_index(mut sidecar: Value, index: u64) -> Value {
     sidecar["raft_applied_index"] = json!(index);
@@ -18,7 +18,7 @@ fn at_index(mut sidecar: Value, index: u64) -> Value {
 }
 
 /// Audits the disks with these states of n1's sidecar. The call is made between the first state and the second.
-fn audit_call(disks: &Disks, call: KeyCall, states: &[Value]) -> Audit {
+pub fn audit_call(disks: &Disks, call: KeyCall, states: &[Value]) -> Audit {
     let mut evidence = evidence();
     evidence.calls.push(KeyCall {
         started_ns: 1_500_000_000,
@@ -35,7 +35,7 @@ fn audit_call(disks: &Disks, call: KeyCall, states: &[Value]) -> Audit {
 }
 
 /// Returns sidecars before and after the retirement of a key that encrypts no data.
-fn with_unused_key(disks: &Disks, key_id: u32) -> [Value; 2] {
+pub fn with_unused_key(disks: &Disks, key_id: u32) -> [Value; 2] {
     let mut before = sidecar(disks);
     before["keys"][key_id.to_string()] = before["keys"][OLD_KEY.to_string()].clone();
     [before, at_index(sidecar(disks), INDEX)]

@@ -6,6 +6,7 @@ mod clean;
 mod elastickv;
 mod epochs;
 mod evidence;
+mod exercised;
 mod fixture;
 mod lifecycle;
 mod nonces;

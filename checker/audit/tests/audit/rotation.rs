@@ -1,13 +1,13 @@
 //! Tests ENC-ROTATE after the rotation and registration entries have been compacted out of the log.
 
-use keyquake_audit::Verdict;
+use keyquake_judge::{InvariantVerdict, Verdict};
 
 use crate::evidence::{audited, copy, evidence, registered, registry_row, sidecar, states};
 use crate::fixture::{EPOCH, HEADER, NODE_IDS, OLD_KEY, STORAGE_KEY, nonce, row_key};
 
 /// Returns the verdict for a run in which n1 encrypts a row at `index` with `key`. An earlier copy, whose log ends at
 /// index 91, shows that n1 was registered under the new key with `EPOCH`.
-fn verdict(index: u64, key: u32, epoch: u16) -> Option<Verdict> {
+fn rotation(index: u64, key: u32, epoch: u16) -> InvariantVerdict {
     let disks = registered();
     let mut evidence = evidence();
     evidence.index.sidecars = states(&disks, &[sidecar(&disks)]);
@@ -21,17 +21,27 @@ fn verdict(index: u64, key: u32, epoch: u16) -> Option<Verdict> {
         rows.insert(slot, epochs).unwrap();
     });
     let audit = audited(&disks, evidence);
-    audit.invariant("ENC-ROTATE").map(|result| result.verdict)
+    audit.invariant("ENC-ROTATE").unwrap().clone()
+}
+
+fn verdict(index: u64, key: u32, epoch: u16) -> Verdict {
+    rotation(index, key, epoch).verdict
+}
+
+#[test]
+fn only_data_after_the_grace_period_exercises_a_rotation() {
+    assert!(rotation(391, STORAGE_KEY, EPOCH).is_unexercised());
+    assert_eq!(rotation(392, STORAGE_KEY, EPOCH).exercised, Some(1));
 }
 
 #[test]
 fn old_key_is_violation_after_grace_period() {
-    assert_eq!(verdict(391, OLD_KEY, EPOCH), Some(Verdict::Valid));
-    assert_eq!(verdict(392, OLD_KEY, EPOCH), Some(Verdict::Violated));
-    assert_eq!(verdict(392, STORAGE_KEY, EPOCH), Some(Verdict::Valid));
+    assert_eq!(verdict(391, OLD_KEY, EPOCH), Verdict::Valid);
+    assert_eq!(verdict(392, OLD_KEY, EPOCH), Verdict::Violated);
+    assert_eq!(verdict(392, STORAGE_KEY, EPOCH), Verdict::Valid);
 }
 
 #[test]
 fn replaced_node_may_replay_the_log_with_the_old_key() {
-    assert_eq!(verdict(392, OLD_KEY, EPOCH + 1), Some(Verdict::Valid));
+    assert_eq!(verdict(392, OLD_KEY, EPOCH + 1), Verdict::Valid);
 }
