@@ -6,7 +6,8 @@ use std::fmt;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location};
 
-/// The maximum number of findings to keep for each invariant and anomaly. The rest are only counted.
+/// The number of findings to keep for each invariant and anomaly. The rest are only counted, except for the first of
+/// each [scope](is_first_in_scope).
 const KEPT_MAX: usize = 20;
 /// The maximum number of additional locations to keep for each cause. The rest are only counted.
 const MAX_KEPT_LOCATIONS: usize = 4;
@@ -30,12 +31,22 @@ impl Kind {
     fn add(&mut self, finding: Finding) -> Option<usize> {
         self.count += 1;
         self.places += finding.places.unwrap_or(1);
-        let is_kept = self.kept.len() < KEPT_MAX;
+        let is_kept = self.kept.len() < KEPT_MAX || is_first_in_scope(&self.kept, &finding);
         is_kept.then(|| {
             self.kept.push(finding);
             self.kept.len() - 1
         })
     }
+}
+
+/// Returns whether no `earlier` finding has the same anomaly on the same node and in the same kind of place. Such a
+/// finding may be the only sign of another bug, so no limit applies to it.
+pub(crate) fn is_first_in_scope(earlier: &[Finding], new: &Finding) -> bool {
+    !earlier.iter().any(|old| {
+        old.anomaly == new.anomaly
+            && old.location.node == new.location.node
+            && old.location.place == new.location.place
+    })
 }
 
 /// The findings that were kept for one invariant, with the total counts.

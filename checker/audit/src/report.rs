@@ -10,7 +10,9 @@ use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-/// The number of findings per invariant that the text format shows.
+use crate::finding::is_first_in_scope;
+
+/// The number of findings per invariant after which the text format omits those that resemble an earlier one.
 const SHOWN_MAX: usize = 5;
 
 /// The envelope counts for one [`Place`] on one node.
@@ -283,10 +285,13 @@ impl fmt::Display for Audit {
             let name =
                 keyquake_invariants::name(id).map_or_else(String::new, |name| format!("({name}) "));
             writeln!(f, "{id:<19} {verdict:<13} {name}{}", invariant.reason)?;
-            for finding in invariant.findings.iter().take(SHOWN_MAX) {
-                writeln!(f, "  {finding}")?;
+            let mut shown = 0;
+            for (index, finding) in invariant.findings.iter().enumerate() {
+                if index < SHOWN_MAX || is_first_in_scope(&invariant.findings[..index], finding) {
+                    writeln!(f, "  {finding}")?;
+                    shown += 1;
+                }
             }
-            let shown = invariant.findings.len().min(SHOWN_MAX) as u64;
             let total = self.findings_total.get(&**id).copied().unwrap_or_default();
             if total > shown {
                 writeln!(f, "  and {} more", total - shown)?;

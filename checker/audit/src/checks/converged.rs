@@ -35,6 +35,8 @@ impl InvariantChecker for Groups {
     }
 
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
+        // The progress of the replicas can be checked even if no disk is readable.
+        self.0.entry(DEFAULT_GROUP).or_default();
         let has_several = self.0.len() > 1;
         let (mut held, mut unknown) = (Vec::new(), Vec::new());
         for (&group, convergence) in &mut self.0 {

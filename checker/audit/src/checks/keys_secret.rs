@@ -30,7 +30,7 @@ impl InvariantChecker for KeysSecret {
                 found.whereabouts, secret.spelling
             );
             // One leak usually writes a key to many locations, so report them as a single finding.
-            let cause = format!("{name}, {}", found.place);
+            let cause = format!("{name}, {}", found.file_kind());
             findings.add_by_cause(ID, Anomaly::KeyInTheClear, cause, location, text);
         }
     }

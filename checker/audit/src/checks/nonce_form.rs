@@ -57,18 +57,18 @@ impl InvariantChecker for NonceForm {
                 let cause = format!("{key_id} {} {}", nonce.node_id(), nonce.epoch());
                 findings.add_by_cause(ID, anomaly, cause, disk.location(item), text);
             };
-            let Some(member) = self.members.get(&nonce.node_id()) else {
-                let text =
-                    format!("the node ID in a nonce ({nonce}) does not belong to any member");
-                add(Anomaly::NodeIdUnknown, text);
-                continue;
-            };
             if nonce.count() == 0 {
                 add(
                     Anomaly::CountZero,
                     format!("a nonce has count 0 ({nonce}), but the counter must start at 1"),
                 );
             }
+            let Some(member) = self.members.get(&nonce.node_id()) else {
+                let text =
+                    format!("the node ID in a nonce ({nonce}) does not belong to any member");
+                add(Anomaly::NodeIdUnknown, text);
+                continue;
+            };
             let persisted = self.persisted.get(&(nonce.node_id(), key_id));
             if let Some(last) = persisted.filter(|last| nonce.epoch() > **last) {
                 let text = format!(

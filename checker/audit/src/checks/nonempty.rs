@@ -29,6 +29,9 @@ fn check_scan(all: &AuditState<'_>) -> Result<String, String> {
                 .to_owned(),
         );
     }
+    if all.tally.missing.nodes() == all.known.subject.nodes.len() {
+        return Err("The final disk of every node is missing".to_owned());
+    }
     if all.known.subject.encrypts_itself {
         return all
             .check_size_for_values()

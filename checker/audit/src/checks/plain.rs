@@ -30,7 +30,13 @@ impl InvariantChecker for Plain {
                     "the value of {key} is stored in plaintext, but was written after storage encryption was enabled \
                      at index {cutover}"
                 );
-                findings.add_by_cause(ID, Anomaly::ClearValue, "", disk.location(item), text);
+                findings.add_by_cause(
+                    ID,
+                    Anomaly::ClearValue,
+                    item.place,
+                    disk.location(item),
+                    text,
+                );
             }
         }
     }
@@ -41,7 +47,7 @@ impl InvariantChecker for Plain {
             let (location, spelled) = (found.location.clone(), spelling.message_suffix());
             let text = format!("value {value} of key {key} appears in plaintext{spelled}");
             // Leaks in different encodings come from different code paths in the store, so report them separately.
-            let cause = format!("{}{spelled}", found.place);
+            let cause = format!("{}{spelled}", found.file_kind());
             findings.add_by_cause(ID, Anomaly::CanaryInTheClear, cause, location, text);
         }
     }

@@ -129,6 +129,9 @@ impl Replicas {
         findings: &mut Findings,
     ) -> Result<String, String> {
         let Some(furthest) = self.first() else {
+            if self.apart.is_empty() {
+                return Err("No node has a readable state".to_owned());
+            }
             return Err(self.apart.join("; "));
         };
         let (mut equal, mut alone) = (Vec::new(), self.apart.clone());
@@ -144,6 +147,11 @@ impl Replicas {
                         alone.push(format!("{description}, which is allowed because {why}"))
                     }
                     None => elsewhere.push(description),
+                }
+                // Replicas that stopped at the same other index can still contradict each other.
+                let peer = self.all.iter().find(|one| one.applied == applied);
+                if let Some(furthest) = peer.filter(|peer| peer.node != *node) {
+                    Pair { lagging, furthest }.compare(&mut differences);
                 }
                 continue;
             }

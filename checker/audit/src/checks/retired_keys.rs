@@ -1,6 +1,7 @@
 //! Checks the disks and sidecars after keys were retired: RET-GONE, RET-READ and RET-ID.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
@@ -56,15 +57,16 @@ fn under_retired_keys<'d>(disk: &'d DiskSnapshot<'_>) -> impl Iterator<Item = (u
 /// files.
 #[derive(Default)]
 struct Leftovers {
-    /// The (node, key ID) pairs that already have a finding from the parsed files.
-    reported: BTreeSet<(String, u32)>,
+    /// The parsed files and database directories that already have a finding, each with the key ID.
+    reported: BTreeSet<(PathBuf, u32)>,
 }
 
 fn report(findings: &mut Findings, key_id: u32, location: Location) {
     let text = format!(
         "key {key_id} was retired, but this node's disk still has data that is encrypted with it"
     );
-    findings.add_by_cause(GONE.id, Anomaly::RetiredKeyOnDisk, key_id, location, text);
+    let cause = format!("{key_id} {}", location.place.unwrap_or(Place::Other));
+    findings.add_by_cause(GONE.id, Anomaly::RetiredKeyOnDisk, cause, location, text);
 }
 
 impl Leftovers {
@@ -79,10 +81,21 @@ impl Leftovers {
     ) -> Result<usize, DiskError> {
         let (files, writers) = (disk::files(&node.data_dir)?, known.members());
         let is_writer = |id: &[u8; 2]| writers.contains_key(&u16::from_be_bytes(*id));
+        let mut scanned = Ok(files.len());
         for path in &files {
-            let bytes = disk::read_file(path)?;
+            let bytes = match disk::read_file(path) {
+                Ok(bytes) => bytes,
+                Err(error) => {
+                    scanned = scanned.and(Err(error));
+                    continue;
+                }
+            };
+            let is_reported = |key_id| {
+                let mut reported = self.reported.iter();
+                reported.any(|(parsed, id)| *id == key_id && path.starts_with(parsed))
+            };
             let retired = known.states.retired.keys().copied();
-            for key_id in retired.filter(|id| !self.reported.contains(&(node.name.clone(), *id))) {
+            for key_id in retired.filter(|id| !is_reported(*id)) {
                 let header = Envelope::header(key_id);
                 let mut offsets = memchr::memmem::find_iter(&bytes, &header);
                 if let Some(offset) = offsets.find(|at| {
@@ -99,14 +112,14 @@ impl Leftovers {
                 }
             }
         }
-        Ok(files.len())
+        scanned
     }
 }
 
 impl InvariantChecker for Leftovers {
     fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
         for (key_id, item) in under_retired_keys(disk) {
-            self.reported.insert((disk.node.name.to_owned(), key_id));
+            self.reported.insert((item.path.to_owned(), key_id));
             report(findings, key_id, disk.location(item));
         }
     }

@@ -15,8 +15,11 @@ use crate::keyring::{Keyring, OpenError};
 use crate::nonces::Pair;
 use crate::scan::Hit;
 
-/// The maximum number of decryption failures to diagnose. The rest are only counted.
+/// The number of decryption failures to diagnose, which is slow. The rest are only counted.
 const DIAGNOSED_MAX: u32 = 50;
+/// The number of failures that are diagnosed regardless of that limit for each node, place and key, so that many
+/// failures in one of them do not hide the cause in another.
+const DIAGNOSED_PER_SCOPE: u32 = 5;
 
 impl Reader<'_> {
     /// Decrypts `bytes`, which are expected to be an envelope, and stores the result in `item`.
@@ -110,7 +113,7 @@ impl Reader<'_> {
         if is_key_unknown && node.without_sidecar {
             return self.failed(node, item.place, "no-sidecar");
         }
-        let diagnosis = self.diagnose(node, envelope, shut, binding);
+        let diagnosis = self.diagnose(node, item.place, envelope, shut, binding);
         self.failed(node, item.place, diagnosis.anomaly.as_str());
         item.content = Content::Undecryptable { is_key_unknown };
         item.flaw = Some(diagnosis);
@@ -119,6 +122,7 @@ impl Reader<'_> {
     fn diagnose<B: Binding>(
         &mut self,
         node: &Node<'_>,
+        place: Place,
         envelope: &Envelope,
         shut: OpenError,
         binding: &B,
@@ -131,7 +135,12 @@ impl Reader<'_> {
             return known.clone();
         }
         self.diagnosed += 1;
-        if self.diagnosed > DIAGNOSED_MAX {
+        let in_scope = self
+            .diagnosed_by_scope
+            .entry((slot.clone(), place))
+            .or_default();
+        *in_scope += 1;
+        if self.diagnosed > DIAGNOSED_MAX && *in_scope > DIAGNOSED_PER_SCOPE {
             return Diagnosis::new(
                 Anomaly::Undiagnosed,
                 "the envelope fails to decrypt; the cause was not diagnosed because there are too many failures",

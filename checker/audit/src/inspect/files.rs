@@ -1,5 +1,6 @@
 //! Scans every byte of a node's files for canaries and unwrapped keys.
 
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use keyquake_judge::{Location, Place};
@@ -10,7 +11,7 @@ use crate::disk::{self, DiskError, Table};
 use crate::scan::{Hit, Spelling};
 use crate::secrets::Secret;
 
-/// The maximum number of key occurrences that are recorded per file.
+/// The maximum number of occurrences that are recorded per key and file.
 const SECRETS_MAX: u32 = 10_000;
 
 /// A client value or an unwrapped key that was found in a file.
@@ -20,6 +21,22 @@ pub(crate) struct Occurrence<'a> {
     pub(crate) location: Location,
     /// Describes the position for messages: `in this file` or `in a compressed block`.
     pub(crate) whereabouts: &'static str,
+}
+
+impl Occurrence<'_> {
+    /// Returns a label that is equal for files with the same purpose. Leaks into other files may be other bugs.
+    pub(crate) fn file_kind(&self) -> String {
+        // These places hold unrelated files, such as finished and temporary ones, which differ only by name.
+        if !matches!(self.place, Place::Other | Place::Snapshots | Place::Sidecar) {
+            return self.place.to_string();
+        }
+        let path = Path::new(self.location.file.as_deref().unwrap_or_default());
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let words = name.split(|ch: char| !ch.is_ascii_alphanumeric());
+        let is_serial = |word: &str| word.contains(|ch: char| ch.is_ascii_digit());
+        let pattern = words.map(|word| if is_serial(word) { "*" } else { word });
+        format!("{} {}", self.place, Vec::from_iter(pattern).join(" "))
+    }
 }
 
 pub(crate) enum Needle<'a> {
@@ -93,14 +110,18 @@ impl<'a> Reader<'a> {
         path: &Path,
     ) -> Vec<Occurrence<'a>> {
         let mut hits = Vec::new();
-        let mut secrets = 0;
+        let mut secrets = BTreeMap::<usize, u32>::new();
         let scanned = self.needles.each_in_file(path, |hit, offset| {
             // Limit the number of matches for encryption keys, because an all-zero key matches throughout a zero-filled
             // file.
-            secrets += u32::from(matches!(hit, Hit::Secret(_)));
-            if secrets <= SECRETS_MAX || matches!(hit, Hit::Canary(..)) {
-                hits.push((hit, offset));
+            if let Hit::Secret(secret) = hit {
+                let count = secrets.entry(secret).or_default();
+                if *count == SECRETS_MAX {
+                    return;
+                }
+                *count += 1;
             }
+            hits.push((hit, offset));
         });
         match scanned {
             Ok(bytes) => {

@@ -38,8 +38,8 @@ impl Missing {
     /// Checks that the data directories are readable, and loads the KEK.
     ///
     /// # Errors
-    /// Returns [`AuditError`] if no data directory is readable. If the disks do not belong to a run, any missing data
-    /// directory or a missing KEK is also an error.
+    /// Returns [`AuditError`] if an input is missing and the disks do not belong to a run. The logs and copies of a run
+    /// can prove a violation even without any final disk.
     pub(crate) fn check_inputs(&mut self, subject: &Subject) -> Result<Option<Kek>, AuditError> {
         let is_run = subject.evidence.is_some();
         for node in &subject.nodes {
@@ -52,7 +52,7 @@ impl Missing {
                 node.data_dir.display()
             ));
             self.without_data.insert(node.name.clone());
-            if !is_run || self.without_data.len() == subject.nodes.len() {
+            if !is_run {
                 return Err(AuditError::DataDir {
                     node: node.name.clone(),
                     path: node.data_dir.clone(),

@@ -15,6 +15,9 @@ use crate::disk::{DiskContents, Stamps, Table};
 use crate::nonces::NonceSet;
 use crate::scan::{Hit, Needles};
 
+/// A node's name, whether the disk is its final one, and a key ID.
+type NodeKey = (String, bool, u32);
+
 pub(crate) struct Reader<'a> {
     pub(crate) known: &'a Known<'a>,
     pub(super) needles: &'a Needles,
@@ -24,8 +27,9 @@ pub(crate) struct Reader<'a> {
     pub(crate) tally: Tally,
     /// The number of decryption failures that were submitted for diagnosis.
     pub(super) diagnosed: u32,
-    /// Cached diagnoses of missing keys, by (node name, is final disk, key ID).
-    pub(super) unknown_keys: BTreeMap<(String, bool, u32), Diagnosis>,
+    pub(super) diagnosed_by_scope: BTreeMap<(NodeKey, Place), u32>,
+    /// Cached diagnoses of missing keys.
+    pub(super) unknown_keys: BTreeMap<NodeKey, Diagnosis>,
     /// Hashes of the deleted rows that were already decrypted in a copy.
     pub(super) deleted_opened: FxHashSet<u64>,
 }
@@ -44,6 +48,7 @@ impl<'a> Reader<'a> {
             clocks: BTreeMap::new(),
             tally: Tally::new(known, missing),
             diagnosed: 0,
+            diagnosed_by_scope: BTreeMap::new(),
             unknown_keys: BTreeMap::new(),
             deleted_opened: FxHashSet::default(),
         }

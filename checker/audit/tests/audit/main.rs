@@ -9,6 +9,7 @@ mod evidence;
 mod exercised;
 mod fixture;
 mod lifecycle;
+mod masking;
 mod nonces;
 mod one_cause;
 mod power_loss;
