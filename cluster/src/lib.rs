@@ -30,6 +30,7 @@ mod responses;
 mod runtime;
 mod spec;
 mod status;
+mod write_trap;
 
 pub use cgroup::{CgroupError, Groups, NodeResources};
 pub use cluster::{Cluster, ClusterError, FrozenNode};
@@ -59,3 +60,4 @@ pub use runtime::{
 };
 pub use spec::{Launch, LaunchFile, NodeAddresses, NodeSpec, node_name};
 pub use status::{Ending, NodeStatus};
+pub use write_trap::{WriteTrap, WriteWatch};
