@@ -180,7 +180,12 @@ impl<'a> ActiveEntries<'a> {
         let planned = &self.schedule[number];
         let from = match &planned.when {
             None => planned.at,
-            Some(when) if matches!(when.trigger, Trigger::During(_) | Trigger::Sent(_)) => {
+            Some(when)
+                if matches!(
+                    when.trigger,
+                    Trigger::During(_) | Trigger::Sent(_) | Trigger::Applying(_)
+                ) =>
+            {
                 self.groups.start(number) + planned.at
             }
             Some(_) => return None,

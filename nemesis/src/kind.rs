@@ -95,6 +95,11 @@ pub enum Isolation {
 }
 
 impl FaultKind {
+    /// Returns whether the fault starts by killing its nodes.
+    pub fn is_crash(&self) -> bool {
+        matches!(self.name, "kill" | "power-loss")
+    }
+
     /// The defaults for a fault that can target any nodes and terminates no process.
     pub const HELD: FaultKind = FaultKind {
         name: "",

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use keyquake_operator::Outcome;
+use keyquake_record::RotationFacts;
 use keyquake_workloads::Live;
 
 /// Receives updates while a run is in progress. The implementation for `()` ignores them.
@@ -39,6 +40,8 @@ pub struct StepEvent {
     pub nodes: Vec<u16>,
     /// What happened.
     pub change: StepChange,
+    /// The result of a key rotation that has just finished.
+    pub rotation: Option<RotationFacts>,
 }
 
 /// What happened to a fault or step.

@@ -13,9 +13,11 @@ use keyquake_nemesis::{
     ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
     OutcomeRecord, Probes, Progress, ScheduleReport, Supervisor, Watcher,
 };
-use keyquake_operator::{LeaderKeeper, Maintained, Operator, Outcome, Rollout, Supervision};
+use keyquake_operator::{
+    LeaderKeeper, Maintained, Operator, Outcome, Rollout, Rotations, Supervision,
+};
 use keyquake_plan::Plan;
-use keyquake_record::{EventFacts, TimeApart};
+use keyquake_record::{EventFacts, RotationFacts, TimeApart};
 use keyquake_systems::{LeaderWatch, System};
 use keyquake_workloads::Recorder;
 use tokio::sync::watch;
@@ -84,11 +86,13 @@ impl RunningCluster {
     /// Executes the plan's faults and steps until `faults_done` becomes true.
     pub async fn run_nemesis(&self, faults_done: watch::Receiver<bool>) -> ScheduleReport {
         let operator = self.operator.as_deref();
+        let rotations = Rotations::default();
         let supervision = operator.map(|operator| Supervision {
             operator,
             rollout: &self.rollout,
             releases: self,
             keeper: &self.keeper,
+            rotations: &rotations,
         });
         let maintenance = self.system.maintenance(&self.specs);
         let maintenance = maintenance.as_deref();
@@ -133,12 +137,19 @@ impl RunningCluster {
         self.outages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn notify(&self, fault: u32, nodes: &[u16], change: StepChange) {
+    fn notify(
+        &self,
+        fault: u32,
+        nodes: &[u16],
+        change: StepChange,
+        rotation: Option<RotationFacts>,
+    ) {
         self.observer.step(&StepEvent {
             elapsed: self.recorder.elapsed(),
             step: fault as usize,
             nodes: nodes.to_vec(),
             change,
+            rotation,
         });
     }
 
@@ -226,6 +237,7 @@ impl FaultSink for RunningCluster {
         }
         let name = record.name.clone();
         let change = step_change(&record);
+        let rotation = record.facts.rotation.clone();
         let event = |index, time_ns| {
             Event::Fault(FaultEvent {
                 index,
@@ -241,7 +253,7 @@ impl FaultSink for RunningCluster {
             .recorder
             .record_with_facts(EventFacts::Fault(record.facts), event);
         if let Some(change) = change {
-            self.notify(record.fault, &record.nodes, change);
+            self.notify(record.fault, &record.nodes, change, rotation);
         }
         let is_over = matches!(record.state, FaultStep::Healed | FaultStep::HealFailed);
         if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
@@ -258,7 +270,7 @@ impl FaultSink for RunningCluster {
                 outcome,
                 is_expected: finding.is_none(),
             };
-            self.notify(record.fault, &[], change);
+            self.notify(record.fault, &[], change, None);
         }
         let subject = record.facts.subject.key.clone();
         let event = |index, time_ns| {

@@ -66,6 +66,7 @@ impl StepLines {
                 Some(self.applied(&step, event, *after_trigger))
             }
             StepChange::Ineffective { reason } => {
+                self.kills.remove(&event.step);
                 Some(format!("{} had no effect: {reason}", step.title()))
             }
             StepChange::Healed if self.kills.remove(&event.step) => {
@@ -75,6 +76,8 @@ impl StepLines {
                 let has_stopped = outcomes.is_some_and(|all| all.iter().any(Observed::has_stopped));
                 let verb = if has_stopped {
                     "failed to restart"
+                } else if step.until.is_some() {
+                    "restarted after the other nodes had compacted their logs"
                 } else {
                     "restarted"
                 };
@@ -90,7 +93,9 @@ impl StepLines {
         };
         let outcomes = self.outcomes.remove(&event.step).unwrap_or_default();
         let remarks = outcomes.iter().filter_map(|seen| self.remark(seen));
-        headline.into_iter().chain(remarks).collect()
+        let kills = event.rotation.iter().flat_map(|rotation| &rotation.kills);
+        let kills = kills.map(ToString::to_string);
+        headline.into_iter().chain(kills).chain(remarks).collect()
     }
 
     fn applied(
@@ -112,7 +117,14 @@ impl StepLines {
             let response = outcomes
                 .find(|seen| seen.node.is_none())
                 .map_or_else(|| "sent".to_owned(), |seen| verb(&seen.outcome));
-            format!("{} on {nodes}: {response}", call_name(request.call))
+            let call = call_name(request.call);
+            match &event.rotation {
+                Some(rotation) => format!("{call} on {nodes}: {response}, {}", rotation.result()),
+                None if request.send.is_earlier() => {
+                    format!("retry of an earlier {call} on {nodes}: {response}")
+                }
+                None => format!("{call} on {nodes}: {response}"),
+            }
         } else if step.kind == &TRANSFER {
             format!("{nodes} is the leader")
         } else if step.kind == &KILL {
@@ -141,6 +153,9 @@ impl StepLines {
         }
         if let Some(switch) = roll.flags.encryption.or(roll.flags.flag) {
             changes.push(format!("encryption flag {switch}"));
+        }
+        if changes.is_empty() {
+            return format!("{} restarted", node_name(node));
         }
         format!("{}: {}", node_name(node), changes.join(", "))
     }
@@ -172,14 +187,17 @@ fn names(nodes: &[u16]) -> String {
     names.join(", ")
 }
 
-/// Describes how long after the start of a call a fault was injected. The text has a leading space.
+/// Describes when in a call a fault was injected. The text has a leading space.
 fn timing(step: &PlannedFault, after_trigger: Option<Duration>) -> Option<String> {
-    let Trigger::During(call) = &step.when.as_ref()?.trigger else {
-        return None;
-    };
-    let millis = after_trigger?.as_secs_f64() * 1e3;
-    let call = call_name(call.parse().ok()?);
-    Some(format!(" {millis:.1} ms into the {call}"))
+    let name = |call: &str| call.parse().ok().map(call_name);
+    match &step.when.as_ref()?.trigger {
+        Trigger::During(call) => {
+            let millis = after_trigger?.as_secs_f64() * 1e3;
+            Some(format!(" {millis:.1} ms into the {}", name(call)?))
+        }
+        Trigger::Applying(call) => Some(format!(" while it was applying the {}", name(call)?)),
+        _ => None,
+    }
 }
 
 fn call_name(call: Call) -> &'static str {
@@ -187,7 +205,7 @@ fn call_name(call: Call) -> &'static str {
         Call::Bootstrap => "key bootstrap",
         Call::EnableStorageEnvelope => "cutover to encrypted storage",
         Call::EnableRaftEnvelope => "cutover to an encrypted Raft log",
-        Call::RotateStorage => "key rotation",
+        Call::RotateStorage => "storage key rotation",
         Call::RotateRaft => "Raft key rotation",
         Call::RegisterWriter => "writer registration",
         Call::Resync => "sidecar resync",

@@ -127,6 +127,7 @@ fn trigger(trigger: &Trigger) -> String {
         Trigger::During(call) => format!("during {call}"),
         Trigger::Sent(call) => format!("after {call}"),
         Trigger::Between { call, .. } => format!("between {call}"),
+        Trigger::Applying(call) => format!("applying {call}"),
         Trigger::Operations(_) => "operations".to_owned(),
         Trigger::Log { .. } => "log".to_owned(),
         Trigger::File { .. } => "file".to_owned(),

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use crate::rotation::RotationFacts;
 use crate::subject::StepSubject;
 
 /// The structured details of a fault event.
@@ -22,6 +23,9 @@ pub struct FaultFacts {
     /// The disk operation at which the fault's trigger paused the node, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held_at: Option<String>,
+    /// The result of a step that was meant to rotate a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<RotationFacts>,
     /// The result of healing the fault, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,

@@ -16,6 +16,7 @@ mod observations;
 mod operations;
 mod probes;
 mod revisions;
+mod rotation;
 mod run;
 mod starved;
 mod subject;
@@ -35,6 +36,7 @@ pub use revisions::{
     KeyChange, NumberedChange, REVISION_LOG, RequestKind, RevisionEntry, RevisionLine,
     RevisionResponse, WatchMessage,
 };
+pub use rotation::{KillPoint, RotationFacts, RotationKill};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use starved::StarvedTime;
 pub use subject::{StepSubject, SubjectKind};

@@ -7,6 +7,7 @@ use keyquake_rollout::Outcome;
 
 use crate::facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts};
 use crate::legacy;
+use crate::rotation::RotationFacts;
 
 /// What happened to the cluster. All times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default)]
@@ -102,6 +103,7 @@ impl Timeline {
         if event.step == FaultStep::Effective {
             (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
         }
+        fault.facts.rotation = facts.rotation.or(fault.facts.rotation.take());
         fault.facts.recovery = facts.recovery;
         fault.facts.failed_start = facts.failed_start;
         fault.events.push(event.clone());
@@ -148,9 +150,17 @@ impl FaultInterval {
         self.at(FaultStep::Effective).is_some() && self.at(FaultStep::Ineffective).is_none()
     }
 
-    /// Returns whether the fault stayed in effect for its entire duration and was then healed successfully.
+    /// Returns the result of a key rotation that is not known to have changed the key.
+    pub fn unproven_rotation(&self) -> Option<&RotationFacts> {
+        let rotation = self.facts.rotation.as_ref();
+        rotation.filter(|rotation| rotation.key_changed != Some(true))
+    }
+
+    /// Returns whether the fault stayed in effect for its entire duration and was then healed successfully. A rotation
+    /// must also have changed the key.
     pub fn is_proven(&self) -> bool {
         self.was_effective()
+            && self.unproven_rotation().is_none()
             && self.at(FaultStep::Healed).is_some()
             && self.at(FaultStep::HealFailed).is_none()
     }

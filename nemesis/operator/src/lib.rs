@@ -44,6 +44,6 @@ pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout};
 pub use scenario::{SCENARIOS, Scenario};
 pub use steps::{
-    ADMIN, CATALOGUE, DESTROY_KEK, MEMBER, ROLL, ROTATE_KEK, SAVE, SPLIT, Supervision, TRANSFER,
-    transferred_group,
+    ADMIN, CATALOGUE, DESTROY_KEK, MEMBER, ROLL, ROTATE_KEK, Rotations, SAVE, SPLIT, Supervision,
+    TRANSFER, transferred_group,
 };

@@ -202,6 +202,11 @@ pub trait Operator: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the path of a node's sidecar.
+    fn sidecar(&self, _node: u16) -> Option<PathBuf> {
+        None
+    }
+
     /// Reads the keys and the epoch from a node's sidecar, or returns `None` if it is unreadable.
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)>;
 

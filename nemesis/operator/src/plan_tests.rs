@@ -295,7 +295,7 @@ fn rejects_invalid_triggers_with_line_number() {
         (
             during,
             "{ }",
-            "`when` needs exactly one of `during`, `sent` or `between` (a call)",
+            "`when` needs exactly one of `during`, `sent`, `between` or `applying` (a call)",
         ),
         (
             during,
@@ -327,6 +327,16 @@ fn rejects_invalid_triggers_with_line_number() {
             during,
             "{ between = \"resync\" }",
             "`between` cannot be used with `resync`",
+        ),
+        (
+            during,
+            "{ applying = \"resync\" }",
+            "`applying` cannot be used with `resync`",
+        ),
+        (
+            during,
+            "{ applying = \"rotate-storage\" }, within = \"1s\"",
+            "`applying` takes neither `after` nor `within`",
         ),
     ];
     for (from, to, reason) in cases {

@@ -1,6 +1,8 @@
 //! Supervises the nodes of a store that has an operator. Checks each start against the rollout rules, and creates the
 //! steps.
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
 use keyquake_rollout::Outcome;
@@ -14,8 +16,16 @@ impl Supervisor for Supervision<'_> {
         !self.rollout.is_outside(node)
     }
 
+    fn sidecar(&self, node: u16) -> Option<PathBuf> {
+        self.operator.sidecar(node)
+    }
+
     fn killed(&self, context: &Context<'_>, node: u16) {
-        self.at(context).mark_down(node);
+        let context = self.at(context);
+        for rotation in self.rotations.in_progress() {
+            rotation.record_kill(&context, node);
+        }
+        context.mark_down(node);
     }
 
     async fn restarted(&self, context: &Context<'_>, node: u16) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{Cluster, Ending, NodeStatus};
+use keyquake_record::RotationFacts;
 use toml::Table;
 
 use crate::active::{ActiveFault, ActiveFaults};
@@ -34,6 +35,10 @@ pub trait Fault: Send {
     /// Returns the links that the fault cuts, as pairs of sender and receiver.
     fn cuts(&self) -> Vec<(u16, u16)> {
         Vec::new()
+    }
+    /// Returns the result of a step that rotates a key, once it has been checked.
+    fn rotation(&self) -> Option<RotationFacts> {
+        None
     }
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String>;
     /// Checks that the fault is in effect, and has been since it was applied.

@@ -1,5 +1,6 @@
 //! Restarts nodes that a fault took down, and runs operator steps.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -17,6 +18,11 @@ pub const HEAL_WITHIN: Duration = Duration::from_secs(30);
 pub trait Supervisor: Send + Sync {
     fn is_member(&self, _node: u16) -> bool {
         true
+    }
+
+    /// Returns the file in which a node stores its keys.
+    fn sidecar(&self, _node: u16) -> Option<PathBuf> {
+        None
     }
 
     /// Records that a fault has killed a node.

@@ -11,7 +11,7 @@ use super::{Runner, stopped_before};
 use crate::fault::Fault;
 use crate::planned::PlannedFault;
 use crate::record::FaultOutcome;
-use crate::trigger::Fired;
+use crate::trigger::{Fired, Held};
 use crate::until::{IsolatedNode, Until};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
@@ -37,13 +37,15 @@ impl Runner<'_> {
             }
             None => String::new(),
         };
-        let (held, held_at) = fired.and_then(|fired| fired.held).unzip();
+        let held = fired.and_then(|fired| fired.held);
+        let held_at = held.as_ref().and_then(Held::disk_operation);
         let (mut state, evidence) = self.apply(log.fault, fault.as_mut()).await;
         // Release the process that was blocked by the trigger.
         drop(held);
         let facts = FaultFacts {
             cuts: fault.cuts(),
             held_at,
+            rotation: fault.rotation(),
             ..FaultFacts::default()
         };
         log.record_with(state, after_trigger, facts, offset + &evidence);

@@ -192,7 +192,8 @@ impl Runner<'_> {
             None => None,
         };
         let flight = self.progress.flight_of_call(number);
-        let armed = ArmedTrigger::arm(when, self.context.cluster, self.watcher, &flight).await;
+        let target = resolved.iter().flatten().find_map(|(_, _, first)| *first);
+        let armed = ArmedTrigger::arm(when, &self.context, target, self.watcher, &flight).await;
         self.progress.set_state(number, EntryState::Armed);
         let fired = armed.reach(self.progress.planned(number).at).await;
         self.progress.set_state(number, EntryState::Running);

@@ -208,6 +208,11 @@ impl Entry {
             (None, Some(Trigger::Sent(call)), _) if within.is_some() => Err(format!(
                 "`sent` waits until `{call}` is sent, so it does not take `within`"
             )),
+            (None, Some(Trigger::Applying(_)), after)
+                if within.is_some() || after.is_some_and(|after| !after.is_zero()) =>
+            {
+                Err("`applying` takes neither `after` nor `within`".to_owned())
+            }
             (None, Some(Trigger::File { .. }), Some(after)) if !after.is_zero() => Err(format!(
                 "`{kind}` starts while the process is blocked in the `file` operation, so it does not take `after`"
             )),

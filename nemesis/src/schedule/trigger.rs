@@ -18,6 +18,8 @@ pub(super) struct WrittenTrigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     between: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    applying: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     operations: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log: Option<String>,
@@ -57,7 +59,13 @@ impl WrittenTrigger {
             .during
             .map(|name| call_or_task(name).map(Trigger::During));
         let sent = self.sent.map(|name| call_or_task(name).map(Trigger::Sent));
-        let between = self.between.map(|name| between(catalogue, &name));
+        let between = self.between.map(|name| {
+            let (call, question) = key_change(catalogue, "between", &name)?;
+            Ok(Trigger::Between { call, question })
+        });
+        let applying = self.applying.map(|name| {
+            key_change(catalogue, "applying", &name).map(|(call, _)| Trigger::Applying(call))
+        });
         let operations = self.operations.map(|count| match count {
             0 => Err("`operations` must be at least 1".to_owned()),
             count => Ok(Trigger::Operations(count)),
@@ -94,6 +102,7 @@ impl WrittenTrigger {
             during,
             sent,
             between,
+            applying,
             operations,
             log,
             response_trigger,
@@ -102,8 +111,8 @@ impl WrittenTrigger {
         let mut found = triggers.into_iter().flatten();
         let (Some(trigger), None) = (found.next(), found.next()) else {
             return Err(
-                "`when` needs exactly one of `during`, `sent` or `between` (a call), `operations` (a number), `log` \
-                 (a text), `answer` (a query) or `file` (a path suffix)"
+                "`when` needs exactly one of `during`, `sent`, `between` or `applying` (a call), `operations` (a \
+                 number), `log` (a text), `answer` (a query) or `file` (a path suffix)"
                     .to_owned(),
             );
         };
@@ -154,17 +163,18 @@ fn call(catalogue: &Catalogue, name: &str) -> Result<&'static CallKind, String> 
     })
 }
 
-fn between(catalogue: &Catalogue, call_name: &str) -> Result<Trigger, String> {
+/// Returns a call that changes the keys, and the query that shows the change.
+fn key_change(
+    catalogue: &Catalogue,
+    field: &str,
+    call_name: &str,
+) -> Result<(&'static str, &'static str), String> {
     let CallKind { name, shown_by } = *call(catalogue, call_name)?;
     let query = shown_by.ok_or_else(|| {
-        format!("`between` cannot be used with `{call_name}`, because this call does not change the keys that members \
+        format!("`{field}` cannot be used with `{call_name}`, because this call does not change the keys that members \
             report")
     })?;
-    let call = name;
-    Ok(Trigger::Between {
-        call,
-        question: query,
-    })
+    Ok((name, query))
 }
 
 fn question(catalogue: &Catalogue, name: &str) -> Result<&'static str, String> {
@@ -192,6 +202,10 @@ impl From<&Trigger> for WrittenTrigger {
             },
             Trigger::Between { call, .. } => WrittenTrigger {
                 between: Some((*call).to_owned()),
+                ..written
+            },
+            Trigger::Applying(call) => WrittenTrigger {
+                applying: Some((*call).to_owned()),
                 ..written
             },
             Trigger::Operations(count) => WrittenTrigger {

@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use keyquake_cluster::{Cluster, HeldStep, LogTail, StepPattern, node_name};
+use keyquake_cluster::{HeldStep, LogTail, StepPattern, WriteTrap, node_name};
 
 use super::between::Between;
 use super::responses::{PolledNode, QUERY_TIMEOUT, baseline_responses, query_all};
-use super::{Fired, Trigger, Watcher, When};
+use super::{Fired, Held, Trigger, WITHIN, Watcher, When};
+use crate::fault::Context;
 use crate::in_flight::InFlight;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -24,6 +25,8 @@ enum Kind<'a> {
     During(InFlight, &'a str),
     Sent(InFlight, &'a str),
     Between(Between<'a>),
+    /// The call, and the target with its trap if the target is running.
+    Applying(InFlight, &'a str, Option<(u16, WriteTrap)>),
     Operations {
         wanted: u64,
         before: u64,
@@ -42,13 +45,16 @@ enum Kind<'a> {
 }
 
 impl<'a> ArmedTrigger<'a> {
-    /// Arms a trigger. `flight` tracks the call to which the trigger refers.
+    /// Arms a trigger. `flight` tracks the call to which the trigger refers, and `target` is the entry's node if
+    /// it has been resolved.
     pub(crate) async fn arm(
         when: &'a When,
-        cluster: &Cluster,
+        context: &Context<'_>,
+        target: Option<u16>,
         watcher: &'a dyn Watcher,
         flight: &InFlight,
     ) -> Self {
+        let cluster = context.cluster;
         let nodes = match when.trigger.node() {
             Some(node) => vec![node],
             None => (0..cluster.node_count()).collect(),
@@ -66,6 +72,13 @@ impl<'a> ArmedTrigger<'a> {
                 question: query,
                 members: baseline_responses(watcher, cluster, query, &nodes).await,
             }),
+            Trigger::Applying(call) => {
+                let trap = |node| {
+                    let sidecar = context.supervisor.sidecar(node)?;
+                    Some((node, WriteTrap::set(cluster.status(node).pid()?, &sidecar)))
+                };
+                Kind::Applying(flight.clone(), call, target.and_then(trap))
+            }
             Trigger::Operations(wanted) => Kind::Operations {
                 wanted: *wanted,
                 before: watcher.operations_done(),
@@ -124,6 +137,7 @@ impl<'a> ArmedTrigger<'a> {
                 }
             }
             Kind::Between(between) => return between.reach(after, self.by).await,
+            Kind::Applying(flight, call, trap) => return applying(&flight, call, trap).await,
             Kind::Operations { wanted, before } => {
                 operations(watcher, wanted, before, deadline).await?
             }
@@ -147,6 +161,28 @@ fn late(what: String, deadline: Instant, seen: &str) -> Result<(), String> {
     } else {
         Err(format!("{what}: {seen}"))
     }
+}
+
+async fn applying(
+    flight: &InFlight,
+    call: &str,
+    trap: Option<(u16, WriteTrap)>,
+) -> Result<Fired, String> {
+    let (node, trap) =
+        trap.ok_or_else(|| format!("{call}: the target is not a running node with a sidecar"))?;
+    let sent = flight.was_sent().await;
+    let deadline = sent.map_err(|reason| format!("{call}: {reason}"))? + WITHIN;
+    let name = node_name(node);
+    let missed = format!("{name} did not write its sidecar before the timeout");
+    while !trap.watch.has_started() {
+        late(call.to_owned(), deadline, &missed)?;
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+    Ok(Fired {
+        since: Instant::now(),
+        what: format!("{name} started to write its sidecar for {call}"),
+        held: Some(Held::Sidecar { _trap: trap }),
+    })
 }
 
 async fn operations(
@@ -224,7 +260,10 @@ async fn file(
             } else {
                 format!("{name} was blocked at {step}")
             },
-            held: Some((held, step.to_string())),
+            held: Some(Held::Disk {
+                _step: held,
+                operation: step.to_string(),
+            }),
         }),
         None => Err(format!(
             "{wanted} on {name}: the file operation did not occur before the timeout"

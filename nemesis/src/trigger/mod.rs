@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use keyquake_cluster::{HeldStep, StepPattern, node_name};
+use keyquake_cluster::{HeldStep, StepPattern, WriteTrap, node_name};
 
 /// The default timeout of a trigger.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -22,6 +22,7 @@ pub struct When {
     pub trigger: Trigger,
     /// The timeout. It starts when the trigger is armed or, for `between`, when the call is sent. The default is 10 s.
     /// `during` and `sent` have no timeout, because they stop waiting when the step that sends the call has finished.
+    /// `applying` always has the default.
     pub within: Option<Duration>,
 }
 
@@ -38,6 +39,9 @@ pub enum Trigger {
         /// The query whose result the call changes.
         question: &'static str,
     },
+    /// `{ applying = "CALL" }`: the entry's target starts to write the result of the call to its sidecar. Its process is
+    /// stopped there until the fault has been applied.
+    Applying(&'static str),
     /// `{ operations = 2000 }`: the workloads have completed this many operations in total.
     Operations(u64),
     /// `{ log = "text", node = "n2" }`: a node logs a line that contains the text.
@@ -62,8 +66,23 @@ pub(crate) struct Fired {
     pub(crate) since: Instant,
     /// A description of the event, for the evidence.
     pub(crate) what: String,
-    /// The process that is blocked until the fault has been applied, and the disk operation in which it is blocked.
-    pub(crate) held: Option<(HeldStep, String)>,
+    pub(crate) held: Option<Held>,
+}
+
+/// A process that is blocked until the fault has been applied. Dropping the value releases it.
+pub(crate) enum Held {
+    Disk { _step: HeldStep, operation: String },
+    Sidecar { _trap: WriteTrap },
+}
+
+impl Held {
+    /// Returns the disk operation in which a file trigger blocks the process.
+    pub(crate) fn disk_operation(&self) -> Option<String> {
+        match self {
+            Held::Disk { operation, .. } => Some(operation.clone()),
+            Held::Sidecar { .. } => None,
+        }
+    }
 }
 
 /// The Raft progress that a node reports.
@@ -96,7 +115,7 @@ impl When {
     /// Returns the longest time that the trigger may take to fire once it is armed, as far as the plan determines it.
     pub(crate) fn waits_at_most(&self) -> Duration {
         match self.trigger {
-            Trigger::During(_) | Trigger::Sent(_) => Duration::ZERO,
+            Trigger::During(_) | Trigger::Sent(_) | Trigger::Applying(_) => Duration::ZERO,
             _ => self.within.unwrap_or(WITHIN),
         }
     }
@@ -107,7 +126,7 @@ impl Trigger {
     pub(crate) fn call(&self) -> Option<&str> {
         match self {
             Trigger::During(call) | Trigger::Sent(call) => Some(call.as_str()),
-            Trigger::Between { call, .. } => Some(*call),
+            Trigger::Between { call, .. } | Trigger::Applying(call) => Some(*call),
             _ => None,
         }
     }
@@ -128,6 +147,7 @@ impl fmt::Display for Trigger {
         match self {
             Trigger::During(call) | Trigger::Sent(call) => write!(f, "{call} was sent"),
             Trigger::Between { call, .. } => write!(f, "the first member applied {call}"),
+            Trigger::Applying(call) => write!(f, "the target started to apply {call}"),
             Trigger::Operations(count) => write!(f, "operation {count} completed"),
             Trigger::Log { text, node } => write!(f, "{} logged {text:?}", of(node)),
             Trigger::Answer {

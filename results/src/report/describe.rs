@@ -177,6 +177,8 @@ pub fn describe_targets(
 pub fn fault_status(fault: &FaultInterval) -> &'static str {
     if fault.at(FaultStep::HealFailed).is_some() {
         "healing failed"
+    } else if let Some(rotation) = fault.unproven_rotation() {
+        rotation.result()
     } else if fault.is_proven() {
         "effective, healed"
     } else if fault.was_effective() {

@@ -1,6 +1,7 @@
 //! The `admin` step: sends a call to the store's encryption admin API. It is not undone.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -8,11 +9,12 @@ use keyquake_nemesis::{
     ActiveFault, Context, Fault, FaultKind, Field, InFlight, PAUSE, PlannedFault, Seconds, Target,
     Targets,
 };
-use keyquake_record::{OutcomeFacts, StepSubject};
+use keyquake_record::{OutcomeFacts, RotationFacts, StepSubject};
 use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Send, Step};
 
 use super::outcome::OutcomeSubject;
 use super::reachability::Reachability;
+use super::rotation::Rotation;
 use super::standstill::no_halt_rule;
 use super::{EXPECT, ResolvedEntry, StepContext, Supervision};
 use crate::operator::{Answer, ExitReason, KeyState};
@@ -27,7 +29,7 @@ pub static ADMIN: FaultKind = FaultKind {
            and with a short deadline, a different epoch or a deliberately invalid request; the step is never undone",
     proves: "the store accepts the call at a log index and a majority of the nodes report the new key state, or it \
         rejects the call with a named error and no node's keys change; if a fault with a `during` trigger interrupts \
-        the call, the only evidence required is that the call was sent",
+        the call, the only evidence required is that the call was sent; a rotation must also change the active key",
     holds_nodes: false,
     targets: Targets {
         all: "\"leader\" (the default), \"follower\" or one node",
@@ -74,6 +76,9 @@ struct AdminStep<'a> {
     /// Whether the plan injects a fault while the call is in flight, in which case its response may be lost.
     hit: bool,
     result: CallResult,
+    /// Set while a call that is meant to rotate a key is in progress.
+    rotation: Option<Arc<Rotation>>,
+    rotated: Option<RotationFacts>,
 }
 
 /// The result of the call.
@@ -100,6 +105,8 @@ pub(super) fn make<'a>(
         flight: entry.flight.cloned().unwrap_or_default(),
         nodes: entry.nodes,
         result: CallResult::Nothing,
+        rotation: None,
+        rotated: None,
     }))
 }
 
@@ -243,7 +250,33 @@ impl AdminStep<'_> {
         let at = self.nodes.first().copied().filter(|_| self.named);
         let response = context.operator.call(&self.request, at, &self.flight).await;
         self.flight.over();
+        if let (Outcome::Accepted, Some(rotation)) = (&response.outcome, &self.rotation) {
+            rotation.mark_acknowledged();
+        }
         response
+    }
+
+    /// Checks that a majority has applied an accepted call.
+    async fn check_applied(&self, context: &StepContext<'_>) -> Result<String, String> {
+        match &self.result {
+            CallResult::Accepted(index) if context.rollout.majority_applies() => {
+                let nodes = nodes_that_can_apply(context);
+                let applied = context.operator.applied(*index, &nodes).await;
+                // Killing a container can take longer than the call, so `nodes` may include a node that has since been
+                // killed. In that case, check again without it.
+                let survivors = nodes_that_can_apply(context);
+                if applied.is_err() && self.hit && survivors.len() < nodes.len() {
+                    return context.operator.applied(*index, &survivors).await;
+                }
+                applied
+            }
+            CallResult::Accepted(index) => Ok(format!(
+                "as expected, no majority can apply the entry at index {index}"
+            )),
+            CallResult::Settled(outcome) => Ok(format!("outcome: {outcome}")),
+            CallResult::Lost => Ok("the call may have been committed".to_owned()),
+            CallResult::Nothing => Err(format!("{} was not accepted", self.request)),
+        }
     }
 
     /// Checks that a rejected or repeated call left all keys unchanged, and records the result.
@@ -349,11 +382,27 @@ impl Fault for AdminStep<'_> {
         self.nodes.clone()
     }
 
+    fn rotation(&self) -> Option<RotationFacts> {
+        self.rotated.clone()
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
         let reachability = context.reachability();
         let step = self.step(context, &reachability).await;
-        let (response, texts, checked) = match context.rollout.rule(&step, &self.expect) {
+        let rule = context.rollout.rule(&step, &self.expect);
+        // A duplicate or an invalid request tests that the key does not change.
+        if !self.request.send.is_earlier()
+            && self.request.mistake.is_none()
+            && rule
+                .as_ref()
+                .is_none_or(|rule| rule.allows(&Outcome::Accepted))
+            && let Some(&at) = self.nodes.first()
+        {
+            let rotation = Rotation::start(context, self.request.call, at, self.hit).await;
+            self.rotation = rotation.map(|rotation| self.supervision.rotations.add(rotation));
+        }
+        let (response, texts, checked) = match rule {
             Some(rule) => {
                 let (response, texts) = self.send(context, &rule, &step, &reachability).await;
                 (response, texts, true)
@@ -392,24 +441,20 @@ impl Fault for AdminStep<'_> {
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
-        match &self.result {
-            CallResult::Accepted(index) if context.rollout.majority_applies() => {
-                let nodes = nodes_that_can_apply(context);
-                let applied = context.operator.applied(*index, &nodes).await;
-                // Killing a container can take longer than the call, so `nodes` may include a node that has since been
-                // killed. In that case, check again without it.
-                let survivors = nodes_that_can_apply(context);
-                if applied.is_err() && self.hit && survivors.len() < nodes.len() {
-                    return context.operator.applied(*index, &survivors).await;
-                }
-                applied
+        let applied = self.check_applied(context).await;
+        let Some(rotation) = self.rotation.take() else {
+            return applied;
+        };
+        let may_commit = matches!(self.result, CallResult::Accepted(_) | CallResult::Lost);
+        let facts = self
+            .rotated
+            .insert(rotation.finish(context, may_commit).await);
+        match (&self.result, facts.key_changed) {
+            (CallResult::Accepted(_), Some(false)) => {
+                Err("the leader still reports the old key".to_owned())
             }
-            CallResult::Accepted(index) => Ok(format!(
-                "as expected, no majority can apply the entry at index {index}"
-            )),
-            CallResult::Settled(outcome) => Ok(format!("outcome: {outcome}")),
-            CallResult::Lost => Ok("the call may have been committed".to_owned()),
-            CallResult::Nothing => Err(format!("{} was not accepted", self.request)),
+            (CallResult::Lost, _) => Ok(facts.to_string()),
+            _ => Ok(format!("{}; {facts}", applied?)),
         }
     }
 

@@ -8,6 +8,7 @@ mod member;
 mod outcome;
 mod reachability;
 mod roll;
+mod rotation;
 mod save;
 mod split;
 mod standstill;
@@ -28,6 +29,7 @@ pub use admin::ADMIN;
 pub use kek::{DESTROY_KEK, ROTATE_KEK};
 pub use member::MEMBER;
 pub use roll::ROLL;
+pub use rotation::Rotations;
 pub use save::SAVE;
 pub use split::SPLIT;
 pub use transfer::{TRANSFER, transferred_group};
@@ -152,6 +154,8 @@ pub struct Supervision<'a> {
     pub releases: &'a dyn Releases,
     /// Receives a notification when a step moves the leader of a group.
     pub keeper: &'a LeaderKeeper,
+    /// Receives a notification when a fault kills a node.
+    pub rotations: &'a Rotations,
 }
 
 impl<'a> Supervision<'a> {

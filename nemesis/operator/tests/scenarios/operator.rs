@@ -289,6 +289,7 @@ pub async fn perform_watched(
 ) -> (Arc<Records>, ScheduleReport) {
     let supervisor = Supervision {
         keeper: &Default::default(),
+        rotations: &Default::default(),
         operator,
         rollout: &NO_MODEL,
         releases: &Unseen,

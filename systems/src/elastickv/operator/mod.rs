@@ -246,6 +246,11 @@ impl Operator for StoreOperator {
         keys.map(|key| key.wrapped.as_bytes().to_vec()).collect()
     }
 
+    fn sidecar(&self, node: u16) -> Option<PathBuf> {
+        let node = self.nodes.get(usize::from(node))?;
+        Some(key_files(node).sidecar(&node.id))
+    }
+
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)> {
         let sidecar = Sidecar::read(file).ok()?;
         let state = KeyState {
