@@ -32,7 +32,7 @@ fn titles(plan: &Plan) -> Vec<String> {
 }
 
 #[test]
-fn rollout_continues_the_upgrade_to_6b_through_both_cutovers() {
+fn rollout_is_the_upgrade_to_6b_then_both_cutovers_then_rotation() {
     let upgrade = titles(&plan(&["6a-to-6b"]));
     assert_eq!(
         upgrade,
@@ -54,6 +54,19 @@ fn rollout_continues_the_upgrade_to_6b_through_both_cutovers() {
     );
     let mut rest = titles(&plan(&["rollout"]));
     assert_eq!(Vec::from_iter(rest.drain(..upgrade.len())), upgrade);
+    // The seed selects which key is rotated first.
+    let any_key = |titles: Vec<String>| -> Vec<String> {
+        for call in ["admin rotate-storage", "admin rotate-raft"] {
+            assert_eq!(titles.iter().filter(|title| *title == call).count(), 2);
+        }
+        let generic = |title: &String| title.replace("-storage", "").replace("-raft", "");
+        titles.iter().map(generic).collect()
+    };
+    let rotation = any_key(titles(&plan(&["rotation"])));
+    assert_eq!(
+        any_key(rest.split_off(rest.len() - rotation.len())),
+        rotation
+    );
     rest.dedup();
     assert_eq!(
         rest,
@@ -117,7 +130,9 @@ fn a_longer_time_spreads_the_steps() {
     let longer = plan(&["rollout", "--seed", "1", "--time", "3m"]);
     assert_eq!(longer.time, Duration::from_secs(180));
     assert_eq!(titles(&longer), titles(&default));
-    assert!(longer.faults.last().unwrap().at > default.time * 3);
+    assert!(longer.faults.last().unwrap().at > default.time * 2);
+    // Released versions accepted this time.
+    assert_eq!(plan(&["rollout", "--seed", "1", "--time", "40s"]), default);
 }
 
 #[test]

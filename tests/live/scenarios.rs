@@ -1,6 +1,10 @@
 //! The built-in scenarios on the reference store.
 
-use keyquake_test_support::{CommandOutput, Scene, leftovers, verdict_of};
+use std::collections::BTreeSet;
+
+use elle_rs::history::{Action, Event, Kind, Step};
+use keyquake_record::{KillPoint, RecordedRun};
+use keyquake_test_support::{CommandOutput, Scene, leftovers, plans, verdict_of};
 
 /// Asserts that standard error contains all `texts` in this order.
 fn assert_steps(output: &CommandOutput, texts: &[&str]) {
@@ -10,6 +14,59 @@ fn assert_steps(output: &CommandOutput, texts: &[&str]) {
             .split_once(text)
             .unwrap_or_else(|| panic!("`{text}` is missing or out of order"));
         rest = after;
+    }
+}
+
+fn recorded(scene: &Scene) -> RecordedRun {
+    RecordedRun::read(&scene.run_dir().join("history.kqh")).unwrap()
+}
+
+/// Returns the times of the acknowledged appends whose elements the final reads returned.
+fn times_of_appends_read_back(run: &RecordedRun) -> Vec<u64> {
+    let (mut appends, mut read) = (Vec::new(), BTreeSet::new());
+    for event in &run.events {
+        let Event::Op(op) = event else { continue };
+        let (Kind::Ok, Action::Txn { steps }) = (op.kind, &op.action) else {
+            continue;
+        };
+        for step in steps {
+            match step {
+                Step::Append { key, value } => appends.push((op.time_ns, (*key, *value))),
+                Step::Read { key, list } if Some(op.time_ns) > run.timeline.final_ns => {
+                    read.extend(list.iter().flatten().map(|value| (*key, *value)));
+                }
+                Step::Read { .. } => {}
+            }
+        }
+    }
+    appends.retain(|(_, element)| read.contains(element));
+    appends.into_iter().map(|(time, _)| time).collect()
+}
+
+/// Asserts that the steps of `rotation`, with which the run ends, did what the manual says.
+fn assert_rotated_over_data(run: &RecordedRun) {
+    let faults = Vec::from_iter(run.timeline.faults.values());
+    assert!(faults.iter().all(|fault| fault.is_proven()));
+    let mut rotations = faults.clone();
+    rotations.retain(|fault| fault.facts.rotation.is_some());
+    let rotations = &rotations[rotations.len() - 4..];
+    for (step, kills_leader) in rotations.iter().zip([true, false]) {
+        let kills = &step.facts.rotation.as_ref().unwrap().kills;
+        assert_eq!(kills.len(), 1, "{step:?}");
+        assert_eq!(step.nodes == [kills[0].node], kills_leader);
+        assert_eq!(kills[0].landed, KillPoint::BeforeSidecarWrite);
+    }
+
+    // Data from before, between and after the rotations, and from after the last restart.
+    let periods = [
+        rotations[0].start_ns() - 2_000_000_000..rotations[0].start_ns(),
+        rotations[1].end_ns().unwrap()..rotations[2].start_ns(),
+        rotations[3].end_ns().unwrap()..faults[faults.len() - 3].start_ns(),
+        faults[faults.len() - 1].end_ns().unwrap()..u64::MAX,
+    ];
+    let times = times_of_appends_read_back(run);
+    for period in periods {
+        assert!(times.iter().any(|time| period.contains(time)), "{period:?}");
     }
 }
 
@@ -38,8 +95,13 @@ fn assert_valid_rollout(runtime: &str) {
             "6D → 6E",
             "cutover to an encrypted Raft log",
             "6E → 6F",
+            "killed leader n",
+            "between the commit and its sidecar write",
+            "killed follower n",
+            "compacted their logs",
         ],
     );
+    assert_rotated_over_data(&recorded(&scene));
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
@@ -65,10 +127,10 @@ fn the_upgrade_to_6b_is_valid_on_loopback_and_shows_each_step() {
             "on 6A halted with ErrKEKNotConfigured (as expected)",
             "6A → 6B",
             "killed leader n",
-            "ms into the key rotation",
+            "while it was applying the storage key rotation",
             "restarted",
             "killed follower n",
-            "ms into the key rotation",
+            "ms into the storage key rotation",
             "restarted",
         ],
     );
@@ -80,6 +142,44 @@ fn the_upgrade_to_6b_is_valid_on_loopback_and_shows_each_step() {
 #[test]
 fn the_rollout_is_valid_and_checks_the_disks() {
     assert_valid_rollout("process");
+}
+
+#[test]
+fn the_rotation_finds_a_bug_that_needs_a_kill_before_the_sidecar_write() {
+    let args = [
+        "run",
+        "--scenario",
+        "rotation",
+        "--bug",
+        "state-before-sidecar",
+        "--json",
+    ];
+    let output = Scene::new().conclusive(&args);
+    assert_eq!(verdict_of(&output.json(), "ROL-RESTART"), "violated");
+}
+
+#[test]
+fn a_rotation_that_changes_no_key_is_not_proven() {
+    // n1 is alone when it receives the request, and the other nodes elect a leader before it returns.
+    let faults = r#"
+        { at = "1s", fault = "transfer", target = "n1" },
+        { at = "2s", for = "1s", fault = "kill", target = ["n2", "n3"] },
+        { at = "2100ms", fault = "admin", call = "rotate-storage", target = "n1" },
+        { when = { during = "rotate-storage" }, after = "900us", for = "7s", fault = "kill", target = "n1" },
+    "#;
+    let scene = Scene::new();
+    let plan = plans::registers(
+        "11s",
+        faults,
+        "system = \"reference\"\nencryption = \"storage\"",
+    );
+    let output = scene.conclusive(&["run", "--plan", &scene.file("plan.toml", plan)]);
+    assert_eq!(output.code, 0);
+    assert!(output.stdout.contains("3 of 4 faults proven"));
+    let run = recorded(&scene);
+    let rotation = run.timeline.faults[&2].facts.rotation.as_ref().unwrap();
+    assert_eq!(rotation.key_changed, Some(false));
+    assert_eq!(rotation.kills[0].landed, KillPoint::BeforeCommit);
 }
 
 mod slow {

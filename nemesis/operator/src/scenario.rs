@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{
-    FaultKind, KILL, KMS_UNREACHABLE, PlannedFault, SeededRng, Target, Trigger, When,
+    FaultKind, KILL, KMS_UNREACHABLE, PlannedFault, SeededRng, Target, Trigger, Until, When,
 };
-use keyquake_rollout::{Call, FlagChange, Mistake, Release, Switch};
+use keyquake_rollout::{Call, FlagChange, Mistake, Release, Send, Switch};
 use toml::Table;
 
 use crate::request::{CallRequest, Roll, planned};
@@ -20,10 +20,15 @@ const AFTER_ROLL: u64 = 1100;
 const AFTER_TRANSFER: u64 = 200;
 const AFTER_CALL: u64 = 1200;
 const AFTER_KILL: u64 = 3000;
+/// How long the other nodes may take to compact the entries that a killed node has missed.
+const UNTIL_SNAPSHOT: u64 = 8000;
 /// The maximum amount by which the seed shifts a step. It is less than every gap above, so steps keep their order.
 const JITTER: u64 = 150;
 /// The range of times for which a killed node stays down, in milliseconds.
 const DOWNTIME: (u64, u64) = (700, 1300);
+
+/// The last part of a run has no steps, so that clients write data that is encrypted with the final keys.
+const TAIL: Duration = Duration::from_secs(6);
 
 /// A named sequence of operator steps and faults.
 #[derive(Debug)]
@@ -32,39 +37,60 @@ pub struct Scenario {
     pub name: &'static str,
     /// A one-line description for the help.
     pub about: &'static str,
-    /// The default duration of the workloads, which is also the minimum.
+    /// The default duration of the workloads.
     pub time: Duration,
+    /// The shortest `--time` that is accepted. A run still takes at least `time`. The two differ for a scenario that
+    /// has grown since it was released.
+    pub time_min: Duration,
     /// The release that all nodes start on.
     pub release: Release,
     /// Whether storage and Raft encryption are both enabled before the workloads start.
     pub starts_encrypted: bool,
+    /// Whether the scenario ends with the steps of `rotation`, which need frequent snapshots and large values.
+    pub includes_rotation: bool,
     steps: fn(&mut Script),
 }
 
 /// All built-in scenarios.
-pub static SCENARIOS: [Scenario; 3] = [
+pub static SCENARIOS: [Scenario; 4] = [
     Scenario {
         name: "6a-to-6b",
         about: "Upgrade from 6A to 6B, bootstrap keys, and kill nodes during two key rotations",
         time: Duration::from_secs(30),
+        time_min: Duration::from_secs(30),
         release: Release::R6A,
         starts_encrypted: false,
+        includes_rotation: false,
         steps: upgrade_to_6b,
     },
     Scenario {
         name: "rollout",
-        about: "Run 6a-to-6b, then upgrade to 6F and enable storage and Raft encryption",
-        time: Duration::from_secs(40),
+        about: "Run 6a-to-6b, upgrade to 6F, enable storage and Raft encryption, and then run rotation",
+        time: Duration::from_secs(60),
+        time_min: Duration::from_secs(40),
         release: Release::R6A,
         starts_encrypted: false,
+        includes_rotation: true,
         steps: full_rollout,
+    },
+    Scenario {
+        name: "rotation",
+        about: "Kill nodes during rotations of both keys over encrypted data, then restart all nodes",
+        time: Duration::from_secs(30),
+        time_min: Duration::from_secs(30),
+        release: Release::R6F,
+        starts_encrypted: true,
+        includes_rotation: true,
+        steps: rotation,
     },
     Scenario {
         name: "key-lifecycle",
         about: "Rotate, rewrite, retire and rewrap keys on release 9; with --kms, also replace the KEK",
         time: Duration::from_secs(30),
+        time_min: Duration::from_secs(30),
         release: Release::R9,
         starts_encrypted: true,
+        includes_rotation: false,
         steps: key_lifecycle,
     },
 ];
@@ -87,13 +113,17 @@ impl Scenario {
             entries: Vec::new(),
         };
         (self.steps)(&mut script);
-        // The last part of the run has no steps. It leaves time for late steps to finish, and for clients to write data
-        // that is encrypted with the final keys.
-        let available = time.as_millis() * 4 / 5;
+        let available = time.saturating_sub(TAIL).as_millis();
+        let scaled = |time: Duration| {
+            let millis = time.as_millis() * available / u128::from(script.now);
+            Duration::from_millis(millis as u64 / 10 * 10)
+        };
         for entry in &mut script.entries {
             if entry.when.is_none() {
-                let scaled = entry.at.as_millis() * available / u128::from(script.now);
-                entry.at = Duration::from_millis(scaled as u64 / 10 * 10);
+                entry.at = scaled(entry.at);
+            }
+            if entry.until.is_some() {
+                entry.hold = scaled(entry.hold);
             }
         }
         script.entries
@@ -124,13 +154,19 @@ fn upgrade_to_6b(script: &mut Script) {
     script.call(Call::Bootstrap);
     script.roll(last, &upgrade);
 
-    // The target `follower` resolves to the node after the leader. Choose the two leaders so that the two kills hit
-    // different nodes. The second kill then takes effect even if the first killed node fails to restart.
     let leader = script.pick(&order);
     script.transfer(leader);
-    script.kill_during(Call::RotateStorage, Target::Leader);
-    script.transfer((leader + 1) % Scenario::NODES);
+    script.kill_applying(Call::RotateStorage, Target::Leader);
+    script.transfer(next(leader));
     script.kill_during(Call::RotateStorage, Target::Follower);
+}
+
+/// Returns the node that the target `follower` resolves to if `node` leads.
+///
+/// If leadership moves there after the leader was killed, a kill of the follower hits a third node. It then takes
+/// effect even if the first node failed to restart.
+fn next(node: u16) -> u16 {
+    (node + 1) % Scenario::NODES
 }
 
 fn full_rollout(script: &mut Script) {
@@ -141,6 +177,44 @@ fn full_rollout(script: &mut Script) {
     script.roll_all(Release::R6E);
     script.call(Call::EnableRaftEnvelope);
     script.roll_all(Release::R6F);
+    rotation(script);
+}
+
+fn rotation(script: &mut Script) {
+    // Give the clients time to write data that is encrypted with the current keys.
+    script.now += 2000;
+    let calls = script
+        .rng
+        .shuffled(&[Call::RotateStorage, Call::RotateRaft]);
+    let first = script.node_order()[0];
+    script.transfer(first);
+    script.kill_applying(calls[0], Target::Leader);
+    script.transfer(next(first));
+    script.kill_applying(calls[1], Target::Follower);
+
+    // The node misses two more rotations, so it gets those keys from the snapshot. It then has to use them as leader.
+    let at = script.slot(AFTER_TRANSFER * 2);
+    script.entries.push(PlannedFault {
+        until: Some(Until::Snapshot),
+        ..PlannedFault::held(at, UNTIL_SNAPSHOT, &KILL, Target::Nodes(vec![first]))
+    });
+    for &call in &calls {
+        script.call_with_gap(call, AFTER_TRANSFER);
+    }
+    script.now = at + UNTIL_SNAPSHOT + AFTER_TRANSFER;
+    script.transfer(first);
+
+    // The killed leader never responded to its request, so a client may still retry it.
+    let retry = CallRequest {
+        send: Send::Older,
+        ..CallRequest::once(calls[0])
+    };
+    script.send(&retry, AFTER_CALL);
+
+    // The final reads then cover every key, because the append workload never overwrites a value.
+    for node in script.node_order() {
+        script.roll(node, &Roll::default());
+    }
 }
 
 fn key_lifecycle(script: &mut Script) {
@@ -268,18 +342,29 @@ impl Script {
             .push(planned(at, kind, Target::Leader, &Table::new()));
     }
 
+    /// Kills a node just after the call was sent, which is usually before the commit.
     fn kill_during(&mut self, call: Call, target: Target) {
+        // For a delay below 1 ms, the trigger blocks instead of using tokio's timer, so it fires even if the response
+        // arrives quickly.
+        let delay = Duration::from_micros(500 + 100 * self.rng.below(5));
+        self.kill(call, target, Trigger::During(call.to_string()))
+            .at = delay;
+    }
+
+    /// Kills a node between the commit of the call and the node's sidecar write.
+    fn kill_applying(&mut self, call: Call, target: Target) {
+        self.kill(call, target, Trigger::Applying(call.as_str()));
+    }
+
+    fn kill(&mut self, call: Call, target: Target, trigger: Trigger) -> &mut PlannedFault {
         self.call_with_gap(call, AFTER_KILL);
         let downtime = self.rng.between(DOWNTIME);
-        self.entries.push(PlannedFault {
-            // For a delay below 1 ms, the trigger blocks instead of using tokio's timer, so it fires even if the
-            // response arrives quickly.
-            at: Duration::from_micros(500 + 100 * self.rng.below(5)),
+        self.entries.push_mut(PlannedFault {
             when: Some(When {
-                trigger: Trigger::During(call.as_str().to_owned()),
+                trigger,
                 within: None,
             }),
             ..PlannedFault::held(0, downtime, &KILL, target)
-        });
+        })
     }
 }

@@ -11,6 +11,10 @@ use crate::{ClusterPlan, Encryption, FORMAT, Plan};
 
 /// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
 static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
+/// The snapshot interval, in log entries, of the scenarios in which a node catches up from a snapshot.
+const SNAPSHOT_EVERY: u64 = 200;
+/// The limit for large values. Larger ones would make the frequent snapshots slow.
+const LONGEST_VALUE: u64 = 64 << 10;
 
 /// Returns the plan of a scenario with these seeded bugs. Only the options in `shape` that apply to scenarios are used.
 pub fn plan(
@@ -35,14 +39,21 @@ pub fn plan(
     );
     let time = shape.time.unwrap_or(scenario.time);
     ensure!(
-        time >= scenario.time,
+        time >= scenario.time_min,
         "scenario {} needs a run time of at least {}; --time can only extend it",
         scenario.name,
-        format_duration(scenario.time),
+        format_duration(scenario.time_min),
     );
+    let time = time.max(scenario.time);
     let workloads = WORKLOADS.iter().map(|&(workload, rate)| WorkloadOptions {
         rate,
         ..WorkloadOptions::of(workload)
+    });
+    let workloads = workloads.map(|mut options| {
+        if scenario.includes_rotation && options.name == &REGISTER {
+            (options.large_values, options.longest_value) = (true, LONGEST_VALUE);
+        }
+        options
     });
     let plan = Plan {
         format: FORMAT,
@@ -61,6 +72,7 @@ pub fn plan(
                 Encryption::Off
             },
             kms: cluster.kms,
+            snapshot_every: scenario.includes_rotation.then_some(SNAPSHOT_EVERY),
             first_port: cluster.first_port,
             bugs,
             ..ClusterPlan::new(cluster.system, Scenario::NODES)
