@@ -8,7 +8,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use elle_rs::history::{Event, FaultEvent, OutcomeEvent};
 use keyquake_cluster::{Cluster, NodeSpec};
-use keyquake_judge::NodeOutages;
+use keyquake_judge::ReconnectBackoff;
 use keyquake_nemesis::{
     ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
     OutcomeRecord, Probes, Progress, ScheduleReport, Supervisor, Watcher,
@@ -48,7 +48,7 @@ pub struct RunningCluster {
     pub keeper: LeaderKeeper,
     run_dir: PathBuf,
     times_apart: Mutex<Vec<TimeApart>>,
-    outages: Mutex<NodeOutages>,
+    backoff: Mutex<ReconnectBackoff>,
 }
 
 impl RunningCluster {
@@ -79,7 +79,7 @@ impl RunningCluster {
             releases: known_releases(&environment.info),
             keeper: LeaderKeeper::default(),
             times_apart: Mutex::default(),
-            outages: Mutex::new(NodeOutages::new(max_backoff_ns)),
+            backoff: Mutex::new(ReconnectBackoff::new(max_backoff_ns)),
         }
     }
 
@@ -124,7 +124,7 @@ impl RunningCluster {
     /// Returns the time on the history's clock by which all members must have reconnected to each other after the
     /// faults.
     pub fn reconnected_ns(&self) -> u64 {
-        self.outages().reconnected_ns()
+        self.backoff().reconnected_ns()
     }
 
     /// Returns the periods in which the Raft groups had different leaders.
@@ -133,8 +133,8 @@ impl RunningCluster {
         times.unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn outages(&self) -> MutexGuard<'_, NodeOutages> {
-        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
+    fn backoff(&self) -> MutexGuard<'_, ReconnectBackoff> {
+        self.backoff.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn notify(
@@ -232,8 +232,8 @@ impl FaultSink for RunningCluster {
     fn record(&self, record: FaultRecord) {
         let now_ns = self.now_ns();
         match record.state {
-            FaultStep::Armed => self.outages().start_fault(&record.nodes, now_ns),
-            _ => self.outages().extend(&record.nodes, now_ns),
+            FaultStep::Armed => self.backoff().start_fault(&record.nodes, now_ns),
+            _ => self.backoff().extend(&record.nodes, now_ns),
         }
         let name = record.name.clone();
         let change = step_change(&record);

@@ -3,6 +3,7 @@
 mod admin;
 mod arguments;
 mod audit;
+mod availability;
 mod bad_input;
 mod binaries;
 mod campaign;

@@ -143,8 +143,8 @@ impl Invariant {
             }
             Self::Dur => "every acknowledged write is still present after all faults are healed",
             Self::Avail => {
-                "after a fault is healed, operations succeed again within the recovery bound and are as fast as \
-                 before"
+                "while a majority of the nodes is healthy, no outage exceeds the recovery bound, and the store neither \
+                 stalls repeatedly nor slows down"
             }
             Self::Err => "an operation that returned a definite error had no effect",
             Self::Rev => {

@@ -85,7 +85,7 @@ fn occurred_before(
     same.any(|finding| !finding.ops.is_empty() && finding.ops.iter().all(was_over))
 }
 
-/// Returns the findings of these invariants.
+/// Returns the findings of these invariants, except those whose operations are in an object history.
 fn findings_of<'a>(
     invariants: &'a [InvariantVerdict],
     ids: &'a [Invariant],
@@ -93,7 +93,9 @@ fn findings_of<'a>(
     let named = invariants
         .iter()
         .filter(|one| Invariant::is_among(&one.id, ids));
-    named.flat_map(|one| &one.findings)
+    named
+        .flat_map(|one| &one.findings)
+        .filter(|finding| finding.history.is_none())
 }
 
 fn explained_by(finding: &Finding, when: &str) -> Finding {

@@ -4,11 +4,9 @@
 use elle_rs::history::Event;
 use keyquake_record::Timeline;
 
-use crate::due::DueTimes;
+use crate::availability::{Requirements, requirements};
 use crate::expectations::Expectations;
-use crate::halted::HaltedTimes;
 use crate::judgement::Stats;
-use crate::majority::{MajorityTime, without};
 use crate::recorded::Recorded;
 use crate::run::Run;
 use crate::survey::Survey;
@@ -18,8 +16,7 @@ pub(crate) struct CheckContext {
     pub survey: Survey,
     pub stats: Stats,
     timeline: Timeline,
-    majorities: [Vec<MajorityTime>; 2],
-    halted: HaltedTimes,
+    pub requirements: Requirements,
 }
 
 impl CheckContext {
@@ -27,27 +24,17 @@ impl CheckContext {
         history: &H,
         expectations: &Expectations,
     ) -> Result<Self, H::Error> {
-        let mut survey = Survey::new(expectations);
+        let mut survey = Survey::default();
         let torn = history.each(|event| survey.event(event))?;
         let timeline = Timeline::of(&survey.frame, &expectations.facts);
-        let starved = [&[][..], &expectations.starved];
+        let stats = std::mem::take(&mut survey.counter).finish(torn.as_ref(), expectations);
+        let run = Run::new(&survey.frame, &stats, &timeline);
+        let voters = expectations.members.unwrap_or(survey.nodes.max(1));
         Ok(CheckContext {
-            stats: std::mem::take(&mut survey.counter).finish(torn.as_ref(), expectations),
-            majorities: starved.map(|starved| without(&survey.majorities.found, starved)),
-            halted: HaltedTimes::of(&timeline, &expectations.damaged_nodes),
+            requirements: requirements(&run, voters, expectations),
+            stats,
             timeline,
             survey,
-        })
-    }
-
-    /// Returns two versions of the periods in which the store must be available. One includes the time in which the
-    /// store was starved of CPU, and the other excludes it.
-    pub fn due(&self) -> [DueTimes<'_>; 2] {
-        let fault_free = [&self.survey.fault_free, &self.survey.without_starved_times];
-        [0, 1].map(|at: usize| DueTimes {
-            fault_free: &fault_free[at].found,
-            majorities: &self.majorities[at],
-            halted: &self.halted,
         })
     }
 

@@ -37,8 +37,8 @@ pub struct Expectations {
     pub untried: Option<String>,
     /// Whether some workloads record their operations in separate history files ([`crate::check_objects`]).
     pub has_objects: bool,
-    /// The name of each workload in the plan, and its start time in nanoseconds from the start of the main phase.
-    pub workload_starts: Vec<(&'static str, u64)>,
+    /// When the last workload starts, in nanoseconds from the start of the main phase.
+    pub last_workload_start_ns: u64,
     pub terminating_faults: TerminatingFaults,
     /// The effect of each fault on the cluster, by fault name. Faults and steps that are not listed have an unknown
     /// effect.
@@ -142,6 +142,12 @@ impl TerminatingFaults {
 }
 
 impl Expectations {
+    /// Returns the effect of a kind of fault. Later entries override earlier ones.
+    pub(crate) fn effect_of(&self, kind: &str) -> Option<FaultEffect> {
+        let entry = self.fault_effects.iter().rfind(|(name, _)| *name == kind);
+        entry.map(|(_, effect)| *effect)
+    }
+
     /// Returns default thresholds, which suit runs of 30 seconds or more.
     pub fn new(terminating_faults: TerminatingFaults) -> Self {
         Expectations {
@@ -157,7 +163,7 @@ impl Expectations {
             planned_faults: None,
             untried: None,
             has_objects: false,
-            workload_starts: Vec::new(),
+            last_workload_start_ns: 0,
             terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),

@@ -12,7 +12,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 use serde::Deserialize;
 
-use crate::fault_free::FaultFreePeriod;
+use crate::availability::{Requirements, too_busy};
 use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
@@ -67,8 +67,7 @@ struct Register {
 pub(crate) fn check(
     id: Invariant,
     path: &Path,
-    fault_free: &[FaultFreePeriod],
-    bound_ns: u64,
+    required: &Requirements,
 ) -> io::Result<InvariantVerdict> {
     let mut registers: BTreeMap<u64, Register> = BTreeMap::new();
     let mut open: HashMap<u32, Line> = HashMap::new();
@@ -112,15 +111,16 @@ pub(crate) fn check(
             _ => {}
         }
     }
-    Ok(conclude(id, &registers, fault_free, bound_ns))
+    Ok(conclude(id, &registers, required))
 }
 
 fn conclude(
     id: Invariant,
     registers: &BTreeMap<u64, Register>,
-    fault_free: &[FaultFreePeriod],
-    bound_ns: u64,
+    required: &Requirements,
 ) -> InvariantVerdict {
+    let (fault_free, bound_ns) = (required.fault_free(), required.bound_ns);
+    let unstarved = fault_free.without(&required.starved);
     let mut findings: BTreeMap<(Anomaly, Option<String>), Finding> = BTreeMap::new();
     let (mut reads, mut latest_ns) = (0_usize, 0);
     for (key, register) in registers {
@@ -137,9 +137,9 @@ fn conclude(
                 }
                 Ok(None) => continue,
                 Ok(Some(since_ns)) => {
-                    let late_ns = fault_free_between(fault_free, since_ns, read.started_ns);
+                    let late_ns = fault_free.overlap_ns(since_ns..read.started_ns);
                     latest_ns = latest_ns.max(late_ns);
-                    if late_ns <= bound_ns {
+                    if unstarved.overlap_ns(since_ns..read.started_ns) <= bound_ns {
                         continue;
                     }
                     let late = seconds(late_ns);
@@ -178,6 +178,9 @@ fn conclude(
     match (findings.is_empty(), reads) {
         (false, _) => violated(id, summary, findings.into_values().collect()),
         (true, 0) => inconclusive(id, "No read succeeded".to_owned()),
+        (true, _) if latest_ns > bound_ns => {
+            inconclusive(id, too_busy(&summary, &required.starved))
+        }
         (true, _) => valid(id, summary),
     }
     .exercised_by(reads as u64)
@@ -240,13 +243,4 @@ impl Replacements {
             .map(|(_, end_ns)| *end_ns)
             .filter(|end_ns| *end_ns < read.started_ns))
     }
-}
-
-/// Returns the fault-free time between two timestamps.
-fn fault_free_between(fault_free: &[FaultFreePeriod], from_ns: u64, to_ns: u64) -> u64 {
-    let overlap = |period: &FaultFreePeriod| {
-        let until_ns = period.until_ns.unwrap_or(u64::MAX).min(to_ns);
-        until_ns.saturating_sub(period.since_ns.max(from_ns))
-    };
-    fault_free.iter().map(overlap).sum()
 }

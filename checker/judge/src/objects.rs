@@ -16,8 +16,8 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{ObjectEntry, counted, legacy, node_position, object_entries};
 use serde_json::Value;
 
+use crate::availability::{GapFinder, RequestEvent, Requirements, Service};
 use crate::context::CheckContext;
-use crate::due::DueTimes;
 use crate::duplicates::{Duplicates, discard_responses};
 use crate::expectations::{Expectations, KeyGroups};
 use crate::expiry::without_skewed_expiry;
@@ -28,11 +28,8 @@ use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
 use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::{Run, inconclusive};
-use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
-use crate::unserved::{ServiceEntry, UnservedTime};
-use crate::unserved_majority::UnservedMajority;
-use crate::{availability, by_model, deletions, late_reads, nonempty, queues, register_steps};
+use crate::{by_model, deletions, late_reads, nonempty, queues, register_steps};
 
 const ID: Invariant = Invariant::Obj;
 
@@ -70,6 +67,7 @@ pub struct ObjectVerdicts {
     /// The verdicts. Some are for invariants that are also checked on the main history.
     pub invariants: Vec<InvariantVerdict>,
     pub stats: BTreeMap<String, WorkloadStats>,
+    pub(crate) service: Service,
 }
 
 /// The reason why a history could not be checked.
@@ -93,12 +91,12 @@ pub(crate) fn check(
     context: &CheckContext,
     expectations: &Expectations,
 ) -> ObjectVerdicts {
-    let (run, due) = (context.run(&context.survey.frame), context.due());
+    let run = context.run(&context.survey.frame);
     let mut verdicts = ObjectVerdicts::default();
     let mut all = Vec::new();
     for history in histories {
         let verdict = history
-            .check(&run, due, expectations, &mut verdicts)
+            .check(&run, &context.requirements, expectations, &mut verdicts)
             .unwrap_or_else(|error| inconclusive(ID, format!("Not checked: {error}")));
         all.push((history, verdict));
     }
@@ -164,28 +162,13 @@ impl ObjectHistory {
     fn check(
         &self,
         run: &Run<'_>,
-        [due, without_starved_times]: [DueTimes<'_>; 2],
+        required: &Requirements,
         expectations: &Expectations,
         verdicts: &mut ObjectVerdicts,
     ) -> Result<InvariantVerdict, ObjectError> {
         // Open the reader first, because its error for a missing file includes the file name.
         let reader = Reader::open(&self.path, None)?;
-        let bound_ns = expectations.recovery_bound_ns;
-        let survey = Survey::of(self, due, bound_ns)?;
-        let not_served =
-            |stops: &[ServiceStop]| availability::not_served_in_objects(run, stops, expectations);
-        let mut unserved = availability::without_starved_times(
-            not_served(&survey.stops),
-            &expectations.starved,
-            || {
-                let survey = Survey::of(self, without_starved_times, bound_ns).ok()?;
-                not_served(&survey.stops)
-            },
-        );
-        for finding in unserved.iter_mut().flat_map(|one| &mut one.findings) {
-            finding.history = Some(self.name.clone());
-        }
-        verdicts.invariants.extend(unserved);
+        let survey = Survey::of(self, required, &mut verdicts.service)?;
         verdicts
             .invariants
             .extend(survey.malformed.verdict(Some(&self.name)));
@@ -195,17 +178,7 @@ impl ObjectHistory {
             .extend(nonempty::too_few(&stats, expectations));
         verdicts.stats.extend(stats);
         let (mut verdict, is_own) = match &*self.model {
-            late_reads::MODEL => {
-                let check =
-                    |due: DueTimes<'_>| late_reads::check(ID, &self.path, due.fault_free, bound_ns);
-                let verdict = check(due)?;
-                let discounted = availability::without_starved_times(
-                    Some(verdict.clone()),
-                    &expectations.starved,
-                    || check(without_starved_times).ok(),
-                );
-                (discounted.unwrap_or(verdict), true)
-            }
+            late_reads::MODEL => (late_reads::check(ID, &self.path, required)?, true),
             queues::MODEL => {
                 let verdict = queues::check(ID, &self.path, &expectations.wrong_clocks)?;
                 (verdict, true)
@@ -335,20 +308,16 @@ struct Survey {
     corrupt: Vec<Finding>,
     duplicates: Duplicates,
     malformed: MalformedResponses,
-    /// The outages.
-    stops: Vec<ServiceStop>,
 }
 
 impl Survey {
     fn of(
         history: &ObjectHistory,
-        due: DueTimes<'_>,
-        bound_ns: u64,
+        required: &Requirements,
+        service: &mut Service,
     ) -> Result<Survey, ObjectError> {
         let mut survey = Survey::default();
-        let mut unserved = UnservedTime::new(due, bound_ns);
-        let mut under_faults = UnservedMajority::new(due.majorities, bound_ns);
-        let mut by_command: BTreeMap<String, UnservedTime<'_>> = BTreeMap::new();
+        let mut gaps = GapFinder::new(required, history.workload, Some(history.name.clone()));
         let mut counting = Counting::default();
         // The invocation index of each process's current operation.
         let mut open: BTreeMap<u32, u64> = BTreeMap::new();
@@ -362,23 +331,17 @@ impl Survey {
             );
             let writes = line.lifetime_ms.is_some()
                 || !matches!(&*line.function, "read" | "contains" | "size" | "receive");
-            let entry = ServiceEntry {
+            let node = node_position(node);
+            gaps.event(&RequestEvent {
                 index: line.index,
                 time_ns: line.time_ns,
+                process: line.process,
                 kind: line.kind,
-                service: ServiceKind {
-                    node: node_position(node),
-                    workload: history.workload,
-                    changes: writes && line.function != "txn",
-                },
-            };
-            unserved.entry(&entry);
-            under_faults.entry(&entry);
-            if let Some(command) = line.command {
-                let of_command = by_command.entry(command);
-                let of_command = of_command.or_insert_with(|| UnservedTime::new(due, bound_ns));
-                of_command.entry(&entry);
-            }
+                node,
+                writes: writes && line.function != "txn",
+                command: line.command.as_deref(),
+                error: line.error.as_deref(),
+            });
             let keys = || vec![line.key];
             counting.entry((line.process, line.kind), keys, (reads, writes));
             if line.kind == Kind::Invoke {
@@ -387,9 +350,7 @@ impl Survey {
             }
             let operation = open.remove(&line.process).unwrap_or(line.index);
             if let Some(error) = &line.error {
-                survey
-                    .malformed
-                    .add(error, operation, entry.service.node, line.time_ns);
+                survey.malformed.add(error, operation, node, line.time_ns);
             }
             if let Some(error) = line.error.filter(|_| line.kind == Kind::Ok)
                 && !survey.duplicates.take(line.key, &error, operation)
@@ -404,20 +365,7 @@ impl Survey {
             }
         }
         survey.stats = counting.finish();
-        survey.stops = unserved.stops;
-        if survey.stops.is_empty() {
-            survey.stops = under_faults.stops;
-        }
-        for (command, of_command) in by_command {
-            let is_new = |stop: &ServiceStop| !survey.stops.iter().any(|known| known.covers(stop));
-            let stops: Vec<_> = of_command.stops.into_iter().filter(is_new).collect();
-            survey
-                .stops
-                .extend(stops.into_iter().map(|stop| ServiceStop {
-                    command: Some(command.clone()),
-                    ..stop
-                }));
-        }
+        gaps.finish(service);
         Ok(survey)
     }
 }

@@ -3,9 +3,9 @@
 use elle_rs::history::Kind;
 use rustc_hash::FxHashSet;
 
+use crate::availability::{Availability, Service};
 use crate::certified::Judged;
 use crate::context::CheckContext;
-use crate::due::DueTimes;
 use crate::expectations::Expectations;
 use crate::judgement::{Judgement, Verdict};
 use crate::last_attempts::{self, reopened};
@@ -13,38 +13,44 @@ use crate::recorded::Recorded;
 use crate::run::{Checker, Run};
 use crate::survey::keys;
 use crate::{
-    availability, consequences, definite_errors, durability, isolation, linearizability, nonempty,
-    restart, rollout,
+    consequences, definite_errors, durability, isolation, linearizability, nonempty, restart,
+    rollout,
 };
 
 /// Returns the checkers of the invariants on operations, in the order in which they are reported.
-fn checkers<'a>(due: [DueTimes<'a>; 2], expectations: &Expectations) -> Vec<Box<dyn Checker + 'a>> {
+fn checkers<'a>(availability: Availability<'a>) -> Vec<Box<dyn Checker + 'a>> {
     vec![
         Box::new(linearizability::Registers::default()),
         Box::new(isolation::Transactions::default()),
         Box::new(durability::DurabilityCheck::default()),
-        Box::new(availability::Availability::new(due, expectations)),
+        Box::new(availability),
         Box::new(definite_errors::ErrorCheck::default()),
     ]
 }
 
 /// Checks a history. Keeps about `held` bytes of events in memory at a time, or more if the operations on a single key
-/// exceed that.
+/// exceed that. `service` holds what the object histories observed of availability.
 pub(crate) fn check<H: Recorded + ?Sized>(
     history: &H,
     context: &CheckContext,
+    service: Service,
     expectations: &Expectations,
     held: u64,
 ) -> Result<Judged, H::Error> {
     let survey = &context.survey;
-    let mut checkers = checkers(context.due(), expectations);
+    let mut frame = context.run(&survey.frame);
+    let mut checkers = checkers(Availability::new(
+        &context.requirements,
+        service,
+        &frame,
+        expectations,
+    ));
     history.each(|event| {
         let event = reopened(event);
         checkers
             .iter_mut()
             .for_each(|checker| checker.event(&event));
     })?;
-    let mut frame = context.run(&survey.frame);
     if let Some(error) = survey.malformed.clone() {
         frame.pairs = Err(error);
     } else if let Some(events) = history.in_memory().filter(|_| !survey.is_reopened) {

@@ -6,6 +6,7 @@ use elle_rs::history::file::{ReadError, TornTail};
 use elle_rs::history::{Event, Key, Value};
 use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
 
+use crate::availability::Service;
 use crate::certified::Judged;
 use crate::context::CheckContext;
 use crate::duplicate_writes::{self, WrittenTwice};
@@ -13,9 +14,8 @@ use crate::expectations::Expectations;
 use crate::former_leader::{self, WithoutLateReads};
 use crate::judgement::{InvariantVerdict, Judgement};
 use crate::objects::{self, ObjectHistory, ObjectVerdicts};
-use crate::probed_service::{self, is_outage};
 use crate::recorded::{InMemory, Recorded};
-use crate::{leaders_apart, lost_writes, operations, revisions};
+use crate::{lost_writes, operations, revisions};
 
 /// The results of the disk audit that contribute to a verdict.
 #[derive(Clone, Debug, Default)]
@@ -44,7 +44,6 @@ pub fn check(
         histories(&*run.path, objects, expectations, EVENT_BYTES_MAX)?
     };
     let result = &mut checked.judgement;
-    leaders_apart::merge_outages(result, run, expectations);
     add_verdicts(result, revisions::check(run, expectations));
     let disks = disks();
     for verdict in disks.invariants {
@@ -75,7 +74,7 @@ pub fn check_file(
     histories(path, &[], expectations, held)
 }
 
-/// Checks only object histories. `events` provides the faults and steps.
+/// Checks only object histories, except for their availability. `events` provides the faults and steps.
 pub fn check_objects(
     histories: &[ObjectHistory],
     events: &[Event],
@@ -92,30 +91,24 @@ fn histories<H: Recorded + ?Sized>(
     held: u64,
 ) -> Result<Judged, H::Error> {
     let context = CheckContext::of(history, expectations)?;
-    let mut checked = operations::check(history, &context, expectations, held)?;
+    let objects = objects::check(objects, &context, expectations);
+    let mut checked = operations::check(history, &context, objects.service, expectations, held)?;
     if expectations.former_leaders_answer {
         former_leader::check_again(&mut checked, || {
             let history = WithoutLateReads::new(history, expectations.recovery_bound_ns)?;
             let context = CheckContext::of(&history, expectations)?;
-            operations::check(&history, &context, expectations, held)
+            operations::check(&history, &context, Service::default(), expectations, held)
         })?;
     }
-    let objects = objects::check(objects, &context, expectations);
     let result = &mut checked.judgement;
     add_verdicts(result, objects.invariants);
     result.stats.workloads.extend(objects.stats);
     add_verdicts(result, context.survey.malformed_responses.verdict(None));
-    add_verdicts(result, probed_service::check(&context, expectations));
     Ok(checked)
 }
 
-/// Merges additional verdicts into `result`. If `result` already reports an outage, verdicts that also report one are
-/// dropped as duplicates.
 fn add_verdicts(result: &mut Judgement, verdicts: impl IntoIterator<Item = InvariantVerdict>) {
-    let is_reported = result.invariants.iter().any(is_outage);
     for verdict in verdicts {
-        if !(is_reported && is_outage(&verdict)) {
-            result.merge_history(verdict);
-        }
+        result.merge_history(verdict);
     }
 }

@@ -85,7 +85,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         ),
         0 if starved > 0 => {
             let found = format!("{} timed out", counted(starved, "restart"));
-            inconclusive(ID, too_busy(&found, &expectations.starved))
+            inconclusive(ID, too_busy(&found, &expectations.starved[..].into()))
         }
         0 if unchecked > 0 => inconclusive(
             ID,

@@ -1,5 +1,4 @@
-//! The first pass over a history. It collects the statistics, the fault-free periods, the keys, and all events that
-//! are not operations.
+//! The first pass over a history. It collects the statistics, the keys, and all events that are not operations.
 
 use std::borrow::Cow;
 
@@ -8,10 +7,7 @@ use elle_rs::history::{Action, Event, Key, Kind, Op, Step};
 use keyquake_record::{changes, size_of_event};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::expectations::Expectations;
-use crate::fault_free::FaultFreePeriods;
 use crate::last_attempts::reopened;
-use crate::majority::Majorities;
 use crate::malformed_responses::MalformedResponses;
 use crate::stats::Counter;
 use crate::wellformed::Checks;
@@ -19,11 +15,8 @@ use crate::wellformed::Checks;
 #[derive(Default)]
 pub(crate) struct Survey {
     pub counter: Counter,
-    pub fault_free: FaultFreePeriods,
-    /// The fault-free periods, with any time in which the store was starved of CPU cut out.
-    pub without_starved_times: FaultFreePeriods,
-    /// The periods in which a majority of the nodes is healthy despite a fault.
-    pub majorities: Majorities,
+    /// The number of nodes, as far as the operations show it.
+    pub nodes: u16,
     /// The state of the SELF-HISTORY check, which verifies that the history is well-formed.
     pub checks: Checks,
     /// Whether an operation that may have taken effect was recorded as failed.
@@ -50,15 +43,6 @@ pub(crate) struct Keys {
 }
 
 impl Survey {
-    pub fn new(expectations: &Expectations) -> Survey {
-        Survey {
-            fault_free: FaultFreePeriods::new(expectations, &[]),
-            without_starved_times: FaultFreePeriods::new(expectations, &expectations.starved),
-            majorities: Majorities::new(expectations),
-            ..Survey::default()
-        }
-    }
-
     /// Processes the next event. It must be the original event, before any failure was reclassified as indeterminate.
     pub fn event(&mut self, recorded: &Event) {
         self.checks.event(recorded);
@@ -66,9 +50,6 @@ impl Survey {
         self.is_reopened |= matches!(event, Cow::Owned(_));
         let event = &*event;
         self.counter.event(event);
-        self.fault_free.event(event);
-        self.without_starved_times.event(event);
-        self.majorities.event(event);
         if self.malformed.is_none() {
             self.malformed = self.pairing.event(event).err();
         }
@@ -79,6 +60,9 @@ impl Survey {
         if self.keys.bytes.is_empty() {
             self.frame.push(event.clone());
         }
+        self.nodes = self
+            .nodes
+            .max(op.node.map_or(1, |node| node.saturating_add(1)));
         self.keys.add(op, size_of_event(event));
         if op.kind == Kind::Invoke {
             self.invocations.insert(op.process, op.index);

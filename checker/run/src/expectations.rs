@@ -89,11 +89,12 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         has_rollout: system.has_rollout(),
         key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
-        workload_starts: plan
+        last_workload_start_ns: plan
             .workloads
             .iter()
-            .map(|one| (one.name.name, one.starts_at.as_nanos() as u64))
-            .collect(),
+            .map(|one| one.starts_at.as_nanos() as u64)
+            .max()
+            .unwrap_or(0),
         leaders: observed.leaders,
         leaders_apart: observed.leaders_apart,
         starved: observed.starved,

@@ -2,12 +2,12 @@
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use elle_rs::history::{Event, Kind, Phase};
-use keyquake_judge::{Expectations, FaultEffect, InvariantVerdict, Verdict};
-use keyquake_record::{Leadership, StarvedTime};
+use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
+use keyquake_record::{StarvedTime, StepSubject};
 
 use crate::build::{
-    History, MILLISECOND, OpenOperation, append, assert_inconclusive, assert_valid,
-    assert_violated, on, read, small_expectations, write,
+    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, on, read,
+    small_expectations, write,
 };
 
 fn with_fault() -> History {
@@ -30,12 +30,10 @@ fn holds_when_operations_succeed_again() {
         .ok(read(1, Some(10)));
     let result = history.check();
     assert_valid(&result, "AVAIL");
+    // Requests during the fault could not have violated the invariant.
+    assert_eq!(on(&result, "AVAIL").exercised, Some(3));
     let reason = &on(&result, "AVAIL").reason;
-    assert!(
-        reason.starts_with("Available in 2 fault-free periods")
-            && reason.contains("slowest recovery 0.1 s"),
-        "{reason}"
-    );
+    assert!(reason.starts_with("No outage, limit 0.1 s"), "{reason}");
 }
 
 #[test]
@@ -49,8 +47,8 @@ fn violated_when_nothing_succeeds_after_healing() {
     assert_violated(&result, "AVAIL", &["unavailable"]);
     let explanation = &on(&result, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.starts_with("after fault 1 (kill) was healed at")
-            && explanation.contains("no register operation"),
+        explanation.starts_with("the cluster served no writes for 0.2 s")
+            && explanation.contains("fault 1 (kill)"),
         "{explanation}"
     );
 }
@@ -74,7 +72,7 @@ fn the_bound_starts_with_a_late_workload() {
         }
         history.ok(write(1, 10)).ok(read(1, Some(10)));
         history.phase(Phase::End).check_with(&Expectations {
-            workload_starts: vec![("register", starts_at_ms * MILLISECOND)],
+            last_workload_start_ns: starts_at_ms * MILLISECOND,
             ..small_expectations()
         })
     };
@@ -98,7 +96,7 @@ fn each_workload_has_to_recover() {
     assert!(
         on(&result, "AVAIL").findings[0]
             .explanation
-            .contains("no append operation")
+            .contains("Affected clients: append.")
     );
 }
 
@@ -226,7 +224,7 @@ fn detects_a_halted_node_while_the_others_serve() {
     assert_violated(&result, "AVAIL", &["unavailable"]);
     let explanation = &on(&result, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.starts_with("no operation on n3 succeeded")
+        explanation.starts_with("n3 served no writes")
             && explanation.contains("n3 has halted, and its process stays up at")
             && explanation.contains("no such key 77"),
         "{explanation}"
@@ -273,7 +271,7 @@ fn faults_in_a_row(history: &mut History, fault_free_ms: u64, unserved: &[u16]) 
 
 #[test]
 fn sums_short_fault_free_periods() {
-    for (unserved, who) in [(&ALL[..], "workload succeeded"), (&[1], "on n2 succeeded")] {
+    for (unserved, who) in [(&ALL[..], "the cluster served no"), (&[1], "n2 served no")] {
         let mut history = History::new();
         run_failing_on(&mut history, 12, 100, &[]);
         faults_in_a_row(&mut history, 60, unserved);
@@ -308,6 +306,21 @@ fn a_node_that_refused_to_start_need_not_serve() {
 }
 
 #[test]
+fn nodes_that_wrongly_refuse_to_start_do_not_excuse_the_cluster() {
+    let mut history = History::new();
+    run_failing_on(&mut history, 12, 100, &[]);
+    for expected in ["serves", "any"] {
+        for (node, name) in [(0, "n1"), (1, "n2")] {
+            history
+                .outcome("ROL-RESTART", &[expected], "refused")
+                .about(StepSubject::start(name), Some(node));
+        }
+    }
+    run_failing_on(&mut history, 12, 200, &ALL);
+    assert_violated(&history.check(), "AVAIL", &["unavailable"]);
+}
+
+#[test]
 fn the_cluster_has_time_to_recover_after_each_full_outage() {
     let run_check = |recovers: bool| {
         let mut history = History::new();
@@ -325,199 +338,6 @@ fn the_cluster_has_time_to_recover_after_each_full_outage() {
     assert_violated(&run_check(false), "AVAIL", &["unavailable"]);
 }
 
-/// Runs ten concurrent clients per node for `for_ms`. Requests to `nodes` are delayed by `longer_ms`.
-fn run_clients(history: &mut History, for_ms: u64, first: u64, (nodes, longer_ms): (&[u16], u64)) {
-    for round in 0..for_ms / (60 + longer_ms) {
-        let values = (0..30).map(|number| first + round * 30 + number);
-        let pending: Vec<_> = values
-            .map(|value| history.start_operation(write(1, value)))
-            .collect();
-        let is_slow = |one: &&OpenOperation| nodes.contains(&one.node());
-        let (slow, others): (Vec<_>, Vec<_>) = pending.iter().partition(is_slow);
-        for one in others {
-            history.end(one, Kind::Ok);
-        }
-        history.wait(longer_ms);
-        for one in slow {
-            history.end(one, Kind::Ok);
-        }
-    }
-}
-
-#[test]
-fn detects_a_slowdown() {
-    let run_check = |before_ms: u64, after: (&[u16], u64)| {
-        let mut history = History::new();
-        history.ok(write(1, 10));
-        run_clients(&mut history, 5_000, 100, (&ALL, before_ms));
-        run_clients(&mut history, 4_000, 100_000, after);
-        history.check()
-    };
-    for (after, what) in [
-        ((&[1][..], 150), "n2 became"),
-        ((&ALL, 800), "the store became"),
-    ] {
-        let result = run_check(0, after);
-        assert_violated(&result, "AVAIL", &["slower"]);
-        let explanation = &on(&result, "AVAIL").findings[0].explanation;
-        assert!(explanation.starts_with(what), "{explanation}");
-    }
-    // No finding is reported for a small slowdown, as on a busy host, or for a store that was slow from the start.
-    for (before_ms, after_ms) in [(0, 30), (200, 200), (150, 0)] {
-        assert_valid(&run_check(before_ms, (&ALL, after_ms)), "AVAIL");
-    }
-}
-
-#[test]
-fn detects_a_slowdown_that_begins_early_in_a_long_run() {
-    for (after, what) in [
-        ((&[1][..], 150), "n2 became"),
-        ((&ALL, 440), "the store became"),
-    ] {
-        let mut history = History::new();
-        history.ok(write(1, 10));
-        run_clients(&mut history, 3_000, 100, (&ALL, 0));
-        run_clients(&mut history, 20_000, 100_000, after);
-        let result = history.check();
-        assert_violated(&result, "AVAIL", &["slower"]);
-        let explanation = &on(&result, "AVAIL").findings[0].explanation;
-        assert!(explanation.starts_with(what), "{explanation}");
-    }
-}
-
-#[test]
-fn a_slowdown_during_steps_that_fill_the_run_is_inconclusive() {
-    let check = |name: &str, slower_ms| {
-        let mut history = History::new();
-        history.ok(write(1, 10));
-        run_clients(&mut history, 5_000, 100, (&ALL, 0));
-        for step in 0..5 {
-            history
-                .fault_of(name, step, Armed)
-                .fault_of(name, step, Effective);
-            let first = 100_000 * u64::from(step + 1);
-            run_clients(&mut history, 2_000, first, (&ALL, slower_ms));
-            history.fault_of(name, step, Healed);
-        }
-        history.ok(write(1, 11));
-        history.check_with(&Expectations {
-            fault_effects: vec![
-                ("admin", FaultEffect::Step),
-                ("disk-slow", FaultEffect::DegradesNodes),
-            ],
-            recovery_bound_ns: 5_000 * MILLISECOND,
-            ..small_expectations()
-        })
-    };
-    assert_inconclusive(&check("admin", 800), "AVAIL", "during operator steps");
-    // A step may slow down the store moderately, and a fault may slow it down arbitrarily.
-    assert_valid(&check("admin", 150), "AVAIL");
-    assert_valid(&check("disk-slow", 800), "AVAIL");
-}
-
-#[test]
-fn a_tenfold_slowdown_of_a_fast_store_is_inconclusive() {
-    let check = |later_ms| {
-        let mut history = History::new();
-        let mut value = 0;
-        // Each operation takes 1 ms plus the delay.
-        for delay_ms in [0, later_ms] {
-            for _ in 0..7_000 / (2 + delay_ms) {
-                value += 1;
-                let pending = history.start_operation(write(1, value));
-                history.wait(delay_ms).end(&pending, Kind::Ok);
-            }
-        }
-        history.check()
-    };
-    assert_valid(&check(5), "AVAIL");
-    assert_inconclusive(&check(14), "AVAIL", "idle host");
-}
-
-/// Runs clients on all nodes. Once per second, `nodes` stop responding for `stops_ms`.
-fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64)) {
-    for second in 0..seconds {
-        run_clients(history, 1_000 - stops_ms, 10_000 * (second + 1), (&[], 0));
-        let waits = |history: &mut History, number| {
-            let pending = history.start_operation(write(1, 10_000 * (second + 1) + 9_000 + number));
-            let is_held = nodes.contains(&pending.node());
-            (pending, is_held)
-        };
-        let mut held = Vec::new();
-        for number in 0..stops_ms / 20 {
-            let (pending, is_held) = waits(history, number);
-            history.wait(18);
-            if is_held {
-                held.push(pending);
-            } else {
-                history.end(&pending, Kind::Ok);
-            }
-        }
-        for pending in held {
-            history.end(&pending, Kind::Ok);
-        }
-    }
-}
-
-#[test]
-fn detects_repeated_stalls() {
-    let run_check = |seconds, stops: (&[u16], u64)| {
-        let mut history = History::new();
-        history.ok(write(1, 10));
-        stopping(&mut history, seconds, stops);
-        history.check_with(&Expectations {
-            recovery_bound_ns: 5_000 * MILLISECOND,
-            ..small_expectations()
-        })
-    };
-    for (nodes, what) in [(&ALL[..], "the store stalled"), (&[1], "n2 stalled")] {
-        let result = run_check(9, (nodes, 700));
-        assert_violated(&result, "AVAIL", &["stalls"]);
-        let explanation = &on(&result, "AVAIL").findings[0].explanation;
-        assert!(
-            explanation.starts_with(what) && explanation.contains("A stall started about every 1"),
-            "{explanation}"
-        );
-    }
-    // Stalls that are few or short are tolerated.
-    for (seconds, stops_ms) in [(4, 700), (9, 300)] {
-        assert_valid(&run_check(seconds, (&ALL, stops_ms)), "AVAIL");
-    }
-}
-
-#[test]
-fn detects_a_slow_leader() {
-    let leaders = [(0, 0), (4_000, 1), (8_000, 0)].map(|(since_ms, node)| Leadership {
-        since_ns: since_ms * MILLISECOND,
-        node,
-    });
-    let run_check = |busy: Vec<StarvedTime>| {
-        let mut history = History::new();
-        history.ok(write(1, 10));
-        for (first, slower_ms) in [(100, 0), (100_000, 150), (200_000, 0)] {
-            run_clients(&mut history, 4_000, first, (&ALL, slower_ms));
-        }
-        history.check_with(&Expectations {
-            leaders: leaders.to_vec(),
-            busy,
-            ..small_expectations()
-        })
-    };
-    let result = run_check(Vec::new());
-    assert_violated(&result, "AVAIL", &["slower"]);
-    let explanation = &on(&result, "AVAIL").findings[0].explanation;
-    assert!(
-        explanation.contains("while n2 was the leader"),
-        "{explanation}"
-    );
-    // The slowdown is not a violation if the host was busy during it.
-    let busy = StarvedTime {
-        from_ns: 3_900 * MILLISECOND,
-        until_ns: 8_100 * MILLISECOND,
-    };
-    assert_inconclusive(&run_check(vec![busy]), "AVAIL", "overloaded");
-}
-
 fn check_availability(history: &History, expectations: &Expectations) -> InvariantVerdict {
     on(&history.check_with(expectations), "AVAIL").clone()
 }
@@ -528,7 +348,7 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
     let healed_ns = history.events.last().unwrap().time_ns();
     run_failing_on(&mut history, 10, 20, &[0, 1, 2]);
     let over_ns = history.events.last().unwrap().time_ns();
-    history.ok(read(1, Some(10)));
+    history.ok(write(1, 39));
     let starved = |from_ns, until_ns| Expectations {
         starved: vec![StarvedTime { from_ns, until_ns }],
         ..small_expectations()
@@ -556,7 +376,7 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
 #[test]
 fn reconnect_backoff_extends_the_recovery_bound() {
     // Each case has either one 50 ms outage, or two outages separated by a gap too short for the nodes to reconnect.
-    for (outages, recovers_after_ms, is_fine) in [(1, 120, true), (1, 190, false), (2, 190, true)] {
+    for (outages, recovers_after_ms, is_fine) in [(1, 135, true), (1, 190, false), (2, 190, true)] {
         let mut history = History::new();
         history.ok(write(1, 10));
         for fault in 0..outages {

@@ -1,5 +1,8 @@
 //! Builds histories for tests, one event at a time.
 
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+
 use elle_rs::history::file::Writer;
 use elle_rs::history::stream::Reader;
 use elle_rs::history::{
@@ -11,11 +14,17 @@ use keyquake_judge::{
     Certified, Expectations, InvariantVerdict, Judgement, TerminatingFaults, Verdict, check_events,
     check_file,
 };
+use keyquake_record::{
+    EventFacts, ExitFacts, FaultFacts, OutcomeFacts, RecordedRun, StepSubject, facts_line,
+    facts_path,
+};
 
 /// A history under construction. Each event occurs one millisecond after the previous one.
 #[derive(Default)]
 pub struct History {
     pub events: Vec<Event>,
+    /// The facts of the events, by index.
+    facts: BTreeMap<u64, EventFacts>,
     next_index: u64,
     now_ns: u64,
     processes: u32,
@@ -36,6 +45,7 @@ impl OpenOperation {
 }
 
 pub const MILLISECOND: u64 = 1_000_000;
+pub const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 impl History {
     pub fn new() -> Self {
@@ -66,8 +76,16 @@ impl History {
         self
     }
 
+    /// Records an exit. `exit_status` may be followed by a colon and a line from the node's log.
     pub fn exit(&mut self, node: u16, exit_status: &str) -> &mut Self {
         let (index, time_ns) = self.tick();
+        let parts = exit_status.split_once(": ");
+        let facts = ExitFacts {
+            description: parts.map_or(exit_status, |(status, _)| status).to_owned(),
+            status_lost: exit_status == LOST_STATUS,
+            log_line: parts.map(|(_, line)| line.to_owned()),
+        };
+        self.facts.insert(index, EventFacts::Exit(facts));
         self.events.push(Event::Exit(ExitEvent {
             index,
             time_ns,
@@ -85,7 +103,7 @@ impl History {
             time_ns,
             fault: 3,
             invariant: invariant.to_owned(),
-            subject: "admin bootstrap".to_owned(),
+            subject: String::new(),
             node: None,
             expected: expected
                 .iter()
@@ -95,6 +113,22 @@ impl History {
             observed: observed.to_owned(),
             evidence: "it answered".to_owned(),
         }));
+        self.about(
+            StepSubject::call("bootstrap", "admin bootstrap", None),
+            None,
+        )
+    }
+
+    /// Sets the subject and the node of the outcome that was just recorded.
+    pub fn about(&mut self, subject: StepSubject, node: Option<u16>) -> &mut Self {
+        let Some(Event::Outcome(outcome)) = self.events.last_mut() else {
+            panic!("the last event should be an outcome");
+        };
+        (outcome.subject, outcome.node) = (subject.key.clone(), node);
+        self.facts.insert(
+            outcome.index,
+            EventFacts::Outcome(OutcomeFacts::of(subject, None)),
+        );
         self
     }
 
@@ -115,7 +149,24 @@ impl History {
     }
 
     pub fn fault_of(&mut self, name: &str, fault: u32, step: FaultStep) -> &mut Self {
+        self.fault_with_cuts(name, fault, step, &[])
+    }
+
+    /// Records a stage of a fault that cuts these links. `name` is the fault's kind, optionally followed by options.
+    pub fn fault_with_cuts(
+        &mut self,
+        name: &str,
+        fault: u32,
+        step: FaultStep,
+        cuts: &[(u16, u16)],
+    ) -> &mut Self {
         let (index, time_ns) = self.tick();
+        let facts = FaultFacts {
+            kind: name.split(' ').next().unwrap().to_owned(),
+            cuts: cuts.to_vec(),
+            ..FaultFacts::default()
+        };
+        self.facts.insert(index, EventFacts::Fault(facts));
         self.events.push(Event::Fault(FaultEvent {
             index,
             time_ns,
@@ -176,22 +227,34 @@ impl History {
     }
 
     pub fn check_with(&self, expectations: &Expectations) -> Judgement {
-        check_both_ways(&self.events, expectations)
+        check_both_ways(self, expectations)
     }
 }
 
 /// Checks the events twice, once in memory and once from a file with a small memory limit, and asserts that the results
 /// are equal. Also asserts that the verifier accepts the certificates.
-pub fn check_both_ways(events: &[Event], expectations: &Expectations) -> Judgement {
-    let checked = check_events(events, None, expectations);
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    let mut writer = Writer::new(&mut file).unwrap();
+fn check_both_ways(
+    History { events, facts, .. }: &History,
+    expectations: &Expectations,
+) -> Judgement {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("history.kqh");
+    let mut writer = Writer::new(File::create(&path).unwrap()).unwrap();
     events
         .iter()
         .for_each(|event| writer.append(event).unwrap());
     writer.finish().unwrap();
+    let lines = facts
+        .iter()
+        .map(|(index, facts)| facts_line(*index, facts.clone()).unwrap());
+    fs::write(facts_path(&path), String::from_iter(lines)).unwrap();
+    let expectations = &Expectations {
+        facts: RecordedRun::read(&path).unwrap().facts,
+        ..expectations.clone()
+    };
+    let checked = check_events(events, None, expectations);
     for held in [1, 2_000] {
-        let in_parts = check_file(file.path(), expectations, held).unwrap();
+        let in_parts = check_file(&path, expectations, held).unwrap();
         assert_eq!(in_parts, checked, "with {held} bytes in memory");
     }
     for Certified {
@@ -203,7 +266,7 @@ pub fn check_both_ways(events: &[Event], expectations: &Expectations) -> Judgeme
         let Ok(certificate) = certificate else {
             continue;
         };
-        let verified = verify(certificate, Reader::open(file.path(), None).unwrap());
+        let verified = verify(certificate, Reader::open(&path, None).unwrap());
         assert_eq!(verified.unwrap().verdict, verdict.as_str(), "{invariant}");
     }
     checked.judgement

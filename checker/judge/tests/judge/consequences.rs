@@ -2,6 +2,7 @@
 
 use elle_rs::history::{Event, FaultStep, Kind};
 use keyquake_judge::{Expectations, Verdict};
+use keyquake_record::StepSubject;
 
 use crate::build::{
     History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
@@ -15,19 +16,16 @@ fn armed(history: &mut History) {
     history.fault_of("admin", 3, FaultStep::Armed);
 }
 
-fn responded(history: &mut History, observed: &str) {
-    history.outcome(BARRIER, &["accepted"], observed);
-    about(history, "enable-raft-envelope at n1", None);
-    history.fault_of("admin", 3, FaultStep::Effective);
-    history.fault_of("admin", 3, FaultStep::Healed);
+fn cutover() -> StepSubject {
+    let call = "enable-raft-envelope";
+    StepSubject::call(call, call, Some("n1"))
 }
 
-fn about(history: &mut History, subject: &str, node: Option<u16>) {
-    let Some(Event::Outcome(outcome)) = history.events.last_mut() else {
-        panic!("the last event should be an outcome");
-    };
-    outcome.subject = subject.to_owned();
-    outcome.node = node;
+fn responded(history: &mut History, observed: &str) {
+    history.outcome(BARRIER, &["accepted"], observed);
+    history.about(cutover(), None);
+    history.fault_of("admin", 3, FaultStep::Effective);
+    history.fault_of("admin", 3, FaultStep::Healed);
 }
 
 /// Checks a history in which a read misses an acknowledged write. `meanwhile` selects whether the write was in flight
@@ -67,7 +65,7 @@ fn a_call_that_changes_nothing_has_no_barrier() {
     armed(&mut history);
     history.ok(write(1, 11));
     history.outcome("ROL-IDEMPOTENT", &["accepted"], "accepted");
-    about(&mut history, "enable-raft-envelope at n1", None);
+    history.about(cutover(), None);
     history.ok(read(1, Some(10)));
     let result = history.check();
     assert_violated(&result, "LIN", &["stale-read"]);
@@ -127,14 +125,14 @@ fn halted(node: u16, started_anew: bool) -> History {
     let mut history = History::new();
     history.ok(write(1, 10));
     history.outcome(HALT, &["halts"], "halts ErrKEKNotConfigured");
-    about(&mut history, "n3, because of it", Some(2));
+    history.about(StepSubject::affected_member("n3"), Some(2));
     // A step outcome that only describes the member's files must not end the period in which the member is halted.
     history.outcome(HALT, &["unchanged"], "unchanged");
-    about(&mut history, "files of n3", Some(2));
+    history.about(StepSubject::disk_after_start("n3"), Some(2));
     history.ok(write(1, 11));
     if started_anew {
         history.outcome("ROL-RECOVER", &["serves"], "serves");
-        about(&mut history, "start of n3", Some(2));
+        history.about(StepSubject::start("n3"), Some(2));
     }
     // Requests go to the nodes round-robin, by process number.
     while history

@@ -18,5 +18,6 @@ mod queues;
 mod restart;
 mod rollout;
 mod self_checks;
+mod slowdowns;
 mod stored;
 mod under_faults;

@@ -7,7 +7,7 @@ use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_judge::{
     Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, check_objects,
 };
-use keyquake_record::StarvedTime;
+use keyquake_record::{RecordedRun, StarvedTime};
 
 pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistory {
     ObjectHistory {
@@ -28,23 +28,38 @@ fn check_with_starvation(
     path: &Path,
     starved: Vec<StarvedTime>,
 ) -> Vec<InvariantVerdict> {
-    let phase_start = Event::Phase(PhaseEvent {
-        index: 0,
-        time_ns: 0,
-        phase: Phase::Main,
-    });
     let expectations = Expectations {
+        starved,
+        ..expectations()
+    };
+    check_objects(&[history(model, path, "numbers")], &[START], &expectations).invariants
+}
+
+const START: Event = Event::Phase(PhaseEvent {
+    index: 0,
+    time_ns: 0,
+    phase: Phase::Main,
+});
+
+fn expectations() -> Expectations {
+    Expectations {
         min_ok_per_workload: 2,
         min_contended_per_workload: 0,
-        starved,
+        members: Some(3),
+        has_objects: true,
         ..Expectations::new(Default::default())
+    }
+}
+
+fn check_availability(path: &Path) -> Option<InvariantVerdict> {
+    let run = RecordedRun {
+        events: vec![START],
+        is_whole: true,
+        ..RecordedRun::default()
     };
-    check_objects(
-        &[history(model, path, "numbers")],
-        &[phase_start],
-        &expectations,
-    )
-    .invariants
+    let histories = [history("set", path, "numbers")];
+    let checked = keyquake_judge::check(&run, &histories, Default::default, &expectations());
+    checked.unwrap().judgement.invariant("AVAIL").cloned()
 }
 
 /// Formats sequential operations as a history. Each has a function, an argument, an outcome, and the remaining fields
@@ -198,7 +213,7 @@ fn names_a_single_unserved_command() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("2.jsonl");
     let mut text = String::new();
-    for number in 0..40 {
+    for number in 0..40_u64 {
         let (ns, command, kind) = match number % 2 {
             0 => (number * 400_000_000, "GET", "ok"),
             _ => (number * 400_000_000, "TYPE", "fail"),
@@ -211,21 +226,21 @@ fn names_a_single_unserved_command() {
         }
     }
     fs::write(&path, &text).unwrap();
-    let invariants = check_model("set", &path);
-    let unavailable = invariants.into_iter().find(|one| one.id == "AVAIL");
+    let unavailable = check_availability(&path);
     let findings = unavailable.expect("TYPE never succeeds").findings;
     let explanations: Vec<_> = findings.iter().map(|one| &one.explanation).collect();
     assert_eq!(explanations.len(), 1, "{explanations:#?}");
     assert_eq!(findings[0].history.as_deref(), Some("histories/2.jsonl"));
     let stored = Finding {
         history: None,
+        explanation: "no TYPE (read of the numbers workload) succeeded".to_owned(),
         ..findings[0].clone()
     };
     for (workload, expected) in [("numbers", Some(0)), ("names", None)] {
         let history = history("set", &path, workload);
         assert_eq!(stored.object_history(&[history]), expected);
     }
-    let expected = "no TYPE (read of the numbers workload) succeeded since the start of the run";
+    let expected = "the cluster served no TYPE requests";
     assert!(explanations[0].starts_with(expected), "{explanations:#?}");
 }
 
@@ -307,12 +322,11 @@ fn a_kind_of_operation_that_is_no_longer_served_is_unavailable() {
             }
         }
         fs::write(&path, &text).unwrap();
-        let invariants = check_model("set", &path);
-        invariants.into_iter().find(|one| one.id == "AVAIL")
+        check_availability(&path)
     };
-    assert_eq!(served(15), None);
+    assert_eq!(served(15).unwrap().verdict, Verdict::Valid);
     let unavailable = served(2).expect("nothing succeeds for 13 s");
     let explanation = &unavailable.findings[0].explanation;
-    let expected = "no write of the numbers workload succeeded after 1 s";
+    let expected = "the cluster served no writes for 12 s between 2 s and 14 s";
     assert!(explanation.starts_with(expected), "{explanation}");
 }

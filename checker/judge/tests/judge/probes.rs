@@ -96,7 +96,7 @@ fn reports_an_outage_without_a_fault_once() {
     assert!(
         finding
             .explanation
-            .ends_with("n1: no-leader: leader not found"),
+            .contains("Requests to n1, n2, n3 failed with \"no-leader: leader not found\""),
         "{finding:?}"
     );
 }
@@ -112,7 +112,13 @@ fn the_bound_counts_once_from_the_loss_of_the_leader() {
 #[test]
 fn a_second_disruption_restarts_the_bound() {
     let kills = [("kill", &[0][..], 500..570), ("kill", &[0][..], 640..710)];
-    assert_valid(&check(&kills, &with_gap(&ALL, 500..780)), "AVAIL");
+    assert_valid(&check(&kills, &with_gap(&ALL, 500..730)), "AVAIL");
+    // The fault-free time adds up, as it does for the workloads.
+    assert_violated(
+        &check(&kills, &with_gap(&ALL, 500..780)),
+        "AVAIL",
+        &["unavailable"],
+    );
 }
 
 #[test]
@@ -133,7 +139,7 @@ fn states_how_long_an_outage_was_not_checked() {
         assert_valid(&result, "AVAIL");
         let reason = &on(&result, "AVAIL").reason;
         assert!(
-            reason.ends_with(", 1 s of downtime not checked (availability was not required)"),
+            reason.ends_with("; 1 s of downtime not checked (availability was not required)"),
             "{reason}"
         );
     }

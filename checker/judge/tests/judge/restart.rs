@@ -6,11 +6,9 @@ use keyquake_judge::{Expectations, MemberChange, Verdict, check_events};
 use keyquake_record::{FailedProcess, StarvedTime};
 
 use crate::build::{
-    History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
+    History, LOST_STATUS, assert_inconclusive, assert_valid, assert_violated, on,
+    small_expectations, write,
 };
-
-/// The text that older versions of keyquake recorded for an exit without a status.
-const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 #[test]
 fn holds_when_killed_nodes_recover() {

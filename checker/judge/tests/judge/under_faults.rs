@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::{Event, Kind};
 use keyquake_judge::{Expectations, FaultEffect, MemberChange};
-use keyquake_record::{Leadership, StarvedTime};
+use keyquake_record::{Leadership, ProbeLog, StarvedTime};
 
 use crate::build::{
     History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
@@ -14,13 +14,15 @@ use crate::build::{
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
-const CUT_N1: &str = "cut n1→n2, n2→n1, n1→n3, n3→n1; measured: n1→n2 cut";
+const CUT_N1: &[(u16, u16)] = &[(0, 1), (1, 0), (0, 2), (2, 0)];
 
 /// Returns the expectations for a cluster of three members, with n1 as the leader.
 fn planned() -> Expectations {
     Expectations {
         fault_effects: vec![
             ("kill", FaultEffect::DisablesNodes),
+            ("roll", FaultEffect::Step),
+            ("clock", FaultEffect::SkewsClocks),
             ("slow-cpu", FaultEffect::DegradesNodes),
             ("partition-one", FaultEffect::CutsLinks),
         ],
@@ -37,7 +39,7 @@ fn planned() -> Expectations {
 struct FaultScenario {
     fault: &'static str,
     node: u16,
-    evidence: &'static str,
+    cuts: &'static [(u16, u16)],
     lasts_ms: u64,
     times: u32,
     unserved: &'static [u16],
@@ -46,7 +48,7 @@ struct FaultScenario {
 const KILLED_N3: FaultScenario = FaultScenario {
     fault: "kill",
     node: 2,
-    evidence: "n3 is down",
+    cuts: &[],
     lasts_ms: 400,
     times: 1,
     unserved: &ALL,
@@ -67,17 +69,19 @@ fn run_clients(history: &mut History, for_ms: u64, unserved: &[u16]) {
 
 impl FaultScenario {
     fn history(&self) -> History {
-        let mut history = History::new();
+        self.after(History::new())
+    }
+
+    fn after(&self, mut history: History) -> History {
         run_clients(&mut history, 300, &[]);
         for fault in 0..self.times {
             for step in [Armed, Effective, Healed] {
                 if step == Healed {
                     run_clients(&mut history, self.lasts_ms, self.unserved);
                 }
-                history.fault_of(self.fault, fault, step);
+                history.fault_with_cuts(self.fault, fault, step, self.cuts);
                 if let Some(Event::Fault(event)) = history.events.last_mut() {
                     event.nodes = vec![self.node];
-                    event.evidence = self.evidence.to_owned();
                 }
             }
             run_clients(&mut history, 300, &[]);
@@ -96,9 +100,9 @@ fn an_intact_majority_must_serve() {
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
     let explanation = &on(&result, "AVAIL").findings[0].explanation;
     assert!(
-        explanation.starts_with("no write of the register workload succeeded from")
-            && explanation.contains("fault 1 (kill) was active (started at")
-            && explanation.contains("while a majority (n1, n2) was healthy"),
+        explanation.starts_with("the cluster served no writes for")
+            && explanation.contains("fault 1 (kill)")
+            && explanation.contains("a majority was up and connected (n1, n2)"),
         "{explanation}"
     );
     let served = FaultScenario {
@@ -164,11 +168,11 @@ fn no_service_is_due_if_the_slow_node_may_be_the_leader() {
 }
 
 #[test]
-fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
-    let cut = |evidence, unserved| FaultScenario {
+fn the_cut_links_of_a_partition_determine_the_majority() {
+    let cut = |cuts, unserved| FaultScenario {
         fault: "partition-one",
         node: 0,
-        evidence,
+        cuts,
         unserved,
         ..KILLED_N3
     };
@@ -177,16 +181,16 @@ fn the_evidence_of_a_partition_names_the_links_that_it_cuts() {
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
     // If two nodes can each reach only the third, there are two overlapping majorities. Use the one that contains the
     // leader.
-    let chain = "cut n1→n2, n2→n1; measured: n1→n2 cut";
+    let chain = &[(0, 1), (1, 0)];
     assert_valid(&cut(chain, &[1]).judged(&planned()), "AVAIL");
     let result = cut(chain, &[2]).judged(&planned());
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
     // If the fault's recorded details list no cut links, it is unknown which nodes the partition isolates.
-    assert_valid(&cut("a matrix", &ALL).judged(&planned()), "AVAIL");
+    assert_valid(&cut(&[], &ALL).judged(&planned()), "AVAIL");
 }
 
 #[test]
-fn workloads_are_not_checked_during_steps() {
+fn steps_are_not_checked_without_the_probe() {
     let step = FaultScenario {
         fault: "roll to 6f",
         ..KILLED_N3
@@ -201,25 +205,7 @@ fn only_voters_count_toward_a_majority() {
     history.fault_of("member remove", 3, Armed);
     history.outcome("ROL-MEMBER", &["accepted"], "accepted");
     history.fault_of("member remove", 3, Healed);
-    let later = KILLED_N3.history();
-    let (last_index, last_ns) = match history.events.last() {
-        Some(event) => (event.index() + 1, event.time_ns()),
-        None => (0, 0),
-    };
-    let moved = later.events.into_iter().skip(1).map(|mut event| {
-        match &mut event {
-            Event::Op(op) => {
-                (op.index, op.time_ns) = (op.index + last_index, op.time_ns + last_ns);
-                op.process += 1_000;
-            }
-            Event::Fault(fault) => {
-                (fault.index, fault.time_ns) = (fault.index + last_index, fault.time_ns + last_ns);
-            }
-            _ => {}
-        }
-        event
-    });
-    history.events.extend(moved);
+    let history = KILLED_N3.after(history);
     let removed = |node, votes| Expectations {
         member_changes: BTreeMap::from([(3, MemberChange { node, votes })]),
         ..planned()
@@ -245,4 +231,96 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
         ..planned()
     };
     assert_inconclusive(&history.check_with(&starved), "AVAIL", "overloaded");
+}
+
+#[test]
+fn a_failover_gets_one_bound_without_the_probe() {
+    let failover = FaultScenario {
+        node: 0,
+        lasts_ms: 180,
+        ..KILLED_N3
+    };
+    assert_violated(
+        &failover.judged(&planned()),
+        "AVAIL",
+        &["majority-unserved"],
+    );
+}
+
+#[test]
+fn some_node_must_serve_each_workload_during_a_step() {
+    let probed = Expectations {
+        probes: Some(ProbeLog {
+            nodes: 3,
+            ..ProbeLog::default()
+        }),
+        ..planned()
+    };
+    let step = |unserved| FaultScenario {
+        fault: "roll",
+        unserved,
+        ..KILLED_N3
+    };
+    assert_violated(&step(&ALL).judged(&probed), "AVAIL", &["unavailable"]);
+    assert_valid(&step(&[1, 2]).judged(&probed), "AVAIL");
+}
+
+#[test]
+fn workloads_may_fail_where_a_clock_is_wrong() {
+    let clock = |node, unserved| FaultScenario {
+        fault: "clock",
+        node,
+        unserved,
+        ..KILLED_N3
+    };
+    assert_valid(&clock(0, &ALL).judged(&planned()), "AVAIL");
+    assert_valid(&clock(2, &[2]).judged(&planned()), "AVAIL");
+    assert_violated(
+        &clock(2, &[1]).judged(&planned()),
+        "AVAIL",
+        &["majority-unserved"],
+    );
+}
+
+#[test]
+fn an_outage_absorbs_only_those_within_its_time_and_scope() {
+    let mut history = KILLED_N3.history();
+    // n2 is down before, during and after an outage of the cluster, and n3 is down later.
+    for unserved in [&[1][..], &ALL, &[1], &[], &[2], &[]] {
+        run_clients(&mut history, 400, unserved);
+    }
+    let result = history.check_with(&planned());
+    let findings = on(&result, "AVAIL").findings.iter();
+    let found = findings.map(|one| (&*one.anomaly, one.location.node.as_deref()));
+    let expected = [
+        ("majority-unserved", None),
+        ("unavailable", Some("n2")),
+        ("unavailable", None),
+        ("unavailable", Some("n3")),
+    ];
+    assert_eq!(Vec::from_iter(found), expected);
+}
+
+#[test]
+fn quotes_the_error_of_the_store_and_the_nodes_that_return_it() {
+    let mut history = History::new();
+    run_clients(&mut history, 600, &ALL);
+    for event in &mut history.events {
+        if let Event::Op(op) = event
+            && let Some(error) = &mut op.error
+        {
+            *error = match op.node {
+                Some(0 | 2) if op.process > 20 => {
+                    format!("unknown: cannot decrypt row {}", op.process)
+                }
+                _ => "timeout: no response".to_owned(),
+            };
+        }
+    }
+    let result = history.check_with(&planned());
+    let explanation = &on(&result, "AVAIL").findings[0].explanation;
+    assert!(
+        explanation.contains("requests to n1, n3 failed with \"unknown: cannot decrypt row 21\""),
+        "{explanation}"
+    );
 }

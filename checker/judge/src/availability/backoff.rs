@@ -6,24 +6,24 @@
 use std::collections::BTreeMap;
 
 /// A period in which faults made a node unreachable.
-struct NodeOutage {
+struct Disconnection {
     from_ns: u64,
     until_ns: u64,
 }
 
 /// The last outage of each node. Times are in nanoseconds since the start of the run.
 #[derive(Default)]
-pub struct NodeOutages {
-    by_node: BTreeMap<u16, NodeOutage>,
+pub struct ReconnectBackoff {
+    by_node: BTreeMap<u16, Disconnection>,
     max_backoff_ns: u64,
 }
 
-impl NodeOutages {
+impl ReconnectBackoff {
     /// Creates an empty record. `max_backoff_ns` is the store's maximum reconnect backoff.
-    pub fn new(max_backoff_ns: u64) -> NodeOutages {
-        NodeOutages {
+    pub fn new(max_backoff_ns: u64) -> ReconnectBackoff {
+        ReconnectBackoff {
             max_backoff_ns,
-            ..NodeOutages::default()
+            ..ReconnectBackoff::default()
         }
     }
 
@@ -35,7 +35,7 @@ impl NodeOutages {
                 .by_node
                 .get(&node)
                 .filter(|outage| now_ns <= outage.reconnected_ns(self.max_backoff_ns));
-            let outage = NodeOutage {
+            let outage = Disconnection {
                 from_ns: known.map_or(now_ns, |outage| outage.from_ns),
                 until_ns: now_ns,
             };
@@ -62,7 +62,7 @@ impl NodeOutages {
     }
 }
 
-impl NodeOutage {
+impl Disconnection {
     fn reconnected_ns(&self, max_backoff_ns: u64) -> u64 {
         let lasted_ns = self.until_ns - self.from_ns;
         self.until_ns.saturating_add(lasted_ns.min(max_backoff_ns))
@@ -75,23 +75,23 @@ mod tests {
 
     #[test]
     fn backoff_grows_with_the_outage_and_spans_short_breaks() {
-        let mut outages = NodeOutages::new(100);
-        assert_eq!(outages.reconnected_ns(), 0);
-        outages.start_fault(&[1, 2], 10);
-        outages.extend(&[1, 2], 30);
-        assert_eq!(outages.reconnected_ns(), 50);
+        let mut backoff = ReconnectBackoff::new(100);
+        assert_eq!(backoff.reconnected_ns(), 0);
+        backoff.start_fault(&[1, 2], 10);
+        backoff.extend(&[1, 2], 30);
+        assert_eq!(backoff.reconnected_ns(), 50);
         // Node 1 fails again before the deadline for its peers to reconnect. Node 2 fails again after that deadline.
-        outages.start_fault(&[1], 45);
-        outages.extend(&[1], 60);
-        assert_eq!(outages.reconnected_ns(), 110);
-        outages.start_fault(&[2], 60);
-        outages.extend(&[2], 65);
-        assert_eq!(outages.reconnected_ns(), 110);
-        outages.extend(&[1], 500);
-        assert_eq!(outages.reconnected_ns(), 600, "the backoff is capped");
-        let mut at_once = NodeOutages::new(0);
-        at_once.start_fault(&[1], 10);
-        at_once.extend(&[1], 30);
-        assert_eq!(at_once.reconnected_ns(), 30);
+        backoff.start_fault(&[1], 45);
+        backoff.extend(&[1], 60);
+        assert_eq!(backoff.reconnected_ns(), 110);
+        backoff.start_fault(&[2], 60);
+        backoff.extend(&[2], 65);
+        assert_eq!(backoff.reconnected_ns(), 110);
+        backoff.extend(&[1], 500);
+        assert_eq!(backoff.reconnected_ns(), 600, "the backoff is capped");
+        let mut immediate = ReconnectBackoff::new(0);
+        immediate.start_fault(&[1], 10);
+        immediate.extend(&[1], 30);
+        assert_eq!(immediate.reconnected_ns(), 30);
     }
 }

@@ -4,12 +4,14 @@
 //! all of them together for this long.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use elle_rs::history::{Kind, Op, Phase, words};
+use elle_rs::history::{Kind, Op, words};
 use keyquake_invariants::Anomaly;
 use rustc_hash::FxHashMap;
 
-use crate::due::{DueCursor, DueTime, DueTimes};
+use super::requirements::{Demand, Period, Requirements};
+use super::times::Times;
 use crate::finding::{Finding, Location};
 use crate::run::seconds;
 
@@ -35,6 +37,12 @@ struct Stall {
     lasted_ns: u64,
 }
 
+impl Stall {
+    fn time(&self) -> Range<u64> {
+        self.since_ns..self.since_ns + self.lasted_ns
+    }
+}
+
 /// Collects the stalls of the cluster or of one node.
 #[derive(Default)]
 struct StallTracker {
@@ -57,12 +65,8 @@ struct StallTracker {
 impl StallTracker {
     /// Returns the start of the period in which the store must be available, or `None` until [`SETTLED_NS`] have passed
     /// since the store recovered and its nodes reconnected.
-    fn settled(&mut self, op: &Op, due: DueTime<'_>) -> Option<u64> {
-        let DueTime {
-            since_ns,
-            connected_ns,
-            ..
-        } = due;
+    fn settled(&mut self, op: &Op, due: &Period) -> Option<u64> {
+        let (since_ns, connected_ns) = (due.time.start, *due.members()?.values().max()?);
         let served = self.served.filter(|(of_ns, _)| *of_ns == since_ns);
         let is_first = served.is_none() && op.kind == Kind::Ok;
         let served = served.or(is_first.then_some((since_ns, op.time_ns)));
@@ -72,7 +76,7 @@ impl StallTracker {
         (op.time_ns >= settled_ns).then_some(since_ns)
     }
 
-    fn take(&mut self, op: &Op, due: Option<DueTime<'_>>) {
+    fn take(&mut self, op: &Op, due: Option<&Period>) {
         let now_ns = op.time_ns;
         let due_since_ns = due.and_then(|due| self.settled(op, due));
         if self.due_since_ns != due_since_ns {
@@ -120,30 +124,31 @@ impl StallTracker {
         middle.map_or(0, |(digits, _)| 1 << (*digits).min(u64::BITS - 1))
     }
 
-    fn finding(&self, node: Option<u16>) -> Option<Finding> {
+    /// Returns a finding if there are enough stalls that did not begin or continue at the `ignored` times.
+    fn finding(&self, node: Option<u16>, ignored: &Times) -> Option<Finding> {
         let least_ns = TIMES * self.usual_ns();
-        let stops: Vec<&Stall> = self
+        let stalls: Vec<&Stall> = self
             .found
             .iter()
-            .filter(|stop| stop.lasted_ns >= least_ns)
+            .filter(|stall| stall.lasted_ns >= least_ns && ignored.overlap_ns(stall.time()) == 0)
             .collect();
-        let is_close = |stops: &[&Stall]| match stops {
+        let is_close = |stalls: &[&Stall]| match stalls {
             [first, .., last] => last.since_ns - first.since_ns <= WITHIN_NS,
             _ => false,
         };
-        if !stops.windows(STALLS_MIN).any(is_close) {
+        if !stalls.windows(STALLS_MIN).any(is_close) {
             return None;
         }
-        let (first, last) = (stops.first()?, stops.last()?);
-        let lasted = stops.iter().map(|stop| stop.lasted_ns);
-        let gaps = stops
+        let (first, last) = (stalls.first()?, stalls.last()?);
+        let lasted = stalls.iter().map(|stall| stall.lasted_ns);
+        let gaps = stalls
             .windows(2)
             .map(|two| two[1].since_ns - two[0].since_ns);
         let what = node.map_or("the store".to_owned(), |node| words::node(node).to_string());
         let explanation = format!(
             "{what} stalled {} times between {} and {}. Each time, no pending operation succeeded for about {} (at \
              most {}). A stall started about every {}. No fault explains these stalls",
-            stops.len(),
+            stalls.len(),
             seconds(first.since_ns),
             seconds(last.since_ns + last.lasted_ns),
             seconds(median(lasted.clone())),
@@ -168,48 +173,47 @@ fn median(values: impl Iterator<Item = u64>) -> u64 {
 
 /// Finds stalls, one operation at a time.
 pub(crate) struct Stalls<'a> {
-    due: DueCursor<'a>,
-    is_over: bool,
+    required: &'a Requirements,
     all: StallTracker,
     nodes: BTreeMap<u16, StallTracker>,
 }
 
 impl<'a> Stalls<'a> {
-    pub fn new(due: DueTimes<'a>) -> Self {
+    pub fn new(required: &'a Requirements) -> Self {
         Stalls {
-            due: due.cursor(),
-            is_over: false,
+            required,
             all: StallTracker::default(),
             nodes: BTreeMap::new(),
         }
     }
 
-    /// Stops collecting after the main phase, because the load of the final reads is not comparable.
-    pub fn phase(&mut self, phase: Phase) {
-        self.is_over |= phase != Phase::Main;
-    }
-
     pub fn operation(&mut self, op: &Op) {
-        if self.is_over {
-            return;
-        }
-        let due = self.due.at(op.time_ns);
+        let due = Some(self.required.at(op.time_ns))
+            .filter(|period| matches!(period.demand, Demand::EachOf(_)));
         let of_node = op.node.map(|node| self.nodes.entry(node).or_default());
-        if due.is_some_and(|due| op.node.is_some_and(|node| !due.is_due_at(node))) {
+        if due.is_some_and(|due| !due.counts_requests_to(op.node)) {
             self.all.open.remove(&op.process);
-            of_node.map(|stops| stops.open.remove(&op.process));
+            of_node.map(|stalls| stalls.open.remove(&op.process));
             return;
         }
-        for stops in [Some(&mut self.all), of_node].into_iter().flatten() {
-            stops.take(op, due);
+        for stalls in [Some(&mut self.all), of_node].into_iter().flatten() {
+            stalls.take(op, due);
         }
     }
 
-    /// Returns a finding if the whole store stalls repeatedly. Otherwise, returns a finding for the first node that
-    /// does, if any.
-    pub fn finding(&self) -> Option<Finding> {
-        let mut nodes = self.nodes.iter();
-        let of_node = || nodes.find_map(|(node, stops)| stops.finding(Some(*node)));
-        self.all.finding(None).or_else(of_node)
+    /// Returns a finding for the whole store if it stalls repeatedly, and one for each node that does so at other
+    /// times. Stalls during the `starved` times, or shortly after them, are ignored.
+    pub fn findings(&self, starved: &Times) -> Vec<Finding> {
+        let starved = starved
+            .iter()
+            .map(|time| time.start..time.end.saturating_add(SETTLED_NS));
+        let of_store = self.all.finding(None, &starved.clone().collect());
+        let reported = self.all.found.iter().filter(|_| of_store.is_some());
+        let ignored = starved.chain(reported.map(Stall::time)).collect();
+        let of_nodes = self
+            .nodes
+            .iter()
+            .filter_map(|(node, stalls)| stalls.finding(Some(*node), &ignored));
+        of_store.into_iter().chain(of_nodes).collect()
     }
 }

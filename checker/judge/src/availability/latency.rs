@@ -8,20 +8,17 @@
 //! reports a period as slow only if even its fastest time window is slow.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
-use elle_rs::history::{Kind, Op, Phase, words};
+use elle_rs::history::{Kind, Op, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{Leadership, StarvedTime, grouped};
+use keyquake_record::{Leadership, grouped};
 use rustc_hash::FxHashMap;
 
+use super::times::Times;
 use crate::finding::{Finding, Location};
 use crate::run::seconds;
 
 const WINDOW_NS: u64 = 500_000_000;
-/// How much time to skip at the start of a fault-free period, when requests delayed by the fault are still completing
-/// and new connections are slow.
-const SETTLED_NS: u64 = 1_000_000_000;
 /// The minimum number of responses in a window. A window with fewer is merged with the next one.
 const RESPONSES_MIN: u64 = 10;
 /// Limits on the number of time windows in a comparison. The first is the minimum that each compared period must have.
@@ -71,9 +68,8 @@ type Windows = BTreeMap<u64, Responses>;
 /// Collects the latencies of a run, one operation at a time.
 #[derive(Default)]
 pub(crate) struct LatencyTracker {
-    /// The periods in which the host was busy, which increases latency.
-    busy: Vec<StarvedTime>,
-    is_over: bool,
+    /// The times in which an operation must start and complete to be counted.
+    times: Times,
     /// The invocation time of each process's current operation.
     open: FxHashMap<u32, u64>,
     all: Windows,
@@ -85,6 +81,8 @@ pub(crate) struct Slowdown {
     node: Option<u16>,
     /// The start of the slow period.
     since_ns: u64,
+    /// The start of its last time window.
+    until_ns: u64,
     when: Compared,
     before: Speed,
     after: Speed,
@@ -112,25 +110,14 @@ struct Speed {
 }
 
 impl LatencyTracker {
-    /// Creates a tracker that ignores responses during the `busy` periods.
-    pub fn without(busy: &[StarvedTime]) -> LatencyTracker {
+    pub fn new(times: Times) -> LatencyTracker {
         LatencyTracker {
-            busy: busy.to_vec(),
+            times,
             ..LatencyTracker::default()
         }
     }
 
-    /// Stops collecting latencies after the main phase. The final reads are sent as fast as possible, so their
-    /// latencies are not comparable with earlier ones.
-    pub fn phase(&mut self, phase: Phase) {
-        self.is_over |= phase != Phase::Main;
-    }
-
-    /// Processes the next operation. `period` is the time range of the most recent fault-free period.
-    pub fn operation(&mut self, op: &Op, period: Option<RangeInclusive<u64>>) {
-        if self.is_over {
-            return;
-        }
+    pub fn operation(&mut self, op: &Op) {
         if op.kind == Kind::Invoke {
             self.open.insert(op.process, op.time_ns);
             return;
@@ -138,12 +125,8 @@ impl LatencyTracker {
         let Some(invoked_ns) = self.open.remove(&op.process) else {
             return;
         };
-        let is_fault_free = |period: RangeInclusive<u64>| {
-            invoked_ns >= period.start() + SETTLED_NS && op.time_ns <= *period.end()
-        };
-        let next = self.busy.partition_point(|time| time.until_ns < invoked_ns);
-        let is_busy = |time: &StarvedTime| time.from_ns <= op.time_ns;
-        if !period.is_some_and(is_fault_free) || self.busy.get(next).is_some_and(is_busy) {
+        let time = invoked_ns..op.time_ns;
+        if self.times.within(time.clone()).next() != Some(time) {
             return;
         }
         let window = op.time_ns / WINDOW_NS;
@@ -168,9 +151,9 @@ impl LatencyTracker {
         }
     }
 
-    /// Returns a slowdown of the whole store or, if there is none, of one of its nodes. `changes` holds the times at
-    /// which faults and steps ended.
-    pub fn slowdown(&self, changes: &[u64], leaders: &[Leadership]) -> Option<Slowdown> {
+    /// Returns the slowdowns of the whole store and of its nodes. `changes` holds the times at which faults and steps
+    /// ended.
+    pub fn slowdowns(&self, changes: &[u64], leaders: &[Leadership]) -> Vec<Slowdown> {
         let all = enough(&self.all);
         let ends_of_all = BASELINES
             .into_iter()
@@ -204,9 +187,13 @@ impl LatencyTracker {
         let of_nodes = BASELINES
             .into_iter()
             .flat_map(|baseline| self.node_slowdowns(baseline));
-        of_cluster
-            .chain(of_nodes)
-            .min_by_key(|slowdown| !slowdown.is_certain)
+        let mut found: Vec<Slowdown> = Vec::new();
+        for slowdown in of_cluster.chain(of_nodes) {
+            if !found.iter().any(|other| other.contains(&slowdown)) {
+                found.push(slowdown);
+            }
+        }
+        found
     }
 
     /// Returns a slowdown if latency grew at least tenfold between the start and the end of the run, including
@@ -305,12 +292,22 @@ fn slower(
         node,
         when,
         since_ns: last.first().map_or(0, |(at, _)| *at),
+        until_ns: last.last().map_or(0, |(at, _)| *at),
         before,
         after,
     })
 }
 
 impl Slowdown {
+    /// Returns whether another comparison found the same slowdown. Comparisons only sample a slow period, so it is
+    /// enough that their times overlap.
+    fn contains(&self, other: &Slowdown) -> bool {
+        (self.node.is_none() || self.node == other.node)
+            && (self.is_certain || !other.is_certain)
+            && self.since_ns <= other.until_ns
+            && other.since_ns <= self.until_ns
+    }
+
     /// Returns the reason for an inconclusive verdict, for a slowdown that may not be the store's fault.
     pub fn doubt(&self) -> String {
         let advice = match self.when {

@@ -1,0 +1,236 @@
+//! AVAIL: while a majority of the nodes is healthy, the store serves requests, and neither stalls nor slows down.
+//!
+//! 1. [`health`] derives the [`Requirements`]: which nodes had to serve at each point of the run.
+//! 2. [`gaps`] finds the times in which the requests of the probe or of a workload kept failing.
+//! 3. [`outages`] measures the gaps against the requirements, and [`explain`] turns the outages into findings.
+//!
+//! [`latency`] and [`stalls`] read the same requirements. The verdict has the findings of all checks.
+
+mod backoff;
+mod cause;
+mod errors;
+mod explain;
+mod gaps;
+mod health;
+mod latency;
+mod outages;
+mod requirements;
+mod slowdowns;
+mod stalls;
+mod starvation;
+mod times;
+
+use std::collections::BTreeMap;
+
+use elle_rs::history::{Event, Phase};
+use keyquake_invariants::Invariant;
+use keyquake_record::{changes, counted};
+
+pub use self::backoff::ReconnectBackoff;
+use self::gaps::{Gap, Source};
+pub(crate) use self::gaps::{GapFinder, RequestEvent, Service};
+pub(crate) use self::health::requirements;
+use self::outages::MeasuredGap;
+pub(crate) use self::requirements::Requirements;
+use self::slowdowns::Slowdowns;
+use self::stalls::Stalls;
+pub(crate) use self::starvation::too_busy;
+use self::times::Times;
+use crate::certified::Certified;
+use crate::expectations::Expectations;
+use crate::judgement::{InvariantVerdict, Verdict};
+use crate::run::{Checker, Run, Workload, inconclusive, seconds, valid, violated};
+
+const ID: Invariant = Invariant::Avail;
+
+pub(crate) struct Availability<'a> {
+    required: &'a Requirements,
+    service: Service,
+    workloads: BTreeMap<Workload, GapFinder<'a>>,
+    stalls: Stalls<'a>,
+    slowdowns: Slowdowns,
+    /// Whether the final reads have started. They are sent as fast as possible, so their latency is not comparable.
+    is_final: bool,
+}
+
+impl<'a> Availability<'a> {
+    /// Creates the check of `history.kqh` and the probe. `service` holds the results of the object histories.
+    pub fn new(
+        required: &'a Requirements,
+        service: Service,
+        run: &Run<'_>,
+        expectations: &Expectations,
+    ) -> Self {
+        Availability {
+            required,
+            service,
+            workloads: BTreeMap::new(),
+            stalls: Stalls::new(required),
+            slowdowns: Slowdowns::new(required, run, expectations),
+            is_final: false,
+        }
+    }
+}
+
+impl Checker for Availability<'_> {
+    fn event(&mut self, event: &Event) {
+        self.is_final |= matches!(event, Event::Phase(event) if event.phase != Phase::Main);
+        let Event::Op(op) = event else { return };
+        let workload = Workload::of(&op.action);
+        let new = || GapFinder::new(self.required, workload.name(), None);
+        self.workloads
+            .entry(workload)
+            .or_insert_with(new)
+            .event(&RequestEvent {
+                index: op.index,
+                time_ns: op.time_ns,
+                process: op.process,
+                kind: op.kind,
+                node: op.node,
+                writes: changes(&op.action),
+                command: None,
+                error: op.error.as_deref(),
+            });
+        if !self.is_final {
+            self.stalls.operation(op);
+            self.slowdowns.operation(op);
+        }
+    }
+
+    fn verdict(
+        self: Box<Self>,
+        run: &Run<'_>,
+        expectations: &Expectations,
+        _: &mut Vec<Certified>,
+    ) -> Option<InvariantVerdict> {
+        let (required, mut service) = (self.required, self.service);
+        if self.workloads.is_empty() && !expectations.has_objects && expectations.probes.is_none() {
+            return None;
+        }
+        self.workloads
+            .into_values()
+            .for_each(|finder| finder.finish(&mut service));
+        let apart = Times::from_iter(
+            expectations
+                .leaders_apart
+                .iter()
+                .map(|time| time.from_ns..time.until_ns),
+        );
+        if let Some(log) = &expectations.probes {
+            // The probe records only the first error of a gap, so only the workloads can show whether the store
+            // rejected requests because its Raft groups had different leaders.
+            service.add_probe(log, required, &apart);
+        }
+        if expectations.changes_at_leader_only {
+            service
+                .gaps
+                .retain(|gap| !(gap.scope.writes && gap.scope.node.is_some()));
+        }
+        let measured = Vec::from_iter(
+            service
+                .gaps
+                .iter()
+                .filter_map(|gap| outages::measure(gap, required)),
+        );
+        let (certain, starved): (Vec<_>, Vec<_>) = outages::outages(&measured, required.bound_ns)
+            .into_iter()
+            .partition(|outage| outage.first.verdict == Verdict::Violated);
+        let stalls = self.stalls.findings(&required.starved);
+        let (slower, possibly_slower) = self.slowdowns.finish(&expectations.leaders);
+
+        let (bound, mut reasons) = (seconds(required.bound_ns), Vec::new());
+        if !certain.is_empty() {
+            reasons.push(format!(
+                "{} longer than {bound}",
+                counted(certain.len(), "outage")
+            ));
+        }
+        let stalled = "The store or one of its nodes stalled repeatedly";
+        reasons.extend(stalls.first().map(|_| stalled.to_owned()));
+        reasons.extend(
+            slower
+                .first()
+                .map(|_| "The store became slower during the run".to_owned()),
+        );
+        if let Some(first) = starved.first() {
+            let found = format!(
+                "{} ({})",
+                counted(starved.len(), "possible outage"),
+                explain::headline(first)
+            );
+            reasons.push(too_busy(&found, &required.starved));
+        }
+        if stalls.is_empty() && !self.stalls.findings(&Times::default()).is_empty() {
+            reasons.push(too_busy(stalled, &required.starved));
+        }
+        reasons.extend(possibly_slower);
+        if reasons.is_empty() && !service.has_succeeded {
+            reasons.push("No fault-free period was long enough to check recovery".to_owned());
+        }
+        let outages = explain::findings(run, &certain, &apart, required.bound_ns);
+        let findings = [outages, stalls, slower].concat();
+        let verdict = if !findings.is_empty() {
+            violated(ID, reasons.join(". "), findings)
+        } else if !reasons.is_empty() {
+            inconclusive(ID, reasons.join(". "))
+        } else {
+            let longest_ns = measured.iter().map(|one| one.counted_ns).max();
+            let longest = longest_ns.map_or("No outage".to_owned(), |ns| {
+                format!("Longest outage {}", seconds(ns))
+            });
+            let unchecked = unchecked(run, &service.gaps, &measured, expectations);
+            valid(ID, format!("{longest}, limit {bound}{unchecked}"))
+        };
+        Some(InvariantVerdict {
+            exercised: Some(service.requests),
+            ..verdict
+        })
+    }
+}
+
+/// Returns a suffix for the reason of a valid verdict, which states what was not checked.
+fn unchecked(
+    run: &Run<'_>,
+    gaps: &[Gap],
+    measured: &[MeasuredGap<'_>],
+    expectations: &Expectations,
+) -> String {
+    let mut text = String::new();
+    let mut by_design = run.events.iter().filter_map(|event| match event {
+        Event::Outage(outage) if outage.begins => Some(outage),
+        _ => None,
+    });
+    if let Some(first) = by_design.next() {
+        text += &format!(
+            "; availability was not checked during {} that the plan is expected to cause (first at {}: {})",
+            counted(1 + by_design.count(), "outage"),
+            seconds(first.time_ns),
+            first.reason
+        );
+    }
+    let Some(log) = &expectations.probes else {
+        return text
+            + "; availability during operator steps was not checked, because the run had no probe client";
+    };
+    let is_downtime =
+        |gap: &Gap| gap.source == Source::Probe && gap.scope.writes && gap.scope.node.is_none();
+    let downtime = Times::from_iter(
+        gaps.iter()
+            .filter(|gap| is_downtime(gap))
+            .map(|gap| gap.time.clone()),
+    );
+    let checked = measured
+        .iter()
+        .filter(|one| is_downtime(one.gap))
+        .flat_map(|one| one.required.to_vec());
+    match downtime
+        .without(&checked.collect())
+        .overlap_ns(0..log.until_ns)
+    {
+        0 => text,
+        ns => format!(
+            "{text}; {} of downtime not checked (availability was not required)",
+            seconds(ns)
+        ),
+    }
+}
