@@ -1,36 +1,19 @@
-//! Everything that the checks need besides the history: the thresholds that a run must meet, and facts about the run.
+//! What the checks need besides the recorded run: thresholds, the plan, and what the store promises.
 
 use std::collections::BTreeMap;
 
 use elle_rs::history::Key;
-use keyquake_record::{Facts, FailedProcess, Leadership, ProbeLog, StarvedTime, TimeApart};
 
-/// The thresholds for checking a run, and what is known about its faults and leaders.
+/// The thresholds for checking a run, and what is known about its plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations {
+    pub promises: Promises,
     /// The minimum number of successful operations for a conclusive verdict on a workload. Successful reads and
     /// successful writes must each amount to at least a tenth of this number.
     pub min_ok_per_workload: u64,
     /// The minimum number of operations that must start while another operation on the same key is in flight. Without
     /// contention, the order of the operations is not tested.
     pub min_contended_per_workload: u64,
-    /// How long the store may take to serve again after a fault is healed or the run starts, in nanoseconds.
-    pub recovery_bound_ns: u64,
-    /// The store's maximum reconnect backoff, in nanoseconds. The recovery bound is extended by the estimated backoff,
-    /// which is the shorter of this limit and the time for which the peer was unreachable.
-    pub max_backoff_ns: u64,
-    /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
-    pub stall_recovery_ns: u64,
-    /// The results of the availability probe, if the run had one.
-    pub probes: Option<ProbeLog>,
-    /// The periods in which the store's processes were starved of CPU, oldest first. Availability is not required
-    /// during these periods.
-    pub starved: Vec<StarvedTime>,
-    /// The processes that exited with an error code, whether or not the history records the exit.
-    pub failed_processes: Vec<FailedProcess>,
-    /// The periods in which the store's processes got less CPU than they needed, oldest first. These include the
-    /// `starved` periods. The store is allowed to be slow during them.
-    pub busy: Vec<StarvedTime>,
     /// The number of faults in the plan, or `None` if the history has no plan.
     pub planned_faults: Option<u32>,
     /// A message that lists the faults that the user requested but the plan does not inject, if there are any.
@@ -53,12 +36,19 @@ pub struct Expectations {
     pub members: Option<u16>,
     /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
-    /// The successive leaders of the cluster, oldest first. Empty if they were not recorded.
-    pub leaders: Vec<Leadership>,
-    /// The periods in which the Raft groups had different leaders, oldest first.
-    pub leaders_apart: Vec<TimeApart>,
-    /// The structured details that were recorded alongside the history's events, such as the links that a fault cuts.
-    pub facts: Facts,
+    pub key_groups: KeyGroups,
+}
+
+/// The bounds and guarantees of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Promises {
+    /// The longest tolerated outage, in nanoseconds.
+    pub recovery_bound_ns: u64,
+    /// The store's maximum reconnect backoff, in nanoseconds. The recovery bound is extended by the estimated backoff,
+    /// which is the shorter of this limit and the time for which the peer was unreachable.
+    pub max_backoff_ns: u64,
+    /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
+    pub stall_recovery_ns: u64,
     /// Whether followers reject writes by design.
     pub changes_at_leader_only: bool,
     /// Whether a former leader may serve stale reads until it learns of the new leader.
@@ -68,7 +58,20 @@ pub struct Expectations {
     /// Whether the store follows the rules of the encryption rollout. In other stores, the outcome `halts` only means
     /// that a running node did not become ready.
     pub has_rollout: bool,
-    pub key_groups: KeyGroups,
+}
+
+impl Default for Promises {
+    fn default() -> Self {
+        Promises {
+            recovery_bound_ns: 10_000_000_000,
+            max_backoff_ns: 0,
+            stall_recovery_ns: 0,
+            changes_at_leader_only: false,
+            former_leaders_answer: false,
+            has_stale_followers: false,
+            has_rollout: true,
+        }
+    }
 }
 
 /// The Raft group of each key, indexed by the key modulo the vector's length. Empty if the cluster has a single group.
@@ -151,15 +154,9 @@ impl Expectations {
     /// Returns default thresholds, which suit runs of 30 seconds or more.
     pub fn new(terminating_faults: TerminatingFaults) -> Self {
         Expectations {
+            promises: Promises::default(),
             min_ok_per_workload: 100,
             min_contended_per_workload: 1,
-            recovery_bound_ns: 10_000_000_000,
-            max_backoff_ns: 0,
-            stall_recovery_ns: 0,
-            probes: None,
-            starved: Vec::new(),
-            failed_processes: Vec::new(),
-            busy: Vec::new(),
             planned_faults: None,
             untried: None,
             has_objects: false,
@@ -170,13 +167,6 @@ impl Expectations {
             damaged_nodes: BTreeMap::new(),
             members: None,
             member_changes: BTreeMap::new(),
-            leaders: Vec::new(),
-            leaders_apart: Vec::new(),
-            facts: Facts::default(),
-            changes_at_leader_only: false,
-            former_leaders_answer: false,
-            has_stale_followers: false,
-            has_rollout: true,
             key_groups: KeyGroups::default(),
         }
     }

@@ -64,7 +64,7 @@ pub use availability::ReconnectBackoff;
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
 pub use expectations::{
-    Expectations, FaultEffect, KeyGroups, MemberChange, TerminatingFaults, WrongClock,
+    Expectations, FaultEffect, KeyGroups, MemberChange, Promises, TerminatingFaults, WrongClock,
 };
 pub use finding::{Finding, Location};
 pub use judgement::{

@@ -74,7 +74,7 @@ impl Checker for Registers {
     fn verdict(
         mut self: Box<Self>,
         run: &Run<'_>,
-        expectations: &Expectations,
+        _: &Expectations,
         certified: &mut Vec<Certified>,
     ) -> Option<InvariantVerdict> {
         if !run.has(Workload::Register) {
@@ -86,7 +86,7 @@ impl Checker for Registers {
         }
         let parts = std::mem::take(&mut self.certified);
         let operations = self.operations;
-        let verdict = self.conclude(&expectations.leaders);
+        let verdict = self.conclude(&run.observed.leaders);
         certified.push(Certified::new(&verdict, run.stats, operations, |entries| {
             certify(parts, run.stats, entries)
         }));

@@ -88,7 +88,7 @@ enum ObjectError {
 /// Checks the object histories of a run.
 pub(crate) fn check(
     histories: &[ObjectHistory],
-    context: &CheckContext,
+    context: &CheckContext<'_>,
     expectations: &Expectations,
 ) -> ObjectVerdicts {
     let run = context.run(&context.survey.frame);
@@ -205,8 +205,8 @@ impl ObjectHistory {
             let again = self.by_model(Reader::from_read(lines, &self.path, None)?)?;
             (verdict.findings, verdict.reason) = (again.findings, again.reason);
         }
-        if expectations.former_leaders_answer && !is_own && may_explain(&verdict) {
-            let mut faults = FaultTimes::new(expectations.recovery_bound_ns);
+        if expectations.promises.former_leaders_answer && !is_own && may_explain(&verdict) {
+            let mut faults = FaultTimes::new(expectations.promises.recovery_bound_ns);
             run.events.iter().for_each(|event| faults.event(event));
             let is_late = |value: &Value| {
                 let reads = ["read", "contains", "size"].map(Value::from);

@@ -32,7 +32,7 @@ fn checkers<'a>(availability: Availability<'a>) -> Vec<Box<dyn Checker + 'a>> {
 /// exceed that. `service` holds what the object histories observed of availability.
 pub(crate) fn check<H: Recorded + ?Sized>(
     history: &H,
-    context: &CheckContext,
+    context: &CheckContext<'_>,
     service: Service,
     expectations: &Expectations,
     held: u64,
@@ -77,7 +77,7 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     let mut invariants = Vec::from_iter(verdicts);
     isolation::split_by_group(history, expectations, &mut invariants, &mut certified)?;
     invariants.extend(restart::check(&frame, expectations));
-    invariants.extend(rollout::check(&frame, &expectations.starved));
+    invariants.extend(rollout::check(&frame, &frame.observed.starved));
     invariants.push(
         survey
             .checks
@@ -87,7 +87,7 @@ pub(crate) fn check<H: Recorded + ?Sized>(
     );
     invariants.push(nonempty::check(&frame, expectations));
     let mut named = consequences::operations(&invariants);
-    if expectations.has_rollout && !named.is_empty() {
+    if expectations.promises.has_rollout && !named.is_empty() {
         named.extend(survey.last_change);
         let mut open: FxHashSet<u32> = FxHashSet::default();
         let events = history.select(|op| match op.kind {

@@ -1,7 +1,5 @@
 //! Runs all checks in order, and combines the histories and the audit of a run into its verdict.
 
-use std::path::Path;
-
 use elle_rs::history::file::{ReadError, TornTail};
 use elle_rs::history::{Event, Key, Value};
 use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
@@ -38,10 +36,16 @@ pub fn check(
 ) -> Result<Judged, ReadError> {
     let mut checked = if run.is_whole {
         let (events, torn) = (&run.events[..], run.torn);
-        let Ok(checked) = histories(&InMemory { events, torn }, objects, expectations, u64::MAX);
+        let Ok(checked) = histories(
+            &InMemory { events, torn },
+            run,
+            objects,
+            expectations,
+            u64::MAX,
+        );
         checked
     } else {
-        histories(&*run.path, objects, expectations, EVENT_BYTES_MAX)?
+        histories(&*run.path, run, objects, expectations, EVENT_BYTES_MAX)?
     };
     let result = &mut checked.judgement;
     add_verdicts(result, revisions::check(run, expectations));
@@ -61,17 +65,24 @@ pub fn check_events(
     expectations: &Expectations,
 ) -> Judged {
     let torn = torn.copied();
-    let Ok(checked) = histories(&InMemory { events, torn }, &[], expectations, u64::MAX);
+    let run = RecordedRun::default();
+    let Ok(checked) = histories(
+        &InMemory { events, torn },
+        &run,
+        &[],
+        expectations,
+        u64::MAX,
+    );
     checked
 }
 
-/// Like [`check_events`], but reads from a file and keeps about `held` bytes of events in memory at a time.
+/// Checks only `history.kqh` of a run, and keeps about `held` bytes of events in memory at a time.
 pub fn check_file(
-    path: &Path,
+    run: &RecordedRun,
     expectations: &Expectations,
     held: u64,
 ) -> Result<Judged, ReadError> {
-    histories(path, &[], expectations, held)
+    histories(&*run.path, run, &[], expectations, held)
 }
 
 /// Checks only object histories, except for their availability. `events` provides the faults and steps.
@@ -80,23 +91,25 @@ pub fn check_objects(
     events: &[Event],
     expectations: &Expectations,
 ) -> ObjectVerdicts {
-    let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, expectations);
+    let run = RecordedRun::default();
+    let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, &run, expectations);
     objects::check(histories, &context, expectations)
 }
 
 fn histories<H: Recorded + ?Sized>(
     history: &H,
+    run: &RecordedRun,
     objects: &[ObjectHistory],
     expectations: &Expectations,
     held: u64,
 ) -> Result<Judged, H::Error> {
-    let context = CheckContext::of(history, expectations)?;
+    let context = CheckContext::of(history, run, expectations)?;
     let objects = objects::check(objects, &context, expectations);
     let mut checked = operations::check(history, &context, objects.service, expectations, held)?;
-    if expectations.former_leaders_answer {
+    if expectations.promises.former_leaders_answer {
         former_leader::check_again(&mut checked, || {
-            let history = WithoutLateReads::new(history, expectations.recovery_bound_ns)?;
-            let context = CheckContext::of(&history, expectations)?;
+            let history = WithoutLateReads::new(history, expectations.promises.recovery_bound_ns)?;
+            let context = CheckContext::of(&history, run, expectations)?;
             operations::check(&history, &context, Service::default(), expectations, held)
         })?;
     }

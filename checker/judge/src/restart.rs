@@ -22,7 +22,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     if run.events.is_empty() {
         return None;
     }
-    let started = Tally::of(run, ID.as_str(), &expectations.starved);
+    let started = Tally::of(run, ID.as_str(), &run.observed.starved);
     let mut findings = started.findings;
     let mut restarts = started.exercised;
     let timeline = run.timeline;
@@ -60,13 +60,14 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         let failed = fault
             .at(FaultStep::HealFailed)
             .filter(|_| terminating_faults.may_terminate(kind));
-        if failed.is_some_and(|event| is_starved_timeout(fault.start_ns(), event, expectations)) {
+        if failed.is_some_and(|event| is_starved_timeout(fault.start_ns(), event, run)) {
             starved += 1;
         } else {
             failures.extend(failed.map(|event| failed_restart(event, &fault.facts)));
         }
     }
-    let hidden = expectations
+    let hidden = run
+        .observed
         .failed_processes
         .iter()
         .filter(|process| is_hidden_by_step(process, timeline, expectations));
@@ -85,7 +86,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         ),
         0 if starved > 0 => {
             let found = format!("{} timed out", counted(starved, "restart"));
-            inconclusive(ID, too_busy(&found, &expectations.starved[..].into()))
+            inconclusive(ID, too_busy(&found, &run.observed.starved[..].into()))
         }
         0 if unchecked > 0 => inconclusive(
             ID,
@@ -128,17 +129,17 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
 
 /// Checks whether CPU starvation can explain a failed heal. That is the case if no process exited with an error since
 /// the fault started at `start_ns`, and nodes were starved for most of that time.
-fn is_starved_timeout(start_ns: u64, failed: &FaultEvent, expectations: &Expectations) -> bool {
+fn is_starved_timeout(start_ns: u64, failed: &FaultEvent, run: &Run<'_>) -> bool {
     let end_ns = failed.time_ns;
     // Include later exits, because the log may record an exit only after the heal has failed.
     let has_failed =
         |process: &FailedProcess| process.started_ns <= end_ns && start_ns <= process.exited_ns;
-    let overlaps = expectations.starved.iter().map(|time| {
+    let overlaps = run.observed.starved.iter().map(|time| {
         time.until_ns
             .min(end_ns)
             .saturating_sub(time.from_ns.max(start_ns))
     });
-    !expectations.failed_processes.iter().any(has_failed)
+    !run.observed.failed_processes.iter().any(has_failed)
         && overlaps.sum::<u64>() > end_ns.saturating_sub(start_ns) / 2
 }
 

@@ -4,7 +4,7 @@ use elle_rs::Finding;
 use elle_rs::history::pairs::{Malformed, Outcome, Pair, pair};
 use elle_rs::history::{Action, Event, Key, Op, Phase, words};
 use keyquake_invariants::Invariant;
-use keyquake_record::Timeline;
+use keyquake_record::{Observations, Timeline};
 use rustc_hash::FxHashSet;
 
 use crate::certified::Certified;
@@ -44,6 +44,7 @@ pub(crate) struct Run<'a> {
     pub events: &'a [Event],
     pub stats: &'a Stats,
     pub timeline: &'a Timeline,
+    pub observed: &'a Observations,
     /// The invocations paired with their completions, or an error if the history is malformed.
     pub pairs: Result<Vec<Pair>, Malformed>,
     /// The position of the event that started the final phase.
@@ -87,7 +88,12 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub fn new(events: &'a [Event], stats: &'a Stats, timeline: &'a Timeline) -> Self {
+    pub fn new(
+        events: &'a [Event],
+        stats: &'a Stats,
+        timeline: &'a Timeline,
+        observed: &'a Observations,
+    ) -> Self {
         let final_phase = events
             .iter()
             .position(|event| matches!(event, Event::Phase(phase) if phase.phase == Phase::Final));
@@ -95,6 +101,7 @@ impl<'a> Run<'a> {
             events,
             stats,
             timeline,
+            observed,
             pairs: pair(events),
             final_phase: final_phase.map(|position| position as u32),
             keys: None,

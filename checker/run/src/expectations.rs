@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elle_rs::history::FaultStep;
 use keyquake_judge::{
-    Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, TerminatingFaults,
+    Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, Promises, TerminatingFaults,
     WrongClock,
 };
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, planned_clock_change};
@@ -61,7 +61,6 @@ fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
 
 /// Returns the expectations for a run of this plan.
 pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
-    let observed = run.observations.clone();
     let system = keyquake_systems::system(plan.cluster.configured_system());
     let mut general = general_expectations();
     // A node needs the KMS only when it restarts or its keys change. If no KMS fault overlaps another fault or an
@@ -75,18 +74,19 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         );
     }
     Expectations {
-        recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
-        max_backoff_ns: system.max_backoff().as_nanos() as u64,
-        stall_recovery_ns: system.stall_recovery().as_nanos() as u64,
-        probes: observed.probes,
+        promises: Promises {
+            recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
+            max_backoff_ns: system.max_backoff().as_nanos() as u64,
+            stall_recovery_ns: system.stall_recovery().as_nanos() as u64,
+            changes_at_leader_only: system.changes_at_leader_only(),
+            former_leaders_answer: system.reads_late_at_former_leaders(),
+            has_stale_followers: system.reads_late_at_followers(),
+            has_rollout: system.has_rollout(),
+        },
         members: Some(plan.cluster.nodes),
         member_changes: member_changes(plan),
         planned_faults: Some(plan.faults.len() as u32),
         untried: plan.untried_message(),
-        changes_at_leader_only: system.changes_at_leader_only(),
-        former_leaders_answer: system.reads_late_at_former_leaders(),
-        has_stale_followers: system.reads_late_at_followers(),
-        has_rollout: system.has_rollout(),
         key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
         last_workload_start_ns: plan
@@ -95,14 +95,8 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
             .map(|one| one.starts_at.as_nanos() as u64)
             .max()
             .unwrap_or(0),
-        leaders: observed.leaders,
-        leaders_apart: observed.leaders_apart,
-        starved: observed.starved,
-        failed_processes: observed.failed_processes,
-        busy: observed.busy,
         wrong_clocks: wrong_clocks(plan, &run.timeline),
         damaged_nodes: damaged_nodes(&run.timeline),
-        facts: run.facts.clone(),
         ..general
     }
 }

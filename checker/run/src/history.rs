@@ -16,15 +16,11 @@ impl History {
 
     /// Checks the registers, lists, faults and operator steps in the history.
     pub fn judge(&self, expectations: &Expectations) -> anyhow::Result<Judged> {
-        let expectations = Expectations {
-            facts: self.facts.clone(),
-            ..expectations.clone()
-        };
         Ok(keyquake_judge::check(
             self,
             &[],
             DiskResults::default,
-            &expectations,
+            expectations,
         )?)
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn requirements(
 ) -> Requirements {
     let mut health = Health {
         voters: (0..voters).collect(),
-        backoff: ReconnectBackoff::new(expectations.max_backoff_ns),
+        backoff: ReconnectBackoff::new(expectations.promises.max_backoff_ns),
         ..Health::default()
     };
     let mut periods = Vec::new();
@@ -32,14 +32,14 @@ pub(crate) fn requirements(
     for (now_ns, change) in changes(run, expectations) {
         health.apply(&change, now_ns, run, expectations);
         // A new leader is observed some time after the disruption that caused its election.
-        let soon = now_ns + 1..=now_ns.saturating_add(expectations.recovery_bound_ns);
+        let soon = now_ns + 1..=now_ns.saturating_add(expectations.promises.recovery_bound_ns);
         let is_soon = |leader: &Leadership| soon.contains(&leader.since_ns);
         let healthy = health.majority();
         let was_member = |node| current.members().is_some_and(|all| all.contains_key(&node));
         let leader_stays = health
             .leader
             .is_some_and(|node| healthy.contains(&node) && was_member(node))
-            && !expectations.leaders.iter().any(is_soon);
+            && !run.observed.leaders.iter().any(is_soon);
         // An election alone does not restart the bound, or a store could hold elections forever instead of serving.
         let continues = leader_stays || !change.is_disruption();
         let next = Period {
@@ -60,8 +60,8 @@ pub(crate) fn requirements(
     periods.retain(|period| !period.time.is_empty());
     Requirements {
         periods,
-        starved: expectations.starved[..].into(),
-        bound_ns: expectations.recovery_bound_ns,
+        starved: run.observed.starved[..].into(),
+        bound_ns: expectations.promises.recovery_bound_ns,
     }
 }
 
@@ -97,10 +97,10 @@ fn changes<'a>(run: &Run<'a>, expectations: &Expectations) -> Vec<(u64, Change<'
     for outcome in &run.timeline.outcomes {
         all.push((outcome.event.time_ns, Change::Outcome(outcome)));
     }
-    for leader in &expectations.leaders {
+    for leader in &run.observed.leaders {
         all.push((leader.since_ns, Change::Leader(leader.node)));
     }
-    for down in expectations.probes.iter().flat_map(|log| &log.downtimes) {
+    for down in run.observed.probes.iter().flat_map(|log| &log.downtimes) {
         all.push((down.from_ns, Change::Down(down.node)));
         all.push((down.until_ns, Change::Up(down.node)));
     }
@@ -111,7 +111,7 @@ fn changes<'a>(run: &Run<'a>, expectations: &Expectations) -> Vec<(u64, Change<'
         if let Some(healed_ns) = fault.time_of(FaultStep::Healed)
             && stalls_nodes(&fault.facts.kind, expectations)
         {
-            let recovered_ns = healed_ns.saturating_add(expectations.stall_recovery_ns);
+            let recovered_ns = healed_ns.saturating_add(expectations.promises.stall_recovery_ns);
             all.push((recovered_ns, Change::Recovered(fault.position)));
         }
     }
@@ -122,7 +122,7 @@ fn changes<'a>(run: &Run<'a>, expectations: &Expectations) -> Vec<(u64, Change<'
 /// Returns whether a fault of this kind leaves its nodes unable to take part in a failover for a while.
 fn stalls_nodes(kind: &str, expectations: &Expectations) -> bool {
     use FaultEffect::{DegradesNodes, DisablesNodes, SkewsClocks};
-    expectations.stall_recovery_ns > 0
+    expectations.promises.stall_recovery_ns > 0
         && !expectations.terminating_faults.always.contains(&kind)
         && matches!(
             expectations.effect_of(kind),
@@ -259,7 +259,7 @@ impl Health {
         }
         self.affected.extend(&nodes);
         let effect = expectations.effect_of(&facts.kind);
-        let has_downtimes = expectations.probes.is_some();
+        let has_downtimes = run.observed.probes.is_some();
         let disturbance = match effect.filter(|_| expectations.members.is_some()) {
             Some(FaultEffect::Step) if has_downtimes && !is_disruptive(position, run) => {
                 Disturbance::Step

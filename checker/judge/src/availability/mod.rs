@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Event, Phase};
 use keyquake_invariants::Invariant;
-use keyquake_record::{changes, counted};
+use keyquake_record::{ProbeLog, changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
 use self::gaps::{Gap, Source};
@@ -104,24 +104,26 @@ impl Checker for Availability<'_> {
         _: &mut Vec<Certified>,
     ) -> Option<InvariantVerdict> {
         let (required, mut service) = (self.required, self.service);
-        if self.workloads.is_empty() && !expectations.has_objects && expectations.probes.is_none() {
+        // Without the plan, it is unknown which of the probed nodes are members.
+        let probe = expectations.members.and(run.observed.probes.as_ref());
+        if self.workloads.is_empty() && !expectations.has_objects && probe.is_none() {
             return None;
         }
         self.workloads
             .into_values()
             .for_each(|finder| finder.finish(&mut service));
         let apart = Times::from_iter(
-            expectations
+            run.observed
                 .leaders_apart
                 .iter()
                 .map(|time| time.from_ns..time.until_ns),
         );
-        if let Some(log) = &expectations.probes {
+        if let Some(log) = probe {
             // The probe records only the first error of a gap, so only the workloads can show whether the store
             // rejected requests because its Raft groups had different leaders.
             service.add_probe(log, required, &apart);
         }
-        if expectations.changes_at_leader_only {
+        if expectations.promises.changes_at_leader_only {
             service
                 .gaps
                 .retain(|gap| !(gap.scope.writes && gap.scope.node.is_some()));
@@ -136,7 +138,7 @@ impl Checker for Availability<'_> {
             .into_iter()
             .partition(|outage| outage.first.verdict == Verdict::Violated);
         let stalls = self.stalls.findings(&required.starved);
-        let (slower, possibly_slower) = self.slowdowns.finish(&expectations.leaders);
+        let (slower, possibly_slower) = self.slowdowns.finish(&run.observed.leaders);
 
         let (bound, mut reasons) = (seconds(required.bound_ns), Vec::new());
         if !certain.is_empty() {
@@ -178,7 +180,7 @@ impl Checker for Availability<'_> {
             let longest = longest_ns.map_or("No outage".to_owned(), |ns| {
                 format!("Longest outage {}", seconds(ns))
             });
-            let unchecked = unchecked(run, &service.gaps, &measured, expectations);
+            let unchecked = unchecked(run, &service.gaps, &measured, probe);
             valid(ID, format!("{longest}, limit {bound}{unchecked}"))
         };
         Some(InvariantVerdict {
@@ -193,7 +195,7 @@ fn unchecked(
     run: &Run<'_>,
     gaps: &[Gap],
     measured: &[MeasuredGap<'_>],
-    expectations: &Expectations,
+    probe: Option<&ProbeLog>,
 ) -> String {
     let mut text = String::new();
     let mut by_design = run.events.iter().filter_map(|event| match event {
@@ -208,7 +210,7 @@ fn unchecked(
             first.reason
         );
     }
-    let Some(log) = &expectations.probes else {
+    let Some(log) = probe else {
         return text
             + "; availability during operator steps was not checked, because the run had no probe client";
     };

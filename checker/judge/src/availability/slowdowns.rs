@@ -38,7 +38,7 @@ impl Slowdowns {
             )
         };
         let fault_free = required.fault_free();
-        let busy = Times::from(&expectations.busy[..]);
+        let busy = Times::from(&run.observed.busy[..]);
         let idle_host = settled(&fault_free.without(&required.starved)).without(&busy);
         let with_steps = required.times(|period| period.activity != Activity::Fault);
         Slowdowns {

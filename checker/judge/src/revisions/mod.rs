@@ -47,13 +47,13 @@ fn check_log(
     events: &[Event],
     expectations: &Expectations,
 ) -> Vec<InvariantVerdict> {
-    let mut former_leaders = FaultTimes::new(expectations.recovery_bound_ns);
-    if expectations.former_leaders_answer {
+    let mut former_leaders = FaultTimes::new(expectations.promises.recovery_bound_ns);
+    if expectations.promises.former_leaders_answer {
         events.iter().for_each(|event| former_leaders.event(event));
     }
     let mut check = RevisionCheck {
         former_leaders,
-        has_stale_followers: expectations.has_stale_followers,
+        has_stale_followers: expectations.promises.has_stale_followers,
         order: Order::default(),
         changes: Changes::default(),
         watches: Watches::default(),

@@ -104,10 +104,8 @@ fn streams_are_independent() {
 #[test]
 fn stale_reads_are_allowed_if_the_store_promises_no_more() {
     let log = text(&[write(0, 5, &put("a", 1)), read(1, 3, &put("a", 0))]);
-    let expectations = Expectations {
-        has_stale_followers: true,
-        ..expectations()
-    };
+    let mut expectations = expectations();
+    expectations.promises.has_stale_followers = true;
     let verdicts = check_log(log.as_bytes(), &[], &expectations);
     assert_eq!(verdicts[0].verdict, Verdict::Valid);
 }

@@ -2,12 +2,12 @@
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use elle_rs::history::{Event, Kind, Phase};
-use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
-use keyquake_record::{StarvedTime, StepSubject};
+use keyquake_judge::{Expectations, InvariantVerdict, Promises, Verdict};
+use keyquake_record::{Observations, StarvedTime, StepSubject};
 
 use crate::build::{
     History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, on, read,
-    small_expectations, write,
+    small_expectations, small_promises, write,
 };
 
 fn with_fault() -> History {
@@ -349,14 +349,21 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
     run_failing_on(&mut history, 10, 20, &[0, 1, 2]);
     let over_ns = history.events.last().unwrap().time_ns();
     history.ok(write(1, 39));
-    let starved = |from_ns, until_ns| Expectations {
-        starved: vec![StarvedTime { from_ns, until_ns }],
-        ..small_expectations()
+    let starved = |history: &History, from_ns, until_ns| {
+        let observed = Observations {
+            starved: vec![StarvedTime { from_ns, until_ns }],
+            ..Observations::default()
+        };
+        on(
+            &history.check_observed(&small_expectations(), &observed),
+            "AVAIL",
+        )
+        .clone()
     };
     // CPU starvation that precedes the outage does not explain it.
-    let before = check_availability(&history, &starved(1, healed_ns));
+    let before = starved(&history, 1, healed_ns);
     assert_eq!(before.verdict, Verdict::Violated, "{before}");
-    let during = check_availability(&history, &starved(healed_ns, over_ns));
+    let during = starved(&history, healed_ns, over_ns);
     assert_eq!(during.verdict, Verdict::Inconclusive, "{during}");
     assert!(
         during.reason.contains("the host was overloaded"),
@@ -364,12 +371,12 @@ fn an_outage_during_cpu_starvation_is_inconclusive() {
     );
     // Failures that continue after the CPU starvation has ended are a violation.
     run_failing_on(&mut history, 10, 40, &[0, 1, 2]);
-    let after = check_availability(&history, &starved(healed_ns, over_ns));
+    let after = starved(&history, healed_ns, over_ns);
     assert_eq!(after.verdict, Verdict::Violated, "{after}");
     // CPU starvation does not affect a valid verdict.
     let mut fine = with_fault();
     fine.ok(read(1, Some(10))).wait(200).ok(read(1, Some(10)));
-    let fine = check_availability(&fine, &starved(healed_ns, over_ns));
+    let fine = starved(&fine, healed_ns, over_ns);
     assert_eq!(fine.verdict, Verdict::Valid, "{fine}");
 }
 
@@ -389,7 +396,10 @@ fn reconnect_backoff_extends_the_recovery_bound() {
         run_failing_on(&mut history, recovers_after_ms / 22, 20, &[0, 1, 2]);
         history.ok(read(1, Some(10)));
         let expectations = Expectations {
-            max_backoff_ns: 1_000 * MILLISECOND,
+            promises: Promises {
+                max_backoff_ns: 1_000 * MILLISECOND,
+                ..small_promises()
+            },
             ..small_expectations()
         };
         let verdict = check_availability(&history, &expectations);

@@ -11,12 +11,12 @@ use elle_rs::history::{
 };
 use elle_rs::verify::verify;
 use keyquake_judge::{
-    Certified, Expectations, InvariantVerdict, Judgement, TerminatingFaults, Verdict, check_events,
-    check_file,
+    Certified, Expectations, InvariantVerdict, Judgement, Promises, TerminatingFaults, Verdict,
+    check, check_file,
 };
 use keyquake_record::{
-    EventFacts, ExitFacts, FaultFacts, OutcomeFacts, RecordedRun, StepSubject, facts_line,
-    facts_path,
+    EventFacts, ExitFacts, FaultFacts, Observations, OutcomeFacts, RecordedRun, StepSubject,
+    facts_line, facts_path,
 };
 
 /// A history under construction. Each event occurs one millisecond after the previous one.
@@ -227,7 +227,15 @@ impl History {
     }
 
     pub fn check_with(&self, expectations: &Expectations) -> Judgement {
-        check_both_ways(self, expectations)
+        self.check_observed(expectations, &Observations::default())
+    }
+
+    pub fn check_observed(
+        &self,
+        expectations: &Expectations,
+        observed: &Observations,
+    ) -> Judgement {
+        check_both_ways(self, expectations, observed)
     }
 }
 
@@ -236,6 +244,7 @@ impl History {
 fn check_both_ways(
     History { events, facts, .. }: &History,
     expectations: &Expectations,
+    observed: &Observations,
 ) -> Judgement {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("history.kqh");
@@ -248,13 +257,11 @@ fn check_both_ways(
         .iter()
         .map(|(index, facts)| facts_line(*index, facts.clone()).unwrap());
     fs::write(facts_path(&path), String::from_iter(lines)).unwrap();
-    let expectations = &Expectations {
-        facts: RecordedRun::read(&path).unwrap().facts,
-        ..expectations.clone()
-    };
-    let checked = check_events(events, None, expectations);
+    let mut run = RecordedRun::read(&path).unwrap();
+    run.observations = observed.clone();
+    let checked = check(&run, &[], Default::default, expectations).unwrap();
     for held in [1, 2_000] {
-        let in_parts = check_file(&path, expectations, held).unwrap();
+        let in_parts = check_file(&run, expectations, held).unwrap();
         assert_eq!(in_parts, checked, "with {held} bytes in memory");
     }
     for Certified {
@@ -277,11 +284,18 @@ pub fn small_expectations() -> Expectations {
     Expectations {
         min_ok_per_workload: 2,
         min_contended_per_workload: 0,
-        recovery_bound_ns: 100 * MILLISECOND,
+        promises: small_promises(),
         ..Expectations::new(TerminatingFaults {
             always: vec!["kill", "restart"],
             sometimes: vec!["full-disk"],
         })
+    }
+}
+
+pub fn small_promises() -> Promises {
+    Promises {
+        recovery_bound_ns: 100 * MILLISECOND,
+        ..Promises::default()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Anomalies that clients observe during an operator step are attributed to that step.
 
 use elle_rs::history::{Event, FaultStep, Kind};
-use keyquake_judge::{Expectations, Verdict};
+use keyquake_judge::{Expectations, Promises, Verdict};
 use keyquake_record::StepSubject;
 
 use crate::build::{
-    History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
+    History, append, assert_valid, assert_violated, list, on, read, small_expectations,
+    small_promises, write,
 };
 
 const BARRIER: &str = "ROL-BARRIER";
@@ -117,7 +118,7 @@ fn a_barrier_that_never_ends_is_a_finding_of_the_barrier() {
     assert_violated(&shut, BARRIER, &["unavailable"]);
     let open = appends(Kind::Ok);
     assert_valid(&open, BARRIER);
-    assert_eq!(small_expectations().recovery_bound_ns, 100_000_000);
+    assert_eq!(small_expectations().promises.recovery_bound_ns, 100_000_000);
 }
 
 /// Checks a history in which a member halts, and `node` then serves a stale read.
@@ -152,7 +153,10 @@ fn halted(node: u16, started_anew: bool) -> History {
 #[test]
 fn a_store_without_a_rollout_has_no_halted_members() {
     let result = halted(2, false).check_with(&Expectations {
-        has_rollout: false,
+        promises: Promises {
+            has_rollout: false,
+            ..small_promises()
+        },
         ..small_expectations()
     });
     assert_violated(&result, "LIN", &["stale-read"]);

@@ -2,8 +2,7 @@
 
 use elle_rs::history::FaultStep::{Armed, Healed};
 use elle_rs::history::{Action, Event, Kind, Step};
-use keyquake_judge::{Expectations, check_events};
-use keyquake_record::Leadership;
+use keyquake_record::{Leadership, Observations};
 
 use crate::build::{
     History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, on,
@@ -176,12 +175,12 @@ fn a_stale_read_reports_the_node_and_its_lag() {
             since_ns: ms * MILLISECOND,
             node,
         });
-        let expectations = Expectations {
+        let observed = Observations {
             leaders: leaders.collect(),
-            ..small_expectations()
+            ..Observations::default()
         };
-        let checked = check_events(&history.events, None, &expectations);
-        on(&checked.judgement, "LIN").findings[0].clone()
+        let result = history.check_observed(&small_expectations(), &observed);
+        on(&result, "LIN").findings[0].clone()
     };
     // If the run recorded no leaders, the finding does not describe the node that served the stale read.
     let before = explain(&[]);
@@ -224,12 +223,12 @@ fn a_stale_read_omits_a_lag_below_one_microsecond() {
         since_ns: 0,
         node: 0,
     };
-    let expectations = Expectations {
+    let observed = Observations {
         leaders: vec![leader],
-        ..small_expectations()
+        ..Observations::default()
     };
-    let checked = check_events(&history.events, None, &expectations);
-    let explanation = &on(&checked.judgement, "LIN").findings[0].explanation;
+    let result = history.check_observed(&small_expectations(), &observed);
+    let explanation = &on(&result, "LIN").findings[0].explanation;
     assert!(
         explanation.ends_with("at least 1 write behind"),
         "{explanation}"
@@ -253,12 +252,12 @@ fn a_stale_read_reports_the_active_faults() {
         since_ns: ms * MILLISECOND,
         node,
     });
-    let expectations = Expectations {
+    let observed = Observations {
         leaders: leaders.to_vec(),
-        ..small_expectations()
+        ..Observations::default()
     };
-    let checked = check_events(&history.events, None, &expectations);
-    let stale = &on(&checked.judgement, "LIN").findings[0];
+    let result = history.check_observed(&small_expectations(), &observed);
+    let stale = &on(&result, "LIN").findings[0];
     assert_eq!(
         stale.about.as_deref(),
         Some("the leader before, at a fault")

@@ -1,10 +1,11 @@
 //! Tests for stores in which a former leader may serve stale reads until it learns of the new leader.
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
-use keyquake_judge::{Expectations, Judgement};
+use keyquake_judge::{Expectations, Judgement, Promises};
 
 use crate::build::{
-    History, append, assert_valid, assert_violated, list, on, read, small_expectations, write,
+    History, append, assert_valid, assert_violated, list, on, read, small_expectations,
+    small_promises, write,
 };
 
 /// Returns two verdicts: one for a store that forbids stale reads, and one for a store that allows them on a former
@@ -12,7 +13,10 @@ use crate::build::{
 fn check_both_modes(history: &History) -> [Judgement; 2] {
     [false, true].map(|former_leaders_answer| {
         history.check_with(&Expectations {
-            former_leaders_answer,
+            promises: Promises {
+                former_leaders_answer,
+                ..small_promises()
+            },
             ..small_expectations()
         })
     })

@@ -7,7 +7,7 @@ use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_judge::{
     Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, check_objects,
 };
-use keyquake_record::{RecordedRun, StarvedTime};
+use keyquake_record::{Observations, RecordedRun, StarvedTime};
 
 pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistory {
     ObjectHistory {
@@ -20,7 +20,12 @@ pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistor
 }
 
 pub fn check_model(model: &str, path: &Path) -> Vec<InvariantVerdict> {
-    check_with_starvation(model, path, Vec::new())
+    check_objects(
+        &[history(model, path, "numbers")],
+        &[START],
+        &expectations(),
+    )
+    .invariants
 }
 
 fn check_with_starvation(
@@ -28,11 +33,18 @@ fn check_with_starvation(
     path: &Path,
     starved: Vec<StarvedTime>,
 ) -> Vec<InvariantVerdict> {
-    let expectations = Expectations {
-        starved,
-        ..expectations()
+    let run = RecordedRun {
+        events: vec![START],
+        is_whole: true,
+        observations: Observations {
+            starved,
+            ..Observations::default()
+        },
+        ..RecordedRun::default()
     };
-    check_objects(&[history(model, path, "numbers")], &[START], &expectations).invariants
+    let histories = [history(model, path, "numbers")];
+    let checked = keyquake_judge::check(&run, &histories, Default::default, &expectations());
+    checked.unwrap().judgement.invariants
 }
 
 const START: Event = Event::Phase(PhaseEvent {
@@ -52,14 +64,8 @@ fn expectations() -> Expectations {
 }
 
 fn check_availability(path: &Path) -> Option<InvariantVerdict> {
-    let run = RecordedRun {
-        events: vec![START],
-        is_whole: true,
-        ..RecordedRun::default()
-    };
-    let histories = [history("set", path, "numbers")];
-    let checked = keyquake_judge::check(&run, &histories, Default::default, &expectations());
-    checked.unwrap().judgement.invariant("AVAIL").cloned()
+    let invariants = check_with_starvation("set", path, Vec::new());
+    invariants.into_iter().find(|one| one.id == "AVAIL")
 }
 
 /// Formats sequential operations as a history. Each has a function, an argument, an outcome, and the remaining fields

@@ -5,12 +5,14 @@ use std::ops::Range;
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::{Event, Phase};
-use keyquake_judge::{Expectations, FaultEffect, Judgement};
-use keyquake_record::{Downtime, Leadership, ProbeGap, ProbeLog, ProbeOperation, StarvedTime};
+use keyquake_judge::{Expectations, FaultEffect, Judgement, Promises};
+use keyquake_record::{
+    Downtime, Leadership, Observations, ProbeGap, ProbeLog, ProbeOperation, StarvedTime,
+};
 
 use crate::build::{
     History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
-    small_expectations,
+    small_expectations, small_promises,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -19,15 +21,7 @@ const END_MS: u64 = 3_000;
 /// A fault or step: its kind, its nodes, and its time in milliseconds.
 type Planned = (&'static str, &'static [u16], Range<u64>);
 
-/// Returns the expectations for a run in which writes failed on these nodes during this time.
-fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
-    let gap = |node: &u16| ProbeGap {
-        node: *node,
-        operation: ProbeOperation::Write,
-        from_ns: ms.start * MILLISECOND,
-        until_ns: ms.end * MILLISECOND,
-        error: Some("no-leader: leader not found".to_owned()),
-    };
+fn planned() -> Expectations {
     Expectations {
         fault_effects: vec![
             ("kill", FaultEffect::DisablesNodes),
@@ -38,6 +32,20 @@ fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
             ("roll", FaultEffect::Step),
         ],
         members: Some(3),
+        ..small_expectations()
+    }
+}
+
+/// Returns the observations of a run in which writes failed on these nodes during this time.
+fn with_gap(nodes: &[u16], ms: Range<u64>) -> Observations {
+    let gap = |node: &u16| ProbeGap {
+        node: *node,
+        operation: ProbeOperation::Write,
+        from_ns: ms.start * MILLISECOND,
+        until_ns: ms.end * MILLISECOND,
+        error: Some("no-leader: leader not found".to_owned()),
+    };
+    Observations {
         leaders: vec![Leadership {
             since_ns: 1,
             node: 0,
@@ -49,7 +57,7 @@ fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
             gaps: nodes.iter().map(gap).collect(),
             downtimes: Vec::new(),
         }),
-        ..small_expectations()
+        ..Observations::default()
     }
 }
 
@@ -79,8 +87,18 @@ fn history(faults: &[Planned], during: impl Fn(&mut History)) -> History {
     history
 }
 
-fn check(faults: &[Planned], expectations: &Expectations) -> Judgement {
-    history(faults, |_| {}).check_with(expectations)
+fn check(faults: &[Planned], observed: &Observations) -> Judgement {
+    check_promises(faults, observed, small_promises())
+}
+
+fn check_promises(faults: &[Planned], observed: &Observations, promises: Promises) -> Judgement {
+    history(faults, |_| {}).check_observed(
+        &Expectations {
+            promises,
+            ..planned()
+        },
+        observed,
+    )
 }
 
 #[test]
@@ -147,20 +165,15 @@ fn states_how_long_an_outage_was_not_checked() {
 
 #[test]
 fn a_step_that_takes_a_majority_down_is_excused() {
-    let mut expectations = with_gap(&ALL, 600..1_000);
+    let mut observed = with_gap(&ALL, 600..1_000);
     let roll = [("roll", &ALL[..], 500..1_500)];
     let mut take_down = |node| {
-        expectations
-            .probes
-            .as_mut()
-            .unwrap()
-            .downtimes
-            .push(Downtime {
-                node,
-                from_ns: 600 * MILLISECOND,
-                until_ns: 950 * MILLISECOND,
-            });
-        check(&roll, &expectations)
+        observed.probes.as_mut().unwrap().downtimes.push(Downtime {
+            node,
+            from_ns: 600 * MILLISECOND,
+            until_ns: 950 * MILLISECOND,
+        });
+        check(&roll, &observed)
     };
     assert_violated(&take_down(1), "AVAIL", &["unavailable"]);
     assert_valid(&take_down(2), "AVAIL");
@@ -174,7 +187,10 @@ fn a_step_that_halts_the_cluster_is_excused_before_the_halt_is_recorded() {
             .outage(true);
     };
     let history = history(&[("admin", &[0], 500..1_500)], halt);
-    assert_valid(&history.check_with(&with_gap(&ALL, 600..END_MS)), "AVAIL");
+    assert_valid(
+        &history.check_observed(&planned(), &with_gap(&ALL, 600..END_MS)),
+        "AVAIL",
+    );
 }
 
 #[test]
@@ -186,13 +202,13 @@ fn each_node_must_serve_writes_unless_only_the_leader_accepts_them() {
         .iter()
         .map(|finding| finding.location.node.as_deref());
     assert_eq!(Vec::from_iter(nodes), [Some("n2"), Some("n3")]);
-    let at_leader_only = Expectations {
+    let at_leader_only = Promises {
         changes_at_leader_only: true,
-        ..at_followers
+        ..small_promises()
     };
-    assert_valid(&check(&[], &at_leader_only), "AVAIL");
+    assert_valid(&check_promises(&[], &at_followers, at_leader_only), "AVAIL");
     // Successful writes on the killed leader are ignored, so the check detects that no other node took over.
-    let result = check(&[("kill", &[0], 500..1_500)], &at_leader_only);
+    let result = check_promises(&[("kill", &[0], 500..1_500)], &at_followers, at_leader_only);
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
 }
 
@@ -202,13 +218,17 @@ fn no_failover_is_due_while_a_node_recovers_from_a_stall() {
         ("pause", &[2][..], 200..300),
         ("kill", &[0][..], 500..1_500),
     ];
-    let recovers_within = |ms| Expectations {
+    let recovers_within = |ms| Promises {
         stall_recovery_ns: ms * MILLISECOND,
-        ..with_gap(&ALL, 500..1_000)
+        ..small_promises()
     };
-    assert_valid(&check(&faults, &recovers_within(650)), "AVAIL");
+    let gap = with_gap(&ALL, 500..1_000);
+    assert_valid(
+        &check_promises(&faults, &gap, recovers_within(650)),
+        "AVAIL",
+    );
     assert_violated(
-        &check(&faults, &recovers_within(400)),
+        &check_promises(&faults, &gap, recovers_within(400)),
         "AVAIL",
         &["majority-unserved"],
     );
@@ -216,7 +236,7 @@ fn no_failover_is_due_while_a_node_recovers_from_a_stall() {
 
 #[test]
 fn an_outage_of_starved_nodes_is_inconclusive() {
-    let starved = |ms: Range<u64>| Expectations {
+    let starved = |ms: Range<u64>| Observations {
         starved: vec![StarvedTime {
             from_ns: ms.start * MILLISECOND,
             until_ns: ms.end * MILLISECOND,

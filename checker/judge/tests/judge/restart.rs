@@ -2,8 +2,8 @@
 
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
-use keyquake_judge::{Expectations, MemberChange, Verdict, check_events};
-use keyquake_record::{FailedProcess, StarvedTime};
+use keyquake_judge::{MemberChange, Verdict, check_events};
+use keyquake_record::{FailedProcess, Observations, StarvedTime};
 
 use crate::build::{
     History, LOST_STATUS, assert_inconclusive, assert_valid, assert_violated, on,
@@ -63,11 +63,14 @@ fn cpu_starvation_explains_a_slow_restart_but_not_an_exit() {
             history.fault_of("kill", 0, step);
         }
         let until_ns = from_ns + MINUTE_NS;
-        history.check_with(&Expectations {
-            starved: vec![StarvedTime { from_ns, until_ns }],
-            failed_processes,
-            ..small_expectations()
-        })
+        history.check_observed(
+            &small_expectations(),
+            &Observations {
+                starved: vec![StarvedTime { from_ns, until_ns }],
+                failed_processes,
+                ..Observations::default()
+            },
+        )
     };
     assert_inconclusive(&check(0, Vec::new()), "ROL-RESTART", "overloaded");
     let exit = FailedProcess {
@@ -187,13 +190,14 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
                 votes: true,
             },
         );
-        expectations.failed_processes.push(FailedProcess {
+        let mut observed = Observations::default();
+        observed.failed_processes.push(FailedProcess {
             node: 0,
             started_ns,
             exited_ns: during_ns,
             code: 1,
         });
-        history.check_with(&expectations)
+        history.check_observed(&expectations, &observed)
     };
     assert_violated(&run_check(0), "ROL-RESTART", &["exit"]);
     // This process was started by the step, so its exit is reported as the step's outcome rather than here.

@@ -1,7 +1,7 @@
 //! ROL-*: the outcomes of operator steps.
 
-use keyquake_judge::{Expectations, Verdict};
-use keyquake_record::StarvedTime;
+use keyquake_judge::Verdict;
+use keyquake_record::{Observations, StarvedTime};
 
 use crate::build::{
     History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
@@ -76,10 +76,13 @@ fn cpu_starvation_explains_only_an_unreachable_member_or_kms() {
         history.ok(write(1, 10));
         history.outcome(GATE, &["accepted"], observed);
         let until_ns = from_ns + 1_000_000_000;
-        history.check_with(&Expectations {
-            starved: vec![StarvedTime { from_ns, until_ns }],
-            ..small_expectations()
-        })
+        history.check_observed(
+            &small_expectations(),
+            &Observations {
+                starved: vec![StarvedTime { from_ns, until_ns }],
+                ..Observations::default()
+            },
+        )
     };
     let unreachable = "refused member-unreachable";
     assert_inconclusive(&check(unreachable, 0), GATE, "overloaded");

@@ -2,12 +2,12 @@
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::Kind;
-use keyquake_judge::{Expectations, FaultEffect};
-use keyquake_record::{Leadership, StarvedTime};
+use keyquake_judge::{Expectations, FaultEffect, Promises};
+use keyquake_record::{Leadership, Observations, StarvedTime};
 
 use crate::build::{
     History, MILLISECOND, OpenOperation, assert_inconclusive, assert_valid, assert_violated, on,
-    small_expectations, write,
+    small_expectations, small_promises, write,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -92,7 +92,10 @@ fn a_slowdown_during_steps_that_fill_the_run_is_inconclusive() {
                 ("admin", FaultEffect::Step),
                 ("disk-slow", FaultEffect::DegradesNodes),
             ],
-            recovery_bound_ns: 5_000 * MILLISECOND,
+            promises: Promises {
+                recovery_bound_ns: 5_000 * MILLISECOND,
+                ..small_promises()
+            },
             ..small_expectations()
         })
     };
@@ -153,7 +156,10 @@ fn detects_repeated_stalls() {
         history.ok(write(1, 10));
         stopping(&mut history, seconds, stops);
         history.check_with(&Expectations {
-            recovery_bound_ns: 5_000 * MILLISECOND,
+            promises: Promises {
+                recovery_bound_ns: 5_000 * MILLISECOND,
+                ..small_promises()
+            },
             ..small_expectations()
         })
     };
@@ -184,11 +190,14 @@ fn detects_a_slow_leader() {
         for (first, slower_ms) in [(100, 0), (100_000, 150), (200_000, 0)] {
             run_clients(&mut history, 4_000, first, (&ALL, slower_ms));
         }
-        history.check_with(&Expectations {
-            leaders: leaders.to_vec(),
-            busy,
-            ..small_expectations()
-        })
+        history.check_observed(
+            &small_expectations(),
+            &Observations {
+                leaders: leaders.to_vec(),
+                busy,
+                ..Observations::default()
+            },
+        )
     };
     let result = run_check(Vec::new());
     assert_violated(&result, "AVAIL", &["slower"]);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::{Event, Kind};
 use keyquake_judge::{Expectations, FaultEffect, MemberChange};
-use keyquake_record::{Leadership, ProbeLog, StarvedTime};
+use keyquake_record::{Leadership, Observations, ProbeLog, StarvedTime};
 
 use crate::build::{
     History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
@@ -16,7 +16,7 @@ use crate::build::{
 const ALL: [u16; 3] = [0, 1, 2];
 const CUT_N1: &[(u16, u16)] = &[(0, 1), (1, 0), (0, 2), (2, 0)];
 
-/// Returns the expectations for a cluster of three members, with n1 as the leader.
+/// Returns the expectations for a cluster of three members.
 fn planned() -> Expectations {
     Expectations {
         fault_effects: vec![
@@ -27,11 +27,17 @@ fn planned() -> Expectations {
             ("partition-one", FaultEffect::CutsLinks),
         ],
         members: Some(3),
+        ..small_expectations()
+    }
+}
+
+fn led_by_n1() -> Observations {
+    Observations {
         leaders: vec![Leadership {
             since_ns: 1,
             node: 0,
         }],
-        ..small_expectations()
+        ..Observations::default()
     }
 }
 
@@ -90,7 +96,7 @@ impl FaultScenario {
     }
 
     fn judged(&self, expectations: &Expectations) -> keyquake_judge::Judgement {
-        self.history().check_with(expectations)
+        self.history().check_observed(expectations, &led_by_n1())
     }
 }
 
@@ -160,11 +166,8 @@ fn no_service_is_due_if_the_slow_node_may_be_the_leader() {
     };
     assert_valid(&slow(0).judged(&planned()), "AVAIL");
     assert_violated(&slow(2).judged(&planned()), "AVAIL", &["majority-unserved"]);
-    let unknown_leader = Expectations {
-        leaders: Vec::new(),
-        ..planned()
-    };
-    assert_valid(&slow(2).judged(&unknown_leader), "AVAIL");
+    // The leader is unknown.
+    assert_valid(&slow(2).history().check_with(&planned()), "AVAIL");
 }
 
 #[test]
@@ -211,7 +214,8 @@ fn only_voters_count_toward_a_majority() {
         ..planned()
     };
     // One of the two remaining members is killed.
-    let run_check = |expectations: &Expectations| history.check_with(expectations);
+    let run_check =
+        |expectations: &Expectations| history.check_observed(expectations, &led_by_n1());
     assert_valid(&run_check(&removed(1, false)), "AVAIL");
     assert_violated(
         &run_check(&removed(1, true)),
@@ -223,14 +227,18 @@ fn only_voters_count_toward_a_majority() {
 #[test]
 fn an_outage_during_cpu_starvation_is_inconclusive() {
     let history = KILLED_N3.history();
-    let starved = Expectations {
+    let starved = Observations {
         starved: vec![StarvedTime {
             from_ns: 400 * MILLISECOND,
             until_ns: 800 * MILLISECOND,
         }],
-        ..planned()
+        ..led_by_n1()
     };
-    assert_inconclusive(&history.check_with(&starved), "AVAIL", "overloaded");
+    assert_inconclusive(
+        &history.check_observed(&planned(), &starved),
+        "AVAIL",
+        "overloaded",
+    );
 }
 
 #[test]
@@ -249,20 +257,27 @@ fn a_failover_gets_one_bound_without_the_probe() {
 
 #[test]
 fn some_node_must_serve_each_workload_during_a_step() {
-    let probed = Expectations {
+    let probed = Observations {
         probes: Some(ProbeLog {
             nodes: 3,
             ..ProbeLog::default()
         }),
-        ..planned()
+        ..led_by_n1()
     };
     let step = |unserved| FaultScenario {
         fault: "roll",
         unserved,
         ..KILLED_N3
     };
-    assert_violated(&step(&ALL).judged(&probed), "AVAIL", &["unavailable"]);
-    assert_valid(&step(&[1, 2]).judged(&probed), "AVAIL");
+    assert_violated(
+        &step(&ALL).history().check_observed(&planned(), &probed),
+        "AVAIL",
+        &["unavailable"],
+    );
+    assert_valid(
+        &step(&[1, 2]).history().check_observed(&planned(), &probed),
+        "AVAIL",
+    );
 }
 
 #[test]
@@ -289,7 +304,7 @@ fn an_outage_absorbs_only_those_within_its_time_and_scope() {
     for unserved in [&[1][..], &ALL, &[1], &[], &[2], &[]] {
         run_clients(&mut history, 400, unserved);
     }
-    let result = history.check_with(&planned());
+    let result = history.check_observed(&planned(), &led_by_n1());
     let findings = on(&result, "AVAIL").findings.iter();
     let found = findings.map(|one| (&*one.anomaly, one.location.node.as_deref()));
     let expected = [
@@ -317,7 +332,7 @@ fn quotes_the_error_of_the_store_and_the_nodes_that_return_it() {
             };
         }
     }
-    let result = history.check_with(&planned());
+    let result = history.check_observed(&planned(), &led_by_n1());
     let explanation = &on(&result, "AVAIL").findings[0].explanation;
     assert!(
         explanation.contains("requests to n1, n3 failed with \"unknown: cannot decrypt row 21\""),
