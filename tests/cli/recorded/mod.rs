@@ -24,6 +24,15 @@ const WITH_PAGES: [&str; 7] = [
     "valid-halt",
 ];
 
+/// The recordings whose stored AVAIL verdict came from the detectors of an earlier version. Those reported only the
+/// first outage, chose other operations as examples, and gave no valid verdict on object workloads.
+const EARLIER_AVAIL: [&str; 4] = [
+    "lost-commit-aborted",
+    "lost-increments",
+    "node-exits",
+    "two-outages",
+];
+
 /// Defines one test per recording. The recording's name is the test's name with hyphens instead of underscores.
 macro_rules! recordings {
     ($($test:ident),* $(,)?) => {
@@ -125,7 +134,7 @@ fn unavailability_is_a_violation_unless_the_host_was_busy() {
 fn check_recording(name: &str) {
     let scene = Scene::new();
     let run = unpack(&scene, name);
-    let mut stored_verdict = without_causes(&read_verdict(&run));
+    let mut stored_verdict = comparable(name, &read_verdict(&run));
     if name == "valid-cutovers" {
         // The version that recorded this run did not check ENC-ROTATE for rotations whose log entries had been
         // compacted.
@@ -139,8 +148,18 @@ fn check_recording(name: &str) {
     result.assert_facts(name);
     // Also compare with the results that are stored in the recording, so that updating the snapshots cannot hide a
     // changed verdict.
-    assert_eq!(without_causes(&result.verdict), stored_verdict);
-    assert_eq!(facts::of_findings(&result.findings), stored_findings);
+    assert_eq!(comparable(name, &result.verdict), stored_verdict);
+    let current_findings = facts::of_findings(&result.findings);
+    if EARLIER_AVAIL.contains(&name) {
+        for id in stored_findings
+            .lines()
+            .filter(|line| line.starts_with("F-"))
+        {
+            assert!(current_findings.contains(id), "{id} is missing");
+        }
+    } else {
+        assert_eq!(current_findings, stored_findings);
+    }
     assert_eq!(result.certificates, stored_certificates);
     assert_eq!(
         items(&result.verdict["causes"]).len(),
@@ -158,9 +177,16 @@ fn check_recording(name: &str) {
 
 /// Returns the facts of a verdict without its `causes`. In the version that made the recordings, `causes` grouped
 /// violations differently than `keyquake findings` does.
-fn without_causes(verdict: &Value) -> String {
+fn comparable(name: &str, verdict: &Value) -> String {
     let mut verdict = verdict.clone();
     verdict["causes"] = Value::Array(Vec::new());
+    if EARLIER_AVAIL.contains(&name) {
+        let invariants = verdict["invariants"].as_array_mut().expect("invariants");
+        invariants.retain(|one| one["id"] != "AVAIL" || one["verdict"] != "valid");
+        for one in invariants.iter_mut().filter(|one| one["id"] == "AVAIL") {
+            one["findings"] = Value::Null;
+        }
+    }
     facts::of_verdict(&verdict)
 }
 
