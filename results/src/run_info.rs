@@ -2,11 +2,12 @@
 //!
 //! The file is written at the start of a run, so that it exists even if the run is killed, and again at the end.
 
+use elle_rs::history::words;
 use jiff::Timestamp;
+use keyquake_record::counted;
 use keyquake_rollout::UNNAMED_RELEASE;
 use serde::{Deserialize, Serialize};
 
-use crate::counted;
 use crate::exact_run::ExactRun;
 
 /// The version of `run.json` that this code writes, and the newest that it can read.
@@ -173,7 +174,7 @@ impl RunInfo {
     pub fn node_name(&self, node: u16) -> String {
         match self.nodes.get(usize::from(node)) {
             Some(info) => info.id.clone(),
-            None => format!("n{}", u32::from(node) + 1),
+            None => words::node(node).to_string(),
         }
     }
 

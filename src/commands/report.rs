@@ -2,6 +2,7 @@
 
 use keyquake_check::JudgedRun;
 use keyquake_results::Runs;
+use keyquake_terminal::screen::Screen;
 use serde_json::json;
 
 use super::verdict;
@@ -18,7 +19,7 @@ pub fn report(args: ReportArgs) -> Result<Done, Failure> {
         let output = json!({"run": run.info, "report": run.page, "judgement": run.judgement});
         println!("{}", serde_json::to_string_pretty(&output)?);
     } else {
-        verdict::print(&run, args.details);
+        verdict::print(&run, args.details || Screen::of_output().is_none());
     }
     Ok(verdict::done(&run))
 }

@@ -112,8 +112,6 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     verdict::print_notes(&run);
     if args.json {
         println!("{}", serde_json::to_string_pretty(&run.judgement)?);
-    } else if is_scenario {
-        verdict::print_with_checks(&run);
     } else {
         verdict::print(&run, false);
     }

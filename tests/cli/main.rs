@@ -34,5 +34,6 @@ mod serve;
 mod smoke;
 mod stored;
 mod stores;
+mod summary;
 mod triggers;
 mod workload_models;

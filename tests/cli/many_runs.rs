@@ -54,13 +54,14 @@ fn filters_shows_completes_and_deletes_runs() {
         shown.starts_with("\u{1b}[1;31mVIOLATED\u{1b}[0m  "),
         "{shown}"
     );
-    assert!(shown.lines().count() < 16, "{shown}");
+    assert!(shown.lines().count() < 24, "{shown}");
     let prose = shown
         .lines()
         .filter(|line| !line.contains("keyquake ") && !line.contains("report"));
     let plain = |line: &str| {
         line.replace("\u{1b}[1;31m", "")
             .replace("\u{1b}[1;32m", "")
+            .replace("\u{1b}[2m", "")
             .replace("\u{1b}[0m", "")
     };
     for line in prose {

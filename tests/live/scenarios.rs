@@ -134,7 +134,7 @@ fn the_upgrade_to_6b_is_valid_on_loopback_and_shows_each_step() {
             "restarted",
         ],
     );
-    for check in ["LIN: registers are linearizable", "ROL-RECOVER: "] {
+    for check in ["linearizability", "✓ Rollout", "✓ Encryption"] {
         assert!(output.stdout.contains(check), "{check}");
     }
 }

@@ -313,7 +313,6 @@ const KNOWN_CYCLES: &[(&str, &str)] = &[
         "node/src/consensus",
         "driver/membership driver/transfer handle pending",
     ),
-    ("results/src", "report run_info"),
     ("nemesis/operator/src", "expected generate"),
 ];
 

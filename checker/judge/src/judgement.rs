@@ -132,6 +132,18 @@ pub struct InvariantVerdict {
 }
 
 impl InvariantVerdict {
+    /// The status of an invariant that nothing in the run could have violated.
+    pub const UNEXERCISED: &str = "not exercised";
+
+    /// Returns the verdict as it is shown to users.
+    pub fn status(&self) -> &'static str {
+        if self.is_unexercised() {
+            Self::UNEXERCISED
+        } else {
+            self.verdict.as_str()
+        }
+    }
+
     /// Returns whether the invariant is valid only because nothing in the run could have violated it.
     pub fn is_unexercised(&self) -> bool {
         self.verdict == Verdict::Valid && self.exercised == Some(0)
@@ -148,7 +160,7 @@ impl InvariantVerdict {
 /// Formats the verdict as one line.
 impl fmt::Display for InvariantVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:<13} {:<12} {}", self.id, self.verdict, self.reason)
+        write!(f, "{:<13} {:<12} {}", self.id, self.status(), self.reason)
     }
 }
 

@@ -16,6 +16,12 @@ pub struct Fact {
     pub group: &'static str,
     pub name: String,
     pub value: String,
+    /// For an invariant, the number of events that could have violated it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exercised: Option<u64>,
+    /// For an invariant, the text that is shown instead of `value`.
+    #[serde(skip)]
+    status: Option<&'static str>,
 }
 
 /// A row of the comparison, with the values of both runs.
@@ -46,6 +52,8 @@ pub fn facts_of(
             group,
             name: name.to_owned(),
             value,
+            exercised: None,
+            status: None,
         });
     };
     if let Some(info) = info {
@@ -69,6 +77,11 @@ pub fn facts_of(
     }
     for (error, count) in &recording.errors {
         add("Errors", error, count.to_string());
+    }
+    for fact in facts.iter_mut().filter(|fact| fact.group == "Verdicts") {
+        if let Some(one) = judgement.and_then(|judgement| judgement.invariant(&fact.name)) {
+            (fact.exercised, fact.status) = (one.exercised, Some(one.status()));
+        }
     }
     facts
 }
@@ -100,7 +113,7 @@ pub fn side_by_side<'a>(
     let value = |of: &'a [Fact], line: &Fact| {
         let mut of = of.iter();
         let same = of.find(|fact| fact.group == line.group && fact.name == line.name);
-        same.map_or("–", |fact| fact.value.as_str())
+        same.map_or("–", |fact| fact.status.unwrap_or(&fact.value))
     };
     let mut groups: Vec<(&'static str, Vec<ComparedLine<'a>>)> = Vec::new();
     for fact in one.iter().chain(other) {

@@ -54,10 +54,7 @@ fn step(step: &Step, done: bool) -> String {
 
 /// Returns the name of the node at this index. Falls back to the default name if `run.json` is unreadable.
 pub fn node_name(run: Option<&RunInfo>, node: u16) -> String {
-    run.map_or_else(
-        || format!("n{}", u32::from(node) + 1),
-        |run| run.node_name(node),
-    )
+    run.map_or_else(|| words::node(node).to_string(), |run| run.node_name(node))
 }
 
 /// Converts nanoseconds to seconds.

@@ -1,5 +1,5 @@
 //! JUnit XML with one test case per invariant. A violated invariant is a failure and an inconclusive one is an error,
-//! so both fail a build.
+//! so both fail a build. An invariant that was not exercised is skipped.
 
 use std::time::Duration;
 
@@ -71,12 +71,13 @@ pub fn checks<'a>(
 }
 
 fn written(suite: TestSuite) -> String {
+    let skipped = format!(" skipped=\"{}\"", suite.skipped);
     let mut report = Report::new("keyquake");
     report.add_test_suite(suite);
     match report.to_string() {
         // Jenkins' xUnit schema does not allow `skipped` on the root element. The root element comes first, so remove
         // only the first occurrence of the attribute.
-        Ok(text) => text.replacen(" skipped=\"0\"", "", 1),
+        Ok(text) => text.replacen(&skipped, "", 1),
         // Writing to memory should never fail. If it does, return invalid XML, so that CI cannot mistake it for a
         // pass.
         Err(error) => format!("keyquake failed to write this report: {error}"),
@@ -92,6 +93,11 @@ fn status(verdict: Verdict) -> TestCaseStatus {
 }
 
 fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
+    if invariant.is_unexercised() {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(format!("{}: {}", invariant.status(), invariant.reason));
+        return case(run, &invariant.id, status);
+    }
     let mut status = status(invariant.verdict);
     if invariant.verdict != Verdict::Valid {
         status.set_message(invariant.reason.as_str());

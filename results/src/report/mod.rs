@@ -8,6 +8,7 @@ mod collect;
 mod describe;
 mod junit;
 mod page;
+mod status;
 mod summary;
 
 use elle_rs::history::Event;
@@ -20,7 +21,8 @@ pub use describe::{describe_targets, fault_status, fault_targets, node_name, sec
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
 pub use keyquake_record::counted;
 pub use page::{STYLE, TimeChart, chart, counterexample, document, invariant_cells, verdict_badge};
-pub use summary::{InvariantLine, Summary, symbol};
+pub use status::symbol;
+pub use summary::{InvariantLine, Summary};
 
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -64,7 +66,7 @@ impl Report {
         Report {
             html: page::render(&view),
             junit: junit::render(run, judgement),
-            summary: Summary::new(run, faults, judgement),
+            summary: Summary::new(faults, judgement).with_run(run),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The text summary of a run. Its `Display` output is printed at the end of a run if stdout is a pipe or a file.
+//! The text summary of a run. `keyquake report` prints its `Display` output if stdout is a pipe or a file.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ use keyquake_judge::{Judgement, RootCause, Verdict, WorkloadStats};
 
 use super::counted;
 use super::describe::{consequences, grouped, shortened, title_of};
+use super::status::{invariant_symbol, tally};
 use crate::invariant_name;
 use crate::run_info::RunInfo;
 
@@ -32,6 +33,8 @@ pub struct Summary {
     /// The root causes. Each has a title line, followed by lines with details.
     pub causes: Vec<Vec<String>>,
     pub invariants: Vec<InvariantLine>,
+    /// The number of invariants with each status, formatted.
+    pub tally: String,
     pub ended_early: Option<String>,
     /// The path of `report.html`, if the run has one.
     pub report: Option<PathBuf>,
@@ -43,6 +46,10 @@ pub struct Summary {
 pub struct InvariantLine {
     pub id: String,
     pub verdict: Verdict,
+    pub is_unexercised: bool,
+    /// The verdict as it is shown, and its symbol.
+    pub status: &'static str,
+    pub symbol: char,
     pub reason: String,
     /// The first few findings.
     pub findings: Vec<String>,
@@ -53,13 +60,18 @@ pub struct InvariantLine {
 impl Summary {
     /// Builds a summary from the verdict alone, for a run whose history was removed.
     pub fn of_verdict(run: &RunInfo, judgement: &Judgement) -> Self {
+        Summary::without_run(judgement).with_run(run)
+    }
+
+    /// Builds a summary that has neither a seed nor a command.
+    pub fn without_run(judgement: &Judgement) -> Self {
         let faults = &judgement.stats.faults;
         let proven = faults.effective.min(faults.healed);
-        Summary::new(run, (proven as usize, faults.armed as usize), judgement)
+        Summary::new((proven as usize, faults.armed as usize), judgement)
     }
 
     /// Builds a summary. `faults` is the number of proven faults and the total number of faults.
-    pub(super) fn new(run: &RunInfo, faults: (usize, usize), judgement: &Judgement) -> Self {
+    pub(super) fn new(faults: (usize, usize), judgement: &Judgement) -> Self {
         let workloads = judgement.stats.workloads.values();
         let sum = |of: fn(&WorkloadStats) -> u64| workloads.clone().map(of).sum::<u64>();
         let outcomes = format!(
@@ -72,20 +84,15 @@ impl Summary {
             (_, 0) => "no faults".to_owned(),
             (proven, all) => format!("{proven} of {} proven", counted(all as u64, "fault")),
         };
-        let bugs = run.seeded_bugs().map(|bugs| format!(", {bugs}"));
-        let variant = run.variant.as_ref().map(|name| format!(", variant {name}"));
-        let about = format!(
-            "{faults}, seed {}{}{}",
-            run.seed,
-            variant.unwrap_or_default(),
-            bugs.unwrap_or_default()
-        );
         let invariants = judgement
             .invariants
             .iter()
             .map(|one| InvariantLine {
                 id: one_line(&one.id),
                 verdict: one.verdict,
+                is_unexercised: one.is_unexercised(),
+                status: one.status(),
+                symbol: invariant_symbol(one),
                 reason: one_line(&one.reason),
                 findings: one
                     .findings
@@ -103,13 +110,26 @@ impl Summary {
             verdict: judgement.verdict,
             operations: counted(sum(|one| one.invoked), "operation"),
             outcomes,
-            about,
+            about: faults,
             causes: judgement.causes.iter().map(cause).collect(),
             invariants,
-            ended_early: run.ended_early.clone(),
+            tally: tally(judgement),
+            ended_early: None,
             report: None,
-            command: run.command.chars().filter(|c| !c.is_control()).collect(),
+            command: String::new(),
         }
+    }
+
+    /// Adds the seed, the command and the other details from `run.json`.
+    pub(super) fn with_run(mut self, run: &RunInfo) -> Self {
+        self.about += &format!(", seed {}", run.seed);
+        let variant = run.variant.as_ref().map(|name| format!("variant {name}"));
+        for detail in variant.into_iter().chain(run.seeded_bugs()) {
+            self.about += &format!(", {detail}");
+        }
+        self.ended_early.clone_from(&run.ended_early);
+        self.command = run.command.chars().filter(|c| !c.is_control()).collect();
+        self
     }
 
     /// Adds the path of the report.
@@ -150,11 +170,11 @@ impl fmt::Display for Summary {
         let name_lengths = self.invariants.iter().map(|line| name(line).len());
         let name_width = name_lengths.max().unwrap_or(0);
         for line in &self.invariants {
-            let mark = symbol(line.verdict);
+            let mark = line.symbol;
             writeln!(
                 f,
-                "  {mark} {:<12}  {:<id_width$}  {:<name_width$}  {}",
-                line.verdict,
+                "  {mark} {:<13} {:<id_width$}  {:<name_width$}  {}",
+                line.status,
                 line.id,
                 name(line),
                 line.reason
@@ -178,24 +198,18 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Returns a symbol that identifies the verdict without color.
-pub fn symbol(verdict: Verdict) -> char {
-    match verdict {
-        Verdict::Valid => '✓',
-        Verdict::Violated => '✗',
-        Verdict::Inconclusive => '?',
-    }
-}
-
 /// Returns the lines for a cause: its explanation, the store's log line, and its consequences.
 fn cause(cause: &RootCause) -> Vec<String> {
     let mut lines = vec![format!(
         "{}: {}",
         one_line(&title_of(cause)),
-        one_line(&cause.explanation)
+        shortened(&one_line(&cause.explanation), EXPLANATION)
     )];
     if let Some(excerpt) = &cause.said {
-        lines.push(format!("node log: {}", one_line(excerpt)));
+        lines.push(format!(
+            "node log: {}",
+            shortened(&one_line(excerpt), EXPLANATION)
+        ));
     }
     if !cause.consequences.is_empty() {
         lines.push(format!("consequences: {}", one_line(&consequences(cause))));
@@ -207,10 +221,9 @@ fn cause(cause: &RootCause) -> Vec<String> {
 /// terminal would interpret.
 fn one_line(text: &str) -> String {
     let words: Vec<&str> = text.split_whitespace().collect();
-    let clean: String = words
+    words
         .join(" ")
         .chars()
         .filter(|c| !c.is_control())
-        .collect();
-    shortened(&clean, EXPLANATION)
+        .collect()
 }

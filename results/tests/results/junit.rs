@@ -86,6 +86,17 @@ fn each_invariant_is_a_test_case() {
     );
 }
 
+#[test]
+fn unexercised_invariant_is_skipped() {
+    let mut judgement = support::valid();
+    judgement.invariants[4].exercised = Some(0);
+    let found = elements(&report(&judgement).junit);
+    assert_eq!(count(&found, "skipped"), 1);
+    let (root, suite) = (&found[0].1, &found[1].1);
+    assert!(!root.contains("skipped"), "{root}");
+    assert!(suite.contains("skipped=1"), "{suite}");
+}
+
 /// The attributes that Jenkins' xUnit schema (junit-10) allows. Any other attribute makes it reject the whole file.
 const KNOWN: [(&str, &[&str]); 7] = [
     (

@@ -80,7 +80,7 @@ fn a_page_shows_the_verdicts_and_their_reasons() {
     let text = checked(&html);
     for expected in [
         "Valid",
-        "Checked 7 invariants",
+        "Invariants: 7 passed.",
         "LIN",
         "SELF-NONEMPTY",
         "5412 operations on 8 keys linearize",

@@ -4,8 +4,8 @@ use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
 use maud::{Markup, html};
 
 use super::View;
-use crate::report::counted;
 use crate::report::describe::{grouped, percent, rounded_seconds};
+use crate::report::{counted, status};
 use crate::{invariant_label, invariant_name, meaning};
 
 /// Renders the run ID, the verdict, the key figures and the navigation links.
@@ -93,10 +93,7 @@ fn run_start(view: &View) -> String {
 fn sentence(judgement: &Judgement) -> String {
     let broken = with(judgement, Verdict::Violated);
     match judgement.verdict {
-        Verdict::Valid => format!(
-            "Checked {} and found no violations. Every check had enough data.",
-            counted(judgement.invariants.len() as u64, "invariant")
-        ),
+        Verdict::Valid => format!("No violations. Invariants: {}.", status::tally(judgement)),
         Verdict::Violated => {
             let findings: usize = broken.iter().map(|one| one.findings.len()).sum();
             let names: Vec<String> = broken.iter().map(|one| invariant_label(&one.id)).collect();
@@ -134,7 +131,7 @@ fn capital(word: &str) -> String {
 
 /// Renders the symbol of a verdict, so that the verdict is readable without color.
 fn symbol(verdict: Verdict) -> Markup {
-    html! { span aria-hidden="true" { (crate::report::summary::symbol(verdict)) } }
+    html! { span aria-hidden="true" { (status::symbol(verdict)) } }
 }
 
 /// Renders a verdict with its symbol and color.
@@ -151,7 +148,12 @@ pub(super) fn name_tag(id: &str) -> Markup {
 pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
     html! {
         th scope="row" { span.id { (invariant.id) } " " (name_tag(&invariant.id)) }
-        td { (verdict_badge(invariant.verdict)) }
+        td {
+            span.verdict.(if invariant.is_unexercised() { "unexercised" } else { invariant.verdict.as_str() }) {
+                span aria-hidden="true" { (status::invariant_symbol(invariant)) } " " (invariant.status())
+            }
+            @if let Some(count @ 1..) = invariant.exercised { span.meaning.nowrap { (counted(count, "event")) } }
+        }
         td.wrap {
             (invariant.reason)
             @if let Some(meaning) = meaning(&invariant.id) { span.meaning { "Holds when " (meaning) "." } }
@@ -166,6 +168,9 @@ pub fn invariants(view: &View) -> Markup {
             h2 id="invariants" { "Invariants" }
             div.scroll {
                 table.stacked {
+                    @if view.judgement.invariants.iter().any(|one| one.exercised.is_some()) {
+                        caption { "Each verdict has the number of events that could have violated the invariant." }
+                    }
                     thead { tr {
                         th scope="col" { "Invariant" }
                         th scope="col" { "Verdict" }

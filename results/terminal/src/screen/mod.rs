@@ -41,8 +41,10 @@ pub struct TonedText {
 }
 
 /// A buffer of terminal output, built line by line.
+#[derive(Clone)]
 pub struct Screen {
     width: usize,
+    wraps: bool,
     has_colours: bool,
     text: String,
 }
@@ -97,9 +99,37 @@ impl Screen {
         let width = size.map(|(_, columns)| usize::from(columns)).or_else(named);
         (output.is_terminal() || has_colours).then(|| Screen {
             width: width.unwrap_or(USUAL).min(WIDEST),
+            wraps: true,
             has_colours,
             text: String::new(),
         })
+    }
+
+    /// Returns a screen of 80 columns for redirected output. It has no colors, and keeps each paragraph on one line so
+    /// that it can be searched.
+    pub fn plain() -> Screen {
+        Screen {
+            width: 80,
+            wraps: false,
+            has_colours: false,
+            text: String::new(),
+        }
+    }
+
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the number of rows that the text occupies, including those of lines that the terminal wraps.
+    pub fn height(&self) -> usize {
+        let rows = |line| display_width(line).div_ceil(self.width.max(1)).max(1);
+        self.text.lines().map(rows).sum()
+    }
+
+    /// Returns the width that [`Self::hanging`] has for the text after these labels.
+    pub fn width_after(&self, indent: usize, labels: &[TonedText]) -> usize {
+        let taken = indent + width_of(labels);
+        self.width.saturating_sub(taken).max(NARROWEST)
     }
 
     pub fn print(self) {
@@ -118,10 +148,13 @@ impl Screen {
     /// Adds short labels, followed by a text that is wrapped with a hanging indent.
     pub fn hanging(&mut self, indent: usize, labels: &[TonedText], text: impl Into<TonedText>) {
         let text = text.into();
-        let labels_width: usize = labels.iter().map(|label| label.width() + GAP).sum();
-        let from = indent + labels_width;
-        let left = self.width.saturating_sub(from).max(NARROWEST);
-        for (at, line) in lines_of(&text, left).iter().enumerate() {
+        let from = indent + width_of(labels);
+        let lines = if self.wraps {
+            lines_of(&text, self.width_after(indent, labels))
+        } else {
+            vec![text]
+        };
+        for (at, line) in lines.iter().enumerate() {
             match at {
                 0 => {
                     self.spaces(indent);
@@ -158,6 +191,10 @@ impl Screen {
     }
 }
 
+fn width_of(labels: &[TonedText]) -> usize {
+    labels.iter().map(|label| label.width() + GAP).sum()
+}
+
 /// Wraps a cell to `width` characters.
 fn lines_of(cell: &TonedText, width: usize) -> Vec<TonedText> {
     let lines = wrapped(&cell.text, width).into_iter();
@@ -184,6 +221,7 @@ pub mod tests {
     pub fn screen(width: usize) -> Screen {
         Screen {
             width,
+            wraps: true,
             has_colours: false,
             text: String::new(),
         }
