@@ -16,9 +16,9 @@ mod store;
 pub use exact_run::{ExactRun, ExactSeed};
 pub use keyquake_invariants::{label as invariant_label, meaning, name as invariant_name};
 pub use report::{
-    Collected, Completion, Counts, InvariantLine, Report, STYLE, Summary, TimeChart, chart,
-    counted, counterexample, describe_targets, document, fault_status, fault_targets,
-    invariant_cells, junit_of_checks, node_name, seconds, symbol, verdict_badge,
+    Collected, Completion, Counts, InvariantLine, PlannedEffect, Report, ReportSources, STYLE,
+    Summary, TimeChart, chart, counted, counterexample, describe_targets, document, fault_status,
+    fault_targets, invariant_cells, junit_of_checks, node_name, seconds, verdict_badge,
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,

@@ -15,7 +15,7 @@ fn reports_show_the_evidence() {
     assert_eq!(scene.run(&["report", "latest"]).code, 0);
     let page = fs::read_to_string(run.join("report.html")).expect("a report");
     for text in [
-        "Keys over time",
+        "n1 storage, ",
         "ENC-REGISTRY",
         "while its files were copied (after fault",
     ] {

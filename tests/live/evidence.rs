@@ -80,7 +80,7 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
     let states = index["sidecars"].as_array().map_or(0, Vec::len);
     assert!(states >= 3 * 4, "{states} states");
     let page = std::fs::read_to_string(run_dir.join("report.html")).expect("a report");
-    assert!(page.contains("Keys over time") && page.contains("ENC-REGISTRY"));
+    assert!(page.contains("n1 storage, ") && page.contains("ENC-REGISTRY"));
     // The report lists the pauses for evidence collection alongside the faults.
     assert!(page.contains("while its files were copied (after fault"));
     let junit = std::fs::read_to_string(run_dir.join("junit.xml")).expect("a JUnit file");

@@ -85,7 +85,13 @@ fn read(run: &RunDir, occurrence: &FindingOccurrence) -> Option<Vec<String>> {
         .iter()
         .take(OPERATIONS)
         .map(|index| (finding, *index));
-    let collected = Collected::read(events, &object_histories(run, &plan), wanted.clone(), None);
+    let collected = Collected::read(
+        events,
+        &Default::default(),
+        &object_histories(run, &plan),
+        wanted.clone(),
+        None,
+    );
     let info = run.read_run().ok();
     let operations = wanted.filter_map(|(finding, index)| collected.operation(finding, index));
     Some(

@@ -104,7 +104,7 @@ pub fn facts_line(index: u64, facts: EventFacts) -> serde_json::Result<String> {
 
 impl Facts {
     /// Reads a facts file. A missing file is treated as empty.
-    pub(crate) fn read(path: &Path) -> io::Result<Facts> {
+    pub fn read(path: &Path) -> io::Result<Facts> {
         match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Facts::default()),
             bytes => Facts::parse(&bytes?),

@@ -118,7 +118,6 @@ impl StoredRun {
             plan,
             history,
         } = self;
-        let objects = object_histories(&dir, &plan);
         let mut unwritten = Vec::new();
         let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();
         if let Some(finished) = finished {
@@ -131,7 +130,7 @@ impl StoredRun {
         if let Some(audit) = audit {
             written(dir.write_audit(&audit), &mut unwritten);
         }
-        let report = report::build(&dir, &info, history, &objects, &checked.judgement);
+        let report = report::build(&dir, &info, history, &plan, &checked.judgement);
         let report = written(report, &mut unwritten);
         let page = report.as_ref().and_then(|report| {
             written(dir.write_junit(report), &mut unwritten);

@@ -7,8 +7,11 @@ use anyhow::Context;
 use elle_rs::history::Event;
 use elle_rs::history::file::Reader;
 use keyquake_invariants::Invariant;
-use keyquake_judge::{Judgement, ObjectHistory};
-use keyquake_results::{Report, RunDir, RunInfo, Summary};
+use keyquake_judge::Judgement;
+use keyquake_nemesis::{PlannedFault, RESTART};
+use keyquake_operator::{CallRequest, Member, MemberChange, ROTATE_KEY, Roll};
+use keyquake_plan::Plan;
+use keyquake_results::{PlannedEffect, Report, ReportSources, RunDir, RunInfo, Summary};
 
 use super::{History, JudgedRun, StoredRun, object_histories, written};
 
@@ -43,8 +46,7 @@ impl JudgedRun {
             plan,
             history,
         } = StoredRun::read(dir)?;
-        let objects = object_histories(&dir, &plan);
-        let report = build(&dir, &info, history, &objects, &judgement)?;
+        let report = build(&dir, &info, history, &plan, &judgement)?;
         let summary = report.summary.clone();
         let mut unwritten = Vec::new();
         if !holds(&dir.junit_xml(), &report.junit) {
@@ -89,18 +91,22 @@ pub fn build(
     dir: &RunDir,
     info: &RunInfo,
     history: History,
-    objects: &[ObjectHistory],
+    plan: &Plan,
     judgement: &Judgement,
 ) -> anyhow::Result<Report> {
-    let plan = dir
+    let plan_toml = dir
         .read_plan()
         .context("failed to read the plan for the report")?;
-    // Node processes are recorded only in runs with encryption keys. Other runs have no key history to show.
-    let evidence = dir
-        .read_evidence()?
-        .filter(|evidence| !evidence.loads.is_empty());
+    let sources = ReportSources {
+        objects: object_histories(dir, plan),
+        // The verdict already reports unreadable evidence, and the rest of the report is still useful.
+        evidence: dir.read_evidence().ok().flatten().unwrap_or_default(),
+        facts: history.facts.clone(),
+        effects: plan.faults.iter().map(effect).collect(),
+        spares: plan.cluster.spares,
+    };
     let build = |events: &mut dyn Iterator<Item = Event>| {
-        Report::build_with(info, &plan, events, objects, judgement, evidence.as_ref())
+        Report::build_with(info, &plan_toml, events, judgement, &sources)
     };
     if history.is_whole {
         return Ok(build(&mut history.0.events.into_iter()));
@@ -117,5 +123,27 @@ pub fn build(
     match failed {
         Some(error) => Err(error.into()),
         None => Ok(report),
+    }
+}
+
+/// Classifies an entry of the schedule for the report's timeline.
+fn effect(planned: &PlannedFault) -> PlannedEffect {
+    let start = |Roll { release, .. }| PlannedEffect::Start { release };
+    if let Some(request) = CallRequest::of(planned) {
+        return PlannedEffect::Call(request.call);
+    }
+    if let Some(member) = Member::of(planned) {
+        return match member.change {
+            MemberChange::Remove => PlannedEffect::Remove,
+            MemberChange::Promote => PlannedEffect::OtherStep,
+            _ => start(member.roll),
+        };
+    }
+    match planned.kind {
+        kind if *kind == ROTATE_KEY => PlannedEffect::NextKey,
+        kind if kind.step => Roll::of(planned).map_or(PlannedEffect::OtherStep, start),
+        kind if *kind == RESTART => PlannedEffect::Shutdown,
+        kind if kind.terminates_nodes => PlannedEffect::Kill,
+        _ => PlannedEffect::OtherFault,
     }
 }

@@ -7,6 +7,7 @@ use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
+use keyquake_record::{Facts, facts_path};
 use keyquake_results::{Collected, Completion, RunDir};
 
 /// The maximum number of distinct error messages kept. A store may put a unique number in each message.
@@ -54,6 +55,8 @@ impl Recording {
 
     fn read_histories(&mut self, run: &RunDir, judgement: Option<&Judgement>) {
         let mut report_error = |error: &dyn ToString| self.problems.push(error.to_string());
+        let facts =
+            Facts::read(&facts_path(&run.history())).inspect_err(|error| report_error(error));
         let reader = Reader::open(&run.history()).inspect_err(|error| report_error(error));
         let events = (reader.into_iter().flatten())
             .map_while(|event| event.inspect_err(|error| report_error(error)).ok());
@@ -68,6 +71,7 @@ impl Recording {
             .flat_map(|finding| finding.ops.iter().map(move |index| (finding, *index)));
         self.collected = Collected::read(
             events,
+            &facts.unwrap_or_default(),
             &objects.unwrap_or_default(),
             wanted,
             Some(&mut |workload, completion, error| {

@@ -132,6 +132,11 @@ pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
         .to_owned()
 }
 
+/// Describes a fault and its result for a chart.
+pub fn fault_tooltip(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
+    format!("{}: {}", fault_title(run, fault), fault_status(fault))
+}
+
 /// Describes the nodes that a fault targets. A partition involves all nodes, so it is described by the links that it
 /// cuts.
 pub fn fault_targets(run: Option<&RunInfo>, fault: &FaultInterval) -> String {

@@ -8,12 +8,12 @@ mod collect;
 mod describe;
 mod junit;
 mod page;
+mod sources;
 mod status;
 mod summary;
 
 use elle_rs::history::Event;
-use keyquake_audit::EvidenceIndex;
-use keyquake_judge::{Finding, Judgement, ObjectHistory};
+use keyquake_judge::{Finding, Judgement};
 
 use crate::run_info::RunInfo;
 pub use collect::{Collected, Completion, Counts};
@@ -21,7 +21,7 @@ pub use describe::{describe_targets, fault_status, fault_targets, node_name, sec
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
 pub use keyquake_record::counted;
 pub use page::{STYLE, TimeChart, chart, counterexample, document, invariant_cells, verdict_badge};
-pub use status::symbol;
+pub use sources::{PlannedEffect, ReportSources};
 pub use summary::{InvariantLine, Summary};
 
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl Report {
         events: impl Iterator<Item = Event>,
         judgement: &Judgement,
     ) -> Report {
-        Self::build_with(run, plan_toml, events, &[], judgement, None)
+        Self::build_with(run, plan_toml, events, judgement, &ReportSources::default())
     }
 
     /// Like [`Self::build`], but also includes the object histories and the evidence collected during the run.
@@ -50,18 +50,18 @@ impl Report {
         run: &RunInfo,
         plan_toml: &str,
         events: impl Iterator<Item = Event>,
-        objects: &[ObjectHistory],
         judgement: &Judgement,
-        evidence: Option<&EvidenceIndex>,
+        sources: &ReportSources,
     ) -> Report {
-        let collected = Collected::read(events, objects, shown_operations(judgement), None);
+        let wanted = shown_operations(judgement);
+        let collected = Collected::read(events, &sources.facts, &sources.objects, wanted, None);
         let faults = (collected.proven_faults(), collected.faults().len());
         let view = page::View {
             run,
             plan: plan_toml,
             collected: &collected,
             judgement,
-            evidence,
+            sources,
         };
         Report {
             html: page::render(&view),

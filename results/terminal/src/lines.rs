@@ -27,16 +27,6 @@ pub fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines.map(|line| line.replace(JOINED, " ")).collect()
 }
 
-/// Truncates a text to at most `most` characters at a word boundary, and appends an ellipsis.
-pub fn beginning(text: &str, most: usize) -> String {
-    let Some((cut, _)) = text.char_indices().nth(most) else {
-        return text.to_owned();
-    };
-    let text = &text[..cut];
-    let end = text.rfind(' ').unwrap_or(cut);
-    format!("{} …", text[..end].trim_end_matches([',', ';', '.', ' ']))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,13 +41,5 @@ mod tests {
         assert_eq!(wrapped(text, 30), lines);
         assert_eq!(wrapped("a ` b c", 4), ["a `", "b c"]);
         assert_eq!(wrapped("to /a/long/path/", 8), ["to", "/a/long/path/"]);
-    }
-
-    #[test]
-    fn truncates_at_word_boundary() {
-        assert_eq!(beginning("one two", 7), "one two");
-        assert_eq!(beginning("one, two three", 9), "one, two …");
-        assert_eq!(beginning("one, two", 6), "one …");
-        assert_eq!(beginning("äöüäöü", 3), "äöü …");
     }
 }

@@ -4,3 +4,4 @@ mod junit;
 mod page;
 mod store;
 mod support;
+mod timeline;

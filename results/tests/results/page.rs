@@ -7,7 +7,7 @@ use std::path::Path;
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind};
 use html5gum::{Token, Tokenizer};
 use keyquake_judge::{Consequence, Finding, Judgement, ObjectHistory, RootCause, Verdict};
-use keyquake_results::Report;
+use keyquake_results::{Report, ReportSources};
 
 const VOID: [&str; 4] = ["meta", "br", "hr", "img"];
 
@@ -163,7 +163,10 @@ fn counters(dir: &Path) -> ObjectHistory {
 #[test]
 fn finding_shows_operations_of_its_own_workload() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let objects = [counters(dir.path())];
+    let sources = ReportSources {
+        objects: vec![counters(dir.path())],
+        ..ReportSources::default()
+    };
     let of_register = support::finding("stale-read", vec![0], "a register");
     let of_counter = Finding {
         history: Some("histories/1.jsonl".to_owned()),
@@ -180,9 +183,8 @@ fn finding_shows_operations_of_its_own_workload() {
             &support::run_info(1),
             &support::plan(),
             support::one_operation().into_iter(),
-            &objects,
             &judgement,
-            None,
+            &sources,
         );
         let text = checked(&report.html);
         let (register, counter) = text
@@ -226,15 +228,15 @@ fn charts_are_readable_without_style_sheet() {
 }
 
 #[test]
-fn header_names_seeded_bug() {
+fn header_names_build_and_seeded_bug() {
     let mut run = support::run_info(1);
     run.bugs = vec!["lost-increments".to_owned()];
     let events = support::one_operation().into_iter();
     let report = Report::build(&run, &support::plan(), events, &support::valid());
     let text = checked(&report.html);
-    let (head, rest) = text.split_once("Valid").expect("the verdict");
+    let (head, _) = text.split_once("Valid").expect("the verdict");
     assert!(head.contains("seeded bug lost-increments"), "{head}");
-    assert!(rest.contains("Seeded bug lost-increments"), "{rest:.600}");
+    assert!(head.contains("sha256:9f86d081884c "), "{head}");
     let summary = report.summary.to_string();
     let first = summary.lines().next().expect("a headline");
     assert!(first.ends_with("seeded bug lost-increments"), "{first}");

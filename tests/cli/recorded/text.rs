@@ -62,6 +62,11 @@ fn messages(label: &Value, value: &Value) -> String {
 pub fn of_page(path: &Path) -> String {
     let html =
         fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    // The timeline for narrow screens repeats the wide one.
+    let html = match html.split_once("<div class=\"when-narrow\"") {
+        Some((before, rest)) => [before, rest.split_once("</svg>").expect("a chart").1].concat(),
+        None => html,
+    };
     let mut emitter = DefaultEmitter::default();
     // Tokenize scripts as raw text. Otherwise `<` in a script would start a tag.
     emitter.naively_switch_states(true);

@@ -76,6 +76,7 @@ impl Collected {
     /// histograms, which are expensive. The totals, timelines, kinds and errors then stay empty.
     pub fn read<'a>(
         events: impl Iterator<Item = Event>,
+        facts: &Facts,
         objects: &[ObjectHistory],
         wanted: impl Iterator<Item = (&'a Finding, u64)>,
         on_completion: Option<&mut OnCompletion<'_>>,
@@ -96,8 +97,7 @@ impl Collected {
                 other => frame.push(other),
             }
         }
-        // Pages show only the text of these events, so skip loading their structured details.
-        all.events = Timeline::of(&frame, &Facts::default());
+        all.events = Timeline::of(&frame, facts);
         for (position, history) in objects.iter().enumerate() {
             operations.start_history(position);
             if let Err(error) = objects::read(&mut all, history, &mut operations) {

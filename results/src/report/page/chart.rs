@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use maud::{Markup, html};
 
-/// The width of every chart in SVG units. The browser scales it to fit.
+/// The default width of a chart in SVG units. The browser scales it to fit.
 pub const WIDTH: f64 = 1000.0;
 
 /// A linear mapping from values to coordinates.
@@ -117,22 +117,33 @@ pub fn round(coordinate: f64) -> String {
     format!("{coordinate:.1}")
 }
 
-/// Renders a labeled tick below a horizontal axis.
-pub fn tick(x: f64, y: f64, label: &str) -> Markup {
-    html! {
-        path.axis d=(format!("M{x:.1} {y}v5")) {}
-        text.tick x=(round(x)) y=(y + 18.0) text-anchor="middle" { (label) }
-    }
+/// Renders a tick below a horizontal axis, if its label could be placed.
+pub fn tick(x: f64, y: f64, label: Option<Markup>) -> Markup {
+    html! { @if let Some(label) = label { path.axis d=(format!("M{x:.1} {y}v5")) {} (label) } }
+}
+
+/// Renders a shape of up to 22 by 12 units for a legend.
+pub fn legend_icon(shape: &Markup) -> Markup {
+    html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { (shape) } }
 }
 
 /// Renders a sample of a fill style for a legend.
 pub fn swatch(class: &str) -> Markup {
-    html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { rect.(class) x="4" y="0" width="14" height="12" {} } }
+    legend_icon(&html! { rect.(class) x="4" y="0" width="14" height="12" {} })
 }
 
-/// Estimates the width of a text at this font size. The estimate is only good enough to keep labels from overlapping.
+/// Returns an upper bound for the width of a text at this font size. The figures are those of DejaVu Sans, the widest
+/// font in the style sheet, rounded up.
 pub fn text_width(text: &str, size: f64) -> f64 {
-    text.chars().count() as f64 * size * 0.58
+    let width = |ch| match ch {
+        'i' | 'j' | 'l' | ' ' | '.' | ',' | ':' | ';' => 0.34,
+        'f' | 'r' | 't' | '-' | '(' | ')' | '[' | ']' => 0.44,
+        'm' | 'w' | 'M' | 'W' | '%' | '@' => 1.0,
+        'a'..='z' | '0'..='9' | 'µ' => 0.65,
+        '!'..='~' => 0.85,
+        _ => 1.0,
+    };
+    text.chars().map(width).sum::<f64>() * size
 }
 
 #[cfg(test)]

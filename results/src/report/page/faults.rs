@@ -5,7 +5,7 @@ use keyquake_record::FaultInterval;
 use maud::{Markup, html};
 
 use super::View;
-use super::timeline::FAULTS_SHOWN;
+use super::time_chart::FAULTS_SHOWN;
 use crate::report::counted;
 use crate::report::describe::{fault_status, fault_title, shortened, timestamp};
 

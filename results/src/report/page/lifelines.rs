@@ -7,11 +7,12 @@ use elle_rs::history::{Kind, words};
 use maud::{Markup, html};
 
 use super::chart::{self, WIDTH, round, text_width};
+use super::labels::ChartLabels;
 use crate::report::collect::Involved;
 use crate::report::describe::{node_name, shortened, timestamp};
 use crate::run_info::RunInfo;
 
-const LEFT: f64 = 100.0;
+const LEFT: f64 = 108.0;
 const RIGHT: f64 = 20.0;
 const ROW_HEIGHT: f64 = 40.0;
 const BAR_HEIGHT: f64 = 12.0;
@@ -190,23 +191,17 @@ impl Axis {
             .marks
             .windows(2)
             .any(|pair| pair[1].1 - pair[0].1 < 1_000_000);
-        let mut free = 0.0;
-        let mut shown = Vec::new();
-        for (x, time) in &self.marks {
-            let text = if exact {
-                words::time(*time).to_string()
+        let text = |ns| {
+            if exact {
+                words::time(ns).to_string()
             } else {
-                timestamp(*time)
-            };
-            let half = text_width(&text, 11.0) / 2.0;
-            if x - half >= free {
-                free = x + half + 6.0;
-                shown.push((*x, text));
+                timestamp(ns)
             }
-        }
+        };
+        let labels = ChartLabels::new(WIDTH);
         html! {
-            text.tick x="0" y=(y + 18.0) { "not to scale" }
-            @for (x, text) in shown { (chart::tick(x, y, &text)) }
+            (labels.within("tick", &["not to scale"], 0.0..LEFT, y + 18.0).unwrap_or_default())
+            @for &(x, ns) in &self.marks { (chart::tick(x, y, labels.centered("tick", &text(ns), x, y + 18.0))) }
         }
     }
 }

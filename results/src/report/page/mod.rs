@@ -5,23 +5,24 @@ mod causes;
 pub mod chart;
 mod faults;
 mod findings;
-mod keys;
+mod labels;
 mod lifelines;
+mod nodes;
 mod operations;
 mod overtime;
 mod paint;
 mod run;
-mod timeline;
+mod time_chart;
 mod verdict;
 
-use keyquake_audit::EvidenceIndex;
 use keyquake_judge::Judgement;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::collect::Collected;
+use super::sources::ReportSources;
 use crate::run_info::RunInfo;
 pub use lifelines::counterexample;
-pub use timeline::TimeChart;
+pub use time_chart::TimeChart;
 pub use verdict::{invariant_cells, verdict_badge};
 
 /// The style sheet of all pages.
@@ -34,8 +35,7 @@ pub struct View<'a> {
     /// The data collected from the histories.
     pub collected: &'a Collected,
     pub judgement: &'a Judgement,
-    /// The evidence collected during the run.
-    pub evidence: Option<&'a EvidenceIndex>,
+    pub sources: &'a ReportSources,
 }
 
 pub fn render(view: &View) -> String {
@@ -49,7 +49,6 @@ pub fn render(view: &View) -> String {
                 (findings::section(view))
                 (verdict::invariants(view))
                 (overtime::section(view))
-                (keys::section(view))
                 (faults::section(view))
                 (operations::section(view))
                 (run::section(view))

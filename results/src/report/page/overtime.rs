@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::View;
 use super::chart::{self, Scale, swatch};
-use super::timeline::TimeChart;
+use super::time_chart::TimeChart;
 use crate::report::collect::{Bin, Counts, TimeSeries, Workload};
 use crate::report::describe::{duration_us, grouped};
 
@@ -52,7 +52,7 @@ fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
 }
 
 fn stroke(class: &str) -> Markup {
-    html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { path.(class) d="M1 6H21" {} } }
+    chart::legend_icon(&html! { path.(class) d="M1 6H21" {} })
 }
 
 fn diagram(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
@@ -82,7 +82,7 @@ fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
         @if let Some(ns) = view.collected.events.final_ns {
             @let x = time.x(ns);
             path.phase d=(format!("M{x:.1} {top}V{bottom}")) {}
-            text.tick x=(format!("{:.1}", x - 4.0)) y=(top + 10.0) text-anchor="end" { "final reads →" }
+            (time.labels.before("tick", "final reads →", x, top - 5.0).unwrap_or_default())
         }
     }
 }

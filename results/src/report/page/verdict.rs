@@ -1,14 +1,16 @@
 //! The page header with the verdict, and the table of invariants.
 
 use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
+use keyquake_rollout::UNNAMED_RELEASE;
 use maud::{Markup, html};
 
-use super::View;
+use super::{View, nodes};
 use crate::report::describe::{grouped, percent, rounded_seconds};
 use crate::report::{counted, status};
+use crate::run_info::RunInfo;
 use crate::{invariant_label, invariant_name, meaning};
 
-/// Renders the run ID, the verdict, the key figures and the navigation links.
+/// Renders the run ID, the build, the verdict, the timeline, the key figures and the navigation links.
 pub fn header(view: &View) -> Markup {
     let run = view.run;
     let verdict = view.judgement.verdict;
@@ -16,12 +18,13 @@ pub fn header(view: &View) -> Markup {
         header {
             h1 { "keyquake run " span.mono { (run.id) } }
             p.subject {
-                (run.store_label()) ", " (counted(run.nodes.len() as u64, "node"))
+                strong { (run.store_label()) } ", " (counted(run.nodes.len() as u64, "node"))
                 @if let Some(groups) = run.groups { " in " (groups) " Raft groups" }
                 ", " (run.network.kind) ", seed " (run.seed)
                 @if let Some(bugs) = run.seeded_bugs() { ", " strong { (bugs) } }
+                (builds(run))
             }
-            div.banner.(verdict.as_str()) role="status" {
+            div.banner.brief.(verdict.as_str()) role="status" {
                 p.word { (symbol(verdict)) " " (capital(verdict.as_str())) }
                 p { (sentence(view.judgement)) }
                 @let undecided = with(view.judgement, Verdict::Inconclusive);
@@ -39,17 +42,46 @@ pub fn header(view: &View) -> Markup {
                     p { "Network " (run.network.kind) ": " (cost) }
                 }
             }
+            (nodes::section(view))
             (figures(view))
             pre { (run.command) }
             nav aria-label="Sections of this report" {
                 a href="#findings" { "Findings" } " "
                 a href="#invariants" { "Invariants" } " "
                 a href="#time" { "Over time" } " "
-                @if view.evidence.is_some() { a href="#keys" { "Keys" } " " }
                 a href="#faults" { "Faults" } " "
                 a href="#operations" { "Operations" } " "
                 a href="#errors" { "Errors" } " "
                 a href="#run" { "Plan and host" }
+            }
+        }
+    }
+}
+
+/// Renders the name, the abbreviated digest and the releases of each binary and image.
+fn builds(run: &RunInfo) -> Markup {
+    const DIGEST_LENGTH: usize = "sha256:".len() + 12;
+    let mut builds: Vec<(&str, &str, Vec<&str>)> = Vec::new();
+    for binary in &run.binaries {
+        let name = binary.path.rsplit('/').next().unwrap_or_default();
+        builds.push((
+            name,
+            &binary.digest,
+            binary.releases.iter().map(String::as_str).collect(),
+        ));
+    }
+    for image in &run.images {
+        match builds.iter_mut().find(|(_, digest, _)| *digest == image.id) {
+            Some((_, _, releases)) => releases.push(&image.release),
+            None => builds.push((&image.name, &image.id, vec![&image.release])),
+        }
+    }
+    html! {
+        span.builds {
+            @for (position, (name, digest, releases)) in builds.iter().enumerate() {
+                (if position == 0 { "Build: " } else { "; " })
+                (name) " " span.mono { (digest.get(..DIGEST_LENGTH).unwrap_or(digest)) }
+                @if !matches!(releases[..], [] | [UNNAMED_RELEASE]) { " (" (releases.join(", ")) ")" }
             }
         }
     }
@@ -63,12 +95,8 @@ fn figures(view: &View) -> Markup {
         .iter()
         .map(|one| one.findings.len())
         .sum();
-    let bugs = &view.run.bugs;
     html! {
         dl.figures {
-            @if !bugs.is_empty() {
-                div.whole { dt { "Seeded bug" @if bugs.len() > 1 { "s" } } dd { (bugs.join(", ")) small { "enabled by the plan" } } }
-            }
             div { dt { "Findings" } dd { (grouped(findings as u64)) } }
             div { dt { "Operations" } dd { (grouped(all.invoked)) small { (percent(all.totals.ok, all.invoked)) " ok" } } }
             div { dt { "Failed" } dd { (grouped(all.totals.fail)) small { "definitely had no effect" } } }

@@ -7,17 +7,17 @@ use elle_rs::history::FaultStep;
 use keyquake_record::{FaultInterval, fault_number};
 use maud::{Markup, html};
 
-use super::chart::{self, Scale, WIDTH, round, text_width};
+use super::chart::{self, Scale, WIDTH, round};
+use super::labels::{ChartLabels, label_width};
 use crate::report::collect::{Collected, Counts};
-use crate::report::describe::{fault_status, fault_title, seconds};
+use crate::report::describe::{fault_title, fault_tooltip, seconds};
 use crate::run_info::RunInfo;
 
-/// The left and right edges of the tracks.
+/// The space on either side of the tracks.
 const LEFT: f64 = 58.0;
-const RIGHT: f64 = WIDTH - 22.0;
+const RIGHT_MARGIN: f64 = 22.0;
 const AXIS_HEIGHT: f64 = 24.0;
 const ROW_HEIGHT: f64 = 22.0;
-const TEXT_SIZE: f64 = 11.0;
 /// The smallest distance between grid lines.
 const GRID_SPACING: f64 = 32.0;
 
@@ -30,14 +30,17 @@ const REPORT_ROWS: usize = 3;
 /// A chart of a time range of a run. Callers draw their tracks below [`Self::top`] and pass them to [`Self::render`].
 pub struct TimeChart {
     range: Range<u64>,
+    width: f64,
     scale: Scale,
+    /// Places every text of the chart.
+    pub(super) labels: ChartLabels,
     bars: Vec<FaultBar>,
     /// The horizontal spans in which some fault was in effect.
     shaded: Vec<(f64, f64)>,
 }
 
 struct FaultBar {
-    name: String,
+    label: Option<Markup>,
     tooltip: String,
     row: usize,
     /// The x coordinates at which the fault was armed, took effect, and ended.
@@ -53,64 +56,93 @@ impl TimeChart {
     /// Returns a chart of the whole run with a bounded height. If there are too many faults, they are labeled by
     /// number only.
     pub(super) fn compact(run: &RunInfo, collected: &Collected) -> Self {
-        let range = 0..collected.end_ns.max(1_000_000_000);
-        Self::new(Some(run), collected, range, FAULTS_SHOWN, REPORT_ROWS)
+        let chart = |has_names| {
+            let chart = Self::empty(Self::whole_run(collected), WIDTH);
+            chart.with_faults(Some(run), collected, (FAULTS_SHOWN, REPORT_ROWS), has_names)
+        };
+        let named = chart(true);
+        if named.bars.iter().all(|bar| bar.label.is_some()) {
+            named
+        } else {
+            chart(false)
+        }
+    }
+
+    pub(super) fn whole_run(collected: &Collected) -> Range<u64> {
+        0..collected.end_ns.max(1_000_000_000)
     }
 
     /// Returns a chart of a time range, given in nanoseconds. It has as many rows as are needed to show the full fault
     /// names.
     pub fn detailed(run: Option<&RunInfo>, collected: &Collected, range: Range<u64>) -> Self {
-        Self::new(run, collected, range, usize::MAX, usize::MAX)
+        Self::empty(range, WIDTH).with_faults(run, collected, (usize::MAX, usize::MAX), true)
     }
 
-    fn new(
-        run: Option<&RunInfo>,
-        collected: &Collected,
-        range: Range<u64>,
-        max_bars: usize,
-        max_rows: usize,
-    ) -> Self {
-        let mut chart = TimeChart {
-            scale: Scale::new(seconds(range.start), seconds(range.end), LEFT, RIGHT),
+    /// Returns a chart without faults.
+    pub(super) fn empty(range: Range<u64>, width: f64) -> Self {
+        TimeChart {
+            scale: Scale::new(
+                seconds(range.start),
+                seconds(range.end),
+                LEFT,
+                width - RIGHT_MARGIN,
+            ),
             range,
+            width,
+            labels: ChartLabels::new(width),
             bars: Vec::new(),
             shaded: Vec::new(),
-        };
+        }
+    }
+
+    fn with_faults(
+        mut self,
+        run: Option<&RunInfo>,
+        collected: &Collected,
+        (max_bars, max_rows): (usize, usize),
+        has_names: bool,
+    ) -> Self {
         let end_ns = |fault: &FaultInterval| fault.end_ns().unwrap_or(collected.end_ns);
-        let faults: Vec<&FaultInterval> = (collected.faults())
-            .filter(|fault| chart.overlaps(fault.start_ns(), end_ns(fault)))
+        let mut faults: Vec<&FaultInterval> = (collected.faults())
+            .filter(|fault| self.overlaps(fault.start_ns(), end_ns(fault)))
             .collect();
+        faults.sort_by_key(|fault| fault.start_ns());
         // For each row, the x coordinate at which its free space starts.
         let mut free = vec![f64::MIN; max_rows.min(faults.len())];
         for (position, fault) in faults.into_iter().enumerate() {
-            let (armed, end_x) = (chart.x(fault.start_ns()), chart.x(end_ns(fault)));
+            let (armed, end_x) = (self.x(fault.start_ns()), self.x(end_ns(fault)));
             let effective = (fault.time_of(FaultStep::Effective))
                 .filter(|_| fault.was_effective())
-                .map(|ns| chart.x(ns));
-            chart.shaded.extend(effective.map(|from| (from, end_x)));
+                .map(|ns| self.x(ns));
+            self.shaded.extend(effective.map(|from| (from, end_x)));
             if position >= max_bars {
                 continue;
             }
-            let title = fault_title(run, fault);
-            let tooltip = format!("{title}: {}", fault_status(fault));
-            let start = |name: &str| armed.min(RIGHT - text_width(name, TEXT_SIZE));
-            // Use the full name if it fits in some row, otherwise the number, otherwise no label.
-            let (row, name) = [title, fault_number(fault.position).to_string()]
-                .into_iter()
-                .find_map(|name| Some((free.iter().position(|x| *x <= start(&name))?, name)))
-                .unwrap_or((free.len() - 1, String::new()));
-            free[row] = end_x.max(start(&name) + text_width(&name, TEXT_SIZE)) + 8.0;
-            chart.bars.push(FaultBar {
-                name,
-                tooltip,
-                row,
+            let name = if has_names {
+                fault_title(run, fault)
+            } else {
+                fault_number(fault.position).to_string()
+            };
+            let width = label_width(&name) + 1.0;
+            let left = armed.min(self.width - width);
+            let free_row = free.iter().position(|x| *x <= left);
+            let label = free_row.and_then(|row| {
+                free[row] = end_x.max(left + width) + 6.0;
+                let baseline = row as f64 * ROW_HEIGHT + 12.0;
+                self.labels
+                    .within("band-name", &[&name], left..left + width, baseline)
+            });
+            self.bars.push(FaultBar {
+                label,
+                tooltip: fault_tooltip(run, fault),
+                row: free_row.unwrap_or(free.len() - 1),
                 armed,
                 effective,
                 end_x,
             });
         }
-        chart.shaded = merged(chart.shaded);
-        chart
+        self.shaded = merged(self.shaded);
+        self
     }
 
     /// Returns the x coordinate of a time. Times outside the range map to the nearest edge.
@@ -139,7 +171,7 @@ impl TimeChart {
     /// The ARIA `role` must be `group` if the tracks contain links, because `img` hides them from screen readers.
     pub fn render(&self, role: &str, label: &str, y: Range<f64>, tracks: &Markup) -> Markup {
         let duration = self.duration_s();
-        let step = chart::time_ticks(duration)
+        let step = chart::time_ticks(duration * (WIDTH / self.width).max(1.0))
             .get(1)
             .copied()
             .unwrap_or(duration);
@@ -147,7 +179,7 @@ impl TimeChart {
         let last = (seconds(self.range.end) / step).floor() as u64;
         html! {
             div.scroll {
-                svg viewBox=(format!("0 0 {WIDTH} {:.0}", y.end + AXIS_HEIGHT)) role=(role) aria-label=(label) {
+                svg viewBox=(format!("0 0 {} {:.0}", self.width, y.end + AXIS_HEIGHT)) role=(role) aria-label=(label) {
                     @for (from, to) in &self.shaded {
                         rect.band x=(round(*from)) y=(y.start) width=(round((to - from).max(1.0))) height=(round(y.end - y.start)) {}
                     }
@@ -155,7 +187,8 @@ impl TimeChart {
                     (tracks)
                     (self.rule("axis", y.end))
                     @for tick in (first..=last).map(|tick| tick as f64 * step) {
-                        (chart::tick(self.scale.at(tick), y.end, &chart::clock(tick)))
+                        @let x = self.scale.at(tick);
+                        (chart::tick(x, y.end, self.labels.centered("tick", &chart::clock(tick), x, y.end + 18.0)))
                     }
                 }
             }
@@ -164,12 +197,14 @@ impl TimeChart {
 
     /// Renders a horizontal line across the tracks.
     pub(super) fn rule(&self, class: &str, y: f64) -> Markup {
-        html! { path.(class) d=(format!("M{LEFT} {y:.1}H{RIGHT}")) {} }
+        html! { path.(class) d=(format!("M{LEFT} {y:.1}H{}", self.width - RIGHT_MARGIN)) {} }
     }
 
     /// Renders a label to the left of the tracks, centered on `y`.
     pub fn label(&self, text: &str, y: f64) -> Markup {
-        html! { text.tick x=(LEFT - 7.0) y=(round(y + 4.0)) text-anchor="end" { (text) } }
+        self.labels
+            .before("tick", text, LEFT - 7.0, y + 4.0)
+            .unwrap_or_default()
     }
 
     /// Renders the caption above a track that starts at `top`, and a labeled grid line for each mark.
@@ -180,13 +215,12 @@ impl TimeChart {
         marks: impl Iterator<Item = (f64, String)>,
     ) -> Markup {
         html! {
-            text.tick x=(LEFT) y=(top - 5.0) { (caption) }
+            (self.labels.within("tick", &[caption], LEFT..self.width, top - 5.0).unwrap_or_default())
             @for (y, text) in marks { (self.rule("grid", y)) (self.label(&text, y)) }
         }
     }
 
-    /// Renders an interval as a bar with its name inside. If the full name does not fit, the part before the first
-    /// comma is used.
+    /// Renders an interval as a bar with its name inside, if it fits.
     pub fn bar(
         &self,
         class: &str,
@@ -197,14 +231,14 @@ impl TimeChart {
     ) -> Markup {
         let from = self.x(time.start);
         let width = (self.x(time.end) - from).max(1.5);
-        let shown = [name, name.split(',').next().unwrap_or_default()]
-            .into_iter()
-            .find(|text| text_width(text, TEXT_SIZE) + 8.0 <= width);
+        let label = self
+            .labels
+            .within("bar-name", &[name], from + 4.0..from + width, top + 12.0);
         html! {
             g {
                 title { (tooltip) }
                 rect.(class) x=(round(from)) y=(top) width=(round(width)) height=(Self::BAR_HEIGHT) {}
-                @if let Some(text) = shown { text.bar-name x=(round(from + 4.0)) y=(top + 12.0) { (text) } }
+                (label.unwrap_or_default())
             }
         }
     }
@@ -254,11 +288,6 @@ impl TimeChart {
 impl FaultBar {
     fn render(&self) -> Markup {
         let y = self.row as f64 * ROW_HEIGHT + 15.0;
-        let (x, anchor) = if self.armed + text_width(&self.name, TEXT_SIZE) > RIGHT {
-            (RIGHT, "end")
-        } else {
-            (self.armed, "start")
-        };
         html! {
             g {
                 title { (self.tooltip) }
@@ -267,7 +296,7 @@ impl FaultBar {
                 @if let Some(effective) = self.effective {
                     rect.band-bar x=(round(effective)) y=(y) height="5" width=(round((self.end_x - effective).max(2.0))) {}
                 }
-                text.band-name x=(round(x)) y=(y - 3.0) text-anchor=(anchor) { (self.name) }
+                @if let Some(label) = &self.label { (label) }
             }
         }
     }

@@ -1,0 +1,77 @@
+//! When the violations of a run happened.
+
+use std::path::Path;
+
+use keyquake_judge::{Finding, Verdict};
+
+use super::shapes::{LaneMark, LaneSymbol};
+use crate::invariant_label;
+use crate::report::describe::rounded_seconds;
+use crate::report::page::View;
+
+/// Returns a mark for the first occurrence of each cause, or of each violated invariant if the verdict has no causes.
+pub fn marks(view: &View) -> Vec<LaneMark> {
+    let judgement = view.judgement;
+    if judgement.causes.is_empty() {
+        return (judgement.invariants.iter())
+            .filter(|one| one.verdict == Verdict::Violated)
+            .filter_map(|one| earliest(view, &one.id, one.findings.iter()))
+            .collect();
+    }
+    let marks = judgement.causes.iter().filter_map(|cause| {
+        let is_of_cause = |finding: &&Finding| {
+            let node = finding.location.node.as_ref();
+            finding.anomaly == cause.anomaly
+                && node.is_none_or(|node| cause.nodes.is_empty() || cause.nodes.contains(node))
+                && finding.time_ns.is_none_or(|ns| Some(ns) >= cause.time_ns)
+        };
+        let findings = judgement.invariant(&cause.invariant)?.findings.iter();
+        earliest(view, &cause.invariant, findings.filter(is_of_cause))
+    });
+    marks.collect()
+}
+
+fn earliest<'a>(
+    view: &View,
+    invariant: &str,
+    findings: impl Iterator<Item = &'a Finding>,
+) -> Option<LaneMark> {
+    let timed = findings.map(|finding| (time_of(view, finding), finding));
+    let ((time_ns, when), finding) = timed.min_by_key(|((time_ns, _), _)| *time_ns)?;
+    let what = match &finding.location.node {
+        Some(node) => format!("{} on {node}", finding.anomaly),
+        None => finding.anomaly.clone(),
+    };
+    let full = format!("{what}, {when} {}", rounded_seconds(time_ns));
+    Some(LaneMark {
+        time_ns,
+        symbol: LaneSymbol::Violation,
+        tooltip: format!("{} {full}", invariant_label(invariant)),
+        labels: vec![full, what, finding.anomaly.clone()],
+    })
+}
+
+/// Returns the time of a finding, and the words that introduce it. For a finding on disk, only the time at which the
+/// file was copied is known.
+fn time_of(view: &View, finding: &Finding) -> (u64, &'static str) {
+    let (collected, evidence) = (view.collected, &view.sources.evidence);
+    let is_of_objects = finding.object_history(&collected.objects).is_some();
+    if let Some(file) = finding.location.file.as_ref().filter(|_| !is_of_objects) {
+        let copies = (evidence.collections.iter())
+            .filter(|copy| Path::new(file).starts_with(&copy.folder))
+            .map(|copy| copy.time_ns);
+        let sidecars = (evidence.sidecars.iter())
+            .filter(|copy| copy.file.as_ref() == Some(file))
+            .map(|copy| copy.time_ns);
+        let time_ns = finding.time_ns.or(copies.chain(sidecars).next());
+        return (time_ns.unwrap_or(collected.end_ns), "on disk by");
+    }
+    let invocations = collected
+        .counterexample(finding)
+        .into_iter()
+        .map(|op| op.began_ns);
+    match finding.time_ns.or(invocations.max()) {
+        Some(time_ns) => (time_ns, "at"),
+        None => (collected.end_ns, "by"),
+    }
+}
