@@ -55,7 +55,7 @@ impl Report {
     ) -> Report {
         let wanted = shown_operations(judgement);
         let collected = Collected::read(events, &sources.facts, &sources.objects, wanted, None);
-        let faults = (collected.proven_faults(), collected.faults().len());
+        let faults = (Some(collected.proven_faults()), collected.faults().len());
         let view = page::View {
             run,
             plan: plan_toml,

@@ -65,13 +65,11 @@ impl Summary {
 
     /// Builds a summary that has neither a seed nor a command.
     pub fn without_run(judgement: &Judgement) -> Self {
-        let faults = &judgement.stats.faults;
-        let proven = faults.effective.min(faults.healed);
-        Summary::new((proven as usize, faults.armed as usize), judgement)
+        Summary::new((None, judgement.stats.faults.armed as usize), judgement)
     }
 
-    /// Builds a summary. `faults` is the number of proven faults and the total number of faults.
-    pub(super) fn new(faults: (usize, usize), judgement: &Judgement) -> Self {
+    /// Builds a summary. `faults` is the number of proven faults, which only the history shows, and the total number.
+    pub(super) fn new(faults: (Option<usize>, usize), judgement: &Judgement) -> Self {
         let workloads = judgement.stats.workloads.values();
         let sum = |of: fn(&WorkloadStats) -> u64| workloads.clone().map(of).sum::<u64>();
         let outcomes = format!(
@@ -82,7 +80,8 @@ impl Summary {
         );
         let faults = match faults {
             (_, 0) => "no faults".to_owned(),
-            (proven, all) => format!("{proven} of {} proven", counted(all as u64, "fault")),
+            (None, all) => counted(all, "fault"),
+            (Some(proven), all) => format!("{proven} of {} proven", counted(all as u64, "fault")),
         };
         let invariants = judgement
             .invariants
