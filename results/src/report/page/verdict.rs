@@ -27,22 +27,9 @@ pub fn header(view: &View) -> Markup {
             div.banner.brief.(verdict.as_str()) role="status" {
                 p.word { (symbol(verdict)) " " (capital(verdict.as_str())) }
                 p { (sentence(view.judgement)) }
-                @let undecided = with(view.judgement, Verdict::Inconclusive);
-                @if !undecided.is_empty() {
-                    ul {
-                        @for one in &undecided {
-                            li { span.id { (one.id) } " " (name_tag(&one.id)) " is inconclusive: " (one.reason) }
-                        }
-                    }
-                }
-                @if let Some(why) = &run.ended_early {
-                    p { "The run stopped early: " (why) }
-                }
-                @if let Some(cost) = &run.network.cost {
-                    p { "Network " (run.network.kind) ": " (cost) }
-                }
             }
             (nodes::section(view))
+            (caveats(view))
             (figures(view))
             pre { (run.command) }
             nav aria-label="Sections of this report" {
@@ -53,6 +40,22 @@ pub fn header(view: &View) -> Markup {
                 a href="#operations" { "Operations" } " "
                 a href="#errors" { "Errors" } " "
                 a href="#run" { "Plan and host" }
+            }
+        }
+    }
+}
+
+/// Renders what limits the verdict. This text can be long, so it follows the timeline.
+fn caveats(view: &View) -> Markup {
+    let (run, undecided) = (view.run, with(view.judgement, Verdict::Inconclusive));
+    html! {
+        @if !undecided.is_empty() || run.ended_early.is_some() || run.network.cost.is_some() {
+            div.banner.inconclusive.wrap {
+                @if let Some(why) = &run.ended_early { p { "The run stopped early: " (why) } }
+                @for one in undecided {
+                    p { span.id { (one.id) } " " (name_tag(&one.id)) " is inconclusive: " (one.reason) }
+                }
+                @if let Some(cost) = &run.network.cost { p { "Network " (run.network.kind) ": " (cost) } }
             }
         }
     }

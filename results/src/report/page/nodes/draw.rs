@@ -22,6 +22,9 @@ const HEIGHT_MAX: f64 = 500.0;
 /// A row with more shapes than this keeps only one of each kind per few pixels, which bounds the size of the page.
 const SHAPES_MAX: usize = 200;
 
+/// Labels avoid up to this many vertical lines. More lines would leave no room for them.
+const AVOIDED_LINES_MAX: usize = 12;
+
 /// A chart that is drawn from top to bottom.
 struct LaneCanvas {
     time: TimeChart,
@@ -29,7 +32,7 @@ struct LaneCanvas {
     /// The top of the next row.
     y: f64,
     bars: Vec<Markup>,
-    /// The class and the top of each vertical line.
+    /// The class, the x coordinate and the top of each vertical line.
     lines: Vec<(&'static str, f64, f64)>,
     /// The symbols and the labels, which cover the bars and lines.
     foreground: Vec<Markup>,
@@ -197,6 +200,11 @@ impl LaneCanvas {
     /// Draws a row of bars. If `may_overflow` is set, a label may extend beyond its bar, up to the next one.
     fn row(&mut self, mut bars: Vec<&LaneBar>, height: f64, may_overflow: bool) {
         thin_out(&mut bars, |bar| (bar.class, self.time.x(bar.time.end)));
+        if height == ROW && self.lines.len() <= AVOIDED_LINES_MAX {
+            for (_, x, _) in &self.lines {
+                self.time.labels.reserve(*x..*x, self.baseline());
+            }
+        }
         for (index, bar) in bars.iter().enumerate() {
             let left = self.time.x(bar.time.start);
             // The gap separates adjacent bars of the same color.
@@ -213,13 +221,14 @@ impl LaneCanvas {
                 .get(index + 1)
                 .map_or(f64::MAX, |next| self.time.x(next.time.start));
             let inside = left + 3.0..next.min(left + width) - 1.0;
-            let after = left + width + 3.0..next - 5.0;
             let class = if bar.class == "leader" {
                 "leader-name"
             } else {
                 "bar-name"
             };
             let label = bar.labels.iter().find_map(|text| {
+                let right = left + width + 3.0;
+                let after = right..(next - 8.0).min(right + label_width(text) + 6.0);
                 let place = |x| self.time.labels.within(class, &[text], x, self.baseline());
                 place(inside.clone()).or_else(|| may_overflow.then(|| place(after.clone()))?)
             });

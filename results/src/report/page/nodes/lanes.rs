@@ -92,13 +92,46 @@ fn cluster_mark(view: &View, fault: &FaultInterval) -> Option<LaneMark> {
         }
         _ => return None,
     };
+    // A step may wait before it sends its request, and a kill delays the response.
+    let (from_ns, until_ns) = (
+        fault.start_ns(),
+        response.map_or(fault.start_ns(), |one| one.event.time_ns),
+    );
+    let kills = (view.collected.faults())
+        .filter(|other| other.start_ns() < until_ns && other.end_ns() >= Some(from_ns))
+        .filter_map(|other| killed_ns(view, other, *other.nodes.first()?))
+        .filter(|ns| (from_ns..until_ns).contains(ns));
+    let suffix = match response.and_then(|one| one.observed.as_ref()) {
+        Some(Outcome::Refused(_)) => " (rejected)",
+        _ if !fault.was_effective() => " (no effect)",
+        _ => "",
+    };
     let response = response.map(|one| format!("; response: {}", one.event.observed));
     Some(LaneMark {
-        time_ns: fault.start_ns(),
+        time_ns: kills.min().unwrap_or(until_ns),
         symbol,
-        labels: labels.iter().map(ToString::to_string).collect(),
+        labels: labels
+            .iter()
+            .map(|label| format!("{label}{suffix}"))
+            .collect(),
         tooltip: fault_tooltip(Some(view.run), fault) + &response.unwrap_or_default(),
     })
+}
+
+/// Returns when a fault killed a node. The exit may have been observed before the fault confirmed it.
+fn killed_ns(view: &View, fault: &FaultInterval, node: u16) -> Option<u64> {
+    if *view.sources.effect(fault) != PlannedEffect::Kill || !fault.nodes.contains(&node) {
+        return None;
+    }
+    let (name, confirmed_ns) = (
+        view.run.node_name(node),
+        fault.time_of(FaultStep::Effective)?,
+    );
+    let exits = (view.sources.evidence.loads.iter())
+        .filter(|process| process.node == name)
+        .filter_map(|process| process.ended_ns)
+        .filter(|ns| (fault.start_ns()..confirmed_ns).contains(ns));
+    Some(exits.max().unwrap_or(confirmed_ns))
 }
 
 /// Returns whether a fault belongs in a node's lane. A partition lists all nodes, but if one of them is at an end of
@@ -118,7 +151,7 @@ fn fault_bars(view: &View, node: u16) -> Vec<LaneBar> {
             PlannedEffect::Call(_) => return None,
             _ if !fault.was_effective() => ("band-armed", fault.start_ns()),
             PlannedEffect::Kill | PlannedEffect::Shutdown | PlannedEffect::OtherFault => {
-                ("fault", effective_ns?)
+                ("fault", killed_ns(view, fault, node).or(effective_ns)?)
             }
             _ => ("step", fault.start_ns()),
         };
@@ -181,16 +214,11 @@ fn stops(view: &View, node: u16) -> Vec<LaneMark> {
         );
         mark(LaneSymbol::Stop, time_ns, tooltip)
     };
-    let kills = (view.collected.faults())
-        .filter(|fault| *view.sources.effect(fault) == PlannedEffect::Kill && affects(fault, node))
-        .filter_map(|fault| {
-            let tooltip = fault_tooltip(Some(view.run), fault);
-            Some(mark(
-                LaneSymbol::Kill,
-                fault.time_of(FaultStep::Effective)?,
-                tooltip,
-            ))
-        });
+    let kills = view.collected.faults().filter_map(|fault| {
+        let time_ns = killed_ns(view, fault, node)?;
+        let tooltip = fault_tooltip(Some(view.run), fault);
+        Some(mark(LaneSymbol::Kill, time_ns, tooltip))
+    });
     let halts = (events.outcomes.iter())
         .filter(|one| one.is_halt_or_rejection() && one.event.node == Some(node))
         .map(|one| stop(one.event.time_ns, &one.event.observed));
@@ -259,9 +287,14 @@ fn sidecar_keys(view: &View, node: u16, purpose: &str, active: ActiveKey) -> Vec
 }
 
 fn key_bar(row: &str, time: Range<u64>, id: u32, color: usize) -> LaneBar {
+    let short = if id < 10_000 {
+        id.to_string()
+    } else {
+        format!("…{:03}", id % 1000)
+    };
     LaneBar {
         class: KEY_CLASSES[color % KEY_CLASSES.len()],
-        labels: vec![format!("key {id}"), id.to_string()],
+        labels: vec![format!("key {id}"), short],
         tooltip: format!("{row}, {}: key {id}", period(&time)),
         time,
     }
