@@ -134,7 +134,11 @@ pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
 
 /// Describes a fault and its result for a chart.
 pub fn fault_tooltip(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
-    format!("{}: {}", fault_title(run, fault), fault_status(fault))
+    let title = fault_title(run, fault);
+    match &fault.facts.rotation {
+        Some(rotation) => format!("{title}: {rotation}"),
+        None => format!("{title}: {}", fault_status(fault)),
+    }
 }
 
 /// Describes the nodes that a fault targets. A partition involves all nodes, so it is described by the links that it

@@ -3,6 +3,7 @@
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 use keyquake_audit::{Collection, LeaderChange, SidecarCopy};
 use keyquake_judge::Judgement;
+use keyquake_record::Facts;
 use keyquake_results::chart::text_width;
 use keyquake_results::{NodeInfo, PlannedEffect, Report, ReportSources};
 use keyquake_rollout::Call;
@@ -23,7 +24,7 @@ impl SampleRun {
         use FaultStep::{Armed, Effective, Healed};
         for (step, ms) in [(Armed, from_ms), (Effective, from_ms), (Healed, until_ms)] {
             self.events.push(Event::Fault(FaultEvent {
-                index: 0,
+                index: self.events.len() as u64,
                 time_ns: ms * MS,
                 fault: self.sources.effects.len() as u32,
                 name: name.to_owned(),
@@ -121,6 +122,43 @@ fn shows_the_active_keys_of_each_node() {
     let page = run.page(3, &support::valid());
     assert!(tooltips(&page, "n1, ").contains(&"0.0 s to 33.5 s: key 1"));
     assert!(tooltips(&page, "n2, ").contains(&"4.0 s to 33.5 s: key 2"));
+}
+
+#[test]
+fn shows_the_result_of_an_interrupted_rotation() {
+    for (changed, result, class) in [
+        (true, "key changed", "rotation"),
+        (false, "key unchanged", "rotation-unproven"),
+    ] {
+        let mut run = SampleRun::default();
+        run.fault(
+            "admin",
+            PlannedEffect::Call(Call::RotateRaft),
+            0,
+            4_000,
+            5_000,
+        );
+        run.fault("kill", PlannedEffect::Kill, 1, 4_100, 6_000);
+        let kills = serde_json::json!([{"node": 1, "landed": "after-sidecar-write"}]);
+        let facts = serde_json::json!({"index": 2, "fault": {"rotation": {"key_changed": changed, "kills": kills}}});
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("{facts}\n")).unwrap();
+        run.sources.facts = Facts::read(file.path()).unwrap();
+
+        let page = run.page(3, &support::valid());
+        let kill = "n2 was killed after its sidecar write";
+        assert_eq!(
+            tooltips(&page, "1 admin n1: "),
+            [format!("{result}; {kill}")]
+        );
+        assert!(
+            tooltips(&page, "2 kill")
+                .iter()
+                .any(|text| text.ends_with(kill))
+        );
+        assert!(timeline(&page).contains(&format!("class=\"{class}\"")));
+        assert!(page.contains(&format!("Rotation: {result}; {kill}")));
+    }
 }
 
 #[test]

@@ -53,6 +53,7 @@ fn row(view: &View, fault: &FaultInterval) -> Markup {
                 }
             }
             td.wrap {
+                @if let Some(rotation) = &fault.facts.rotation { strong { "Rotation: " (rotation) } }
                 ol { @for event in &fault.events { li.wrap { (step(event)) } } }
                 @if !outcomes.is_empty() {
                     ol { @for event in outcomes { li.wrap { (outcome(event)) } } }

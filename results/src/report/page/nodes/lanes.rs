@@ -73,7 +73,11 @@ fn period(time: &Range<u64>) -> String {
 fn cluster_mark(view: &View, fault: &FaultInterval) -> Option<LaneMark> {
     let response = view.collected.events.response(fault.position);
     let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
-    let rotation = if fault.was_effective() && is_accepted {
+    let has_rotated = match &fault.facts.rotation {
+        Some(rotation) => rotation.key_changed == Some(true),
+        None => fault.was_effective() && is_accepted,
+    };
+    let rotation = if has_rotated {
         LaneSymbol::Rotation
     } else {
         LaneSymbol::UnprovenRotation
@@ -216,7 +220,16 @@ fn stops(view: &View, node: u16) -> Vec<LaneMark> {
     };
     let kills = view.collected.faults().filter_map(|fault| {
         let time_ns = killed_ns(view, fault, node)?;
-        let tooltip = fault_tooltip(Some(view.run), fault);
+        let mut tooltip = fault_tooltip(Some(view.run), fault);
+        let rotations = (view.collected.faults())
+            .filter(|step| step.start_ns() <= time_ns && step.end_ns() >= Some(fault.start_ns()))
+            .filter_map(|step| step.facts.rotation.as_ref());
+        for kill in rotations
+            .flat_map(|rotation| &rotation.kills)
+            .filter(|kill| kill.node == node)
+        {
+            tooltip += &format!("; during a rotation, {kill}");
+        }
         Some(mark(LaneSymbol::Kill, time_ns, tooltip))
     });
     let halts = (events.outcomes.iter())
