@@ -276,12 +276,7 @@ impl fmt::Display for Audit {
             writeln!(f, "not inspected: {gap}")?;
         }
         for invariant in &self.invariants {
-            let id = &invariant.id;
-            let verdict = if invariant.is_unexercised() {
-                "not exercised"
-            } else {
-                invariant.verdict.as_str()
-            };
+            let (id, verdict) = (&invariant.id, invariant.status());
             let name =
                 keyquake_invariants::name(id).map_or_else(String::new, |name| format!("({name}) "));
             writeln!(f, "{id:<19} {verdict:<13} {name}{}", invariant.reason)?;
