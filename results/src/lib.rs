@@ -27,5 +27,5 @@ pub use run_info::{
 pub use store::{
     DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs,
     StoreError, StoredCertificate, VERDICT_FORMAT, cache_digest, digest, digest_file,
-    repeat_command, shell_quote,
+    repeat_command, shell_quote, write_atomically,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use elle_rs::history::Phase;
-use keyquake_audit::{EvidenceIndex, MachineLoad};
+use keyquake_audit::{CpuLoad, EvidenceIndex};
 use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
 use keyquake_results::{counted, describe_targets};
@@ -300,7 +300,7 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
 }
 
 /// Warns if the nodes were starved of CPU time for more than a tenth of the run.
-fn report_starvation(running: &RunningCluster, host_load: &MachineLoad) {
+fn report_starvation(running: &RunningCluster, host_load: &CpuLoad) {
     let starved = Duration::from_nanos(host_load.starved_ns(0, u64::MAX));
     if starved * 10 > running.recorder.elapsed() {
         running.observer.note(&format!(

@@ -6,10 +6,11 @@ use std::time::Duration;
 use elle_rs::history::{Event, ExitEvent};
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, LogTail, NodeStatus};
-use keyquake_operator::{ExitReason, find_exit_line, is_go_segfault, log_until};
+use keyquake_operator::{ExitReason, is_go_segfault};
 use keyquake_record::{EventFacts, ExitFacts};
 use tokio::time::{Instant, sleep};
 
+use super::exit_reason::{self, exit_log};
 use super::running_cluster::RunningCluster;
 
 /// The interval for checking whether a node has stalled.
@@ -22,8 +23,6 @@ const EXIT_GRACE: Duration = Duration::from_secs(3);
 const CLOSED_FOR: Duration = Duration::from_secs(5);
 /// How long to wait for the response to an admin call that may have caused nodes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a process's final lines may take to reach the log after the process exits.
-const LOG_DELAY: Duration = Duration::from_millis(300);
 /// The exit status of a Go program that panicked.
 const GO_PANIC: Ending = Ending::Code(2);
 const SEGFAULT: Ending = Ending::Signal(11);
@@ -80,11 +79,11 @@ impl RunningCluster {
             if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
                 continue;
             }
-            let log = self.exit_log(node, exit_status).await;
+            let log = exit_log(&self.specs[usize::from(node)], exit_status).await;
             if is_by_fault && !log.as_deref().is_some_and(is_go_segfault) {
                 continue;
             }
-            let reason = log.and_then(|log| self.exit_reason(&log));
+            let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
             if !self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason) {
                 return;
             }
@@ -132,7 +131,7 @@ impl RunningCluster {
                     if since.elapsed() >= CLOSED_FOR {
                         return NodeStall {
                             how: "has closed its ports, and its process stays up",
-                            reason: operator.and_then(|operator| operator.exit_reason(&spec, 0)),
+                            reason: exit_reason::of_failure(operator, &spec),
                         };
                     }
                 }
@@ -153,28 +152,6 @@ impl RunningCluster {
             sleep(POLL_INTERVAL).await;
         }
         self.rollout.explains(node)
-    }
-
-    /// Returns the log of the process that has just exited.
-    async fn exit_log(&self, node: u16, exit_status: Ending) -> Option<String> {
-        let spec = self.cluster.spec(node).await.ok()?;
-        sleep(LOG_DELAY).await;
-        log_until(&spec, exit_status)
-    }
-
-    /// Returns the reason for an exit according to the log of the process.
-    fn exit_reason(&self, log: &str) -> Option<ExitReason> {
-        match &self.operator {
-            Some(operator) => operator.reason_in(&Vec::from_iter(log.lines().map(str::to_owned))),
-            None => find_exit_line(log).map(|line| ExitReason {
-                name: None,
-                halted: false,
-                index: None,
-                snapshot: false,
-                crashed: true,
-                line: line.to_owned(),
-            }),
-        }
     }
 
     /// Records an exit in the history, with the log line that explains it. Returns `false` if the history is closed.

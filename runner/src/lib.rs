@@ -12,6 +12,7 @@ mod environment;
 mod error;
 mod evidence;
 pub mod exact;
+mod exit_reason;
 mod exits;
 mod groups;
 mod host_support;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use keyquake_audit::MachineLoad;
+use keyquake_audit::CpuLoad;
 use keyquake_cluster::NodeStatus;
 use keyquake_plan::Plan;
 use keyquake_record::StarvedTime;
@@ -43,9 +43,9 @@ impl DelayWatch {
     }
 
     /// Returns the scheduling delays that were measured since sampling started.
-    pub fn load(&self) -> MachineLoad {
+    pub fn load(&self) -> CpuLoad {
         let windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
-        MachineLoad {
+        CpuLoad {
             source: SOURCE.to_owned(),
             waiting_percent: 100 * windows.waited_ns / windows.total_ns.max(1),
             starved: windows.starved.clone(),

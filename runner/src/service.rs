@@ -8,10 +8,11 @@ use futures_util::future::join_all;
 use keyquake_audit::MemberService;
 use keyquake_cluster::NodeStatus;
 use keyquake_plan::Plan;
-use keyquake_systems::Canary;
+use keyquake_systems::{Canary, SystemError};
 use keyquake_workloads::{Completion, Connect, Protocol};
 use tokio::time::{Instant, timeout};
 
+use super::exit_reason;
 use super::running_cluster::RunningCluster;
 
 /// The timeout for one read.
@@ -53,11 +54,15 @@ pub async fn services(
                 && let Some(spec) = running.specs.get(usize::from(member))
                 && let Err(error) = running.system.ready(spec, until).await
             {
-                protocols.insert(Protocol::Resp.to_string(), Some(error.to_string()));
+                let error = match error {
+                    SystemError::NotReady { last, .. } => format!("not ready: {last}"),
+                    other => other.to_string(),
+                };
+                protocols.insert(Protocol::Resp.to_string(), Some(error));
             }
             let serves = exit_description.is_none() && protocols.values().all(Option::is_none);
             let service = MemberService {
-                said: if serves {
+                log_line: if serves {
                     None
                 } else {
                     failure_log_line(running, member).await
@@ -99,15 +104,18 @@ async fn read_error(
     node: u16,
     until: Instant,
 ) -> Option<String> {
+    let mut last_error = None;
     loop {
         let mut client = connect.connect(protocol, node);
-        let why = match timeout(READ_TIMEOUT, client.invoke(&READ)).await {
+        match timeout(READ_TIMEOUT, client.invoke(&READ)).await {
             Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => return None,
-            Ok(Completion::Fail(why) | Completion::Info(why)) => why.to_string(),
-            Err(_) => format!("no response within {} s", READ_TIMEOUT.as_secs()),
-        };
+            Ok(Completion::Fail(why) | Completion::Info(why)) => last_error = Some(why.to_string()),
+            // Keep an earlier error, which says more than a timeout does.
+            Err(_) => {}
+        }
         if Instant::now() >= until {
-            return Some(why);
+            return last_error
+                .or_else(|| Some(format!("no response within {} s", READ_TIMEOUT.as_secs())));
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
@@ -116,8 +124,8 @@ async fn read_error(
 /// Returns the log line that explains why a node does not serve clients.
 async fn failure_log_line(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
-    match &running.operator {
-        Some(operator) => Some(operator.exit_reason(&spec, 0)?.line),
-        None => keyquake_operator::exit_line(&spec),
+    match running.operator.as_deref() {
+        None if !running.cluster.status(node).is_up() => keyquake_operator::exit_line(&spec),
+        operator => Some(exit_reason::of_failure(operator, &spec)?.line),
     }
 }

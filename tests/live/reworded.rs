@@ -125,6 +125,7 @@ fn assert_same_after_rewording(plan: &str) -> bool {
     let scene = Scene::new();
     scene.run(&["run", "--plan", &scene.file("plan.toml", plan)]);
     let run = scene.run_dir();
+    fs::remove_file(run.join("evidence/manifest.json")).expect("a manifest");
     remove_host_load(&run.join("evidence/evidence.json"));
     let original = recheck(&scene);
 

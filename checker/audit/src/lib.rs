@@ -36,12 +36,11 @@ mod wording;
 pub use canaries::{Canaries, ClearAllowed};
 pub use checks::{audit, audit_with_nonces, audited_invariants};
 pub use contents::Contents;
-pub use disk::DiskError;
-pub use disk::sparse::{copy as copy_sparse, punch_holes};
+pub use disk::sparse::{checksum as checksum_sparse, copy as copy_sparse, punch_holes};
+pub use disk::{DiskError, files as files_below};
 pub use evidence::{
-    CallKind, CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
-    MachineLoad, MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, RunEvidence,
-    SidecarCopy,
+    CallKind, CatchUp, Collection, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
+    MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_judge::{Finding, Location, Place, Verdict};

@@ -25,7 +25,7 @@ pub struct NodePaths {
 impl NodePaths {
     /// Returns the paths within a copy that was made during the run.
     pub(crate) fn of_copy(evidence: &RunEvidence, copy: &NodeCopy) -> NodePaths {
-        let dir = evidence.folder.join(&copy.folder);
+        let dir = evidence.dir.join(&copy.folder);
         NodePaths {
             name: copy.raft_id.clone(),
             data_dir: dir.join("data").join(&copy.raft_id),

@@ -2,16 +2,13 @@
 //!
 //! A panic message alone rarely identifies the bug. For example, every nil pointer dereference has the same message.
 
-use std::fs;
 use std::path::Path;
 
-use keyquake_invariants::Anomaly;
 use keyquake_judge::Judgement;
+use keyquake_record::{node_output, read_node_log};
 
 /// The number of lines to search after the crash message.
 const TRACE_LINES: usize = 200;
-/// The maximum delay between an exit appearing in the node's log and the run recording it.
-const NOTICED_WITHIN_S: f64 = 2.0;
 /// Lowercase substrings that identify the first line of a crash.
 const CRASHES: [&str; 3] = ["panic", "fatal error", "exception"];
 /// Packages that merely report failures on behalf of their callers.
@@ -25,8 +22,6 @@ const JAVA_RUNTIME: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "scala."];
 
 /// For each finding that quotes a crash, sets `mechanism` to the crash's stack frame. `logs` is the directory of the
 /// nodes' logs.
-///
-/// If the run recorded an exit without a reason, the last line that the process logged is used as the reason.
 pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
     let findings = judgement
         .invariants
@@ -36,18 +31,9 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
         let Some(node) = &finding.location.node else {
             continue;
         };
-        // Treat an unreadable log as empty. The finding then gets no stack frame.
-        let log = || {
-            String::from_utf8_lossy(&fs::read(logs.join(format!("{node}.log"))).unwrap_or_default())
-                .into_owned()
-        };
-        if finding.anomaly == Anomaly::Exit && finding.said.is_none() {
-            finding.said = finding
-                .time_ns
-                .and_then(|time_ns| line_before_exit(&log(), time_ns));
-        }
         if let Some(line) = finding.said.as_deref().filter(|line| is_crash(line)) {
-            finding.mechanism = frame(&log(), line);
+            let log = read_node_log(logs, node).ok();
+            finding.mechanism = log.and_then(|log| frame(&log, line));
         }
     }
 }
@@ -58,34 +44,12 @@ pub fn is_crash(line: &str) -> bool {
     CRASHES.iter().any(|part| line.contains(part))
 }
 
-/// If a process exited with an exit code shortly before `time_ns`, returns the last line that it logged.
-fn line_before_exit(log: &str, time_ns: u64) -> Option<String> {
-    let lines = Vec::from_iter(log.lines());
-    let is_exit = |line: &str| {
-        let seconds = line
-            .split_once(" --- exited with code ")
-            .and_then(|(time, _)| time.trim().parse::<f64>().ok());
-        seconds.is_some_and(|seconds| {
-            (-0.1..NOTICED_WITHIN_S).contains(&(time_ns as f64 / 1e9 - seconds))
-        })
-    };
-    let exit = lines.windows(2).rfind(|pair| is_exit(pair[1]))?;
-    output(exit[0]).map(str::to_owned)
-}
-
 fn frame(log: &str, message: &str) -> Option<String> {
     let lines = log.lines().skip_while(|line| !line.contains(message));
-    let trace = Vec::from_iter(lines.take(TRACE_LINES).map_while(output));
+    let trace = Vec::from_iter(lines.take(TRACE_LINES).map_while(node_output));
     rust_frame(trace.first()?)
         .or_else(|| go_frame(&trace))
         .or_else(|| java_frame(&trace))
-}
-
-/// Strips the timestamp and stream name from a line. Returns `None` for keyquake's own note that the process exited.
-fn output(line: &str) -> Option<&str> {
-    let (_time, rest) = line.trim_start().split_once(' ')?;
-    let (stream, text) = rest.split_once(' ').unwrap_or((rest, ""));
-    (stream != "---").then_some(text.trim())
 }
 
 /// Parses a line such as `thread 'main' panicked at src/log.rs:12:5:`.
@@ -155,13 +119,6 @@ mod tests {
             String::from_iter(lines)
         );
         frame(&log, trace.lines().next().unwrap())
-    }
-
-    #[test]
-    fn an_exit_has_the_last_line_of_its_own_process() {
-        let log = "   5.0 err no key\n   5.1 --- exited with code 1\n   5.2 --- started n1\n   9.0 err no disk\n   9.1 --- exited with code 1\n";
-        assert_eq!(line_before_exit(log, 5_700_000_000).unwrap(), "no key");
-        assert_eq!(line_before_exit(log, 8_000_000_000), None);
     }
 
     #[test]

@@ -4,7 +4,8 @@
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{
-    ExitFacts, FailedProcess, FaultFacts, StepOutcome, Timeline, counted, fault_number,
+    ExitFacts, FailedProcess, FaultFacts, StepOutcome, Timeline, UnrecoveredNode, counted,
+    fault_number,
 };
 use keyquake_rollout::Outcome;
 
@@ -60,10 +61,14 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         let failed = fault
             .at(FaultStep::HealFailed)
             .filter(|_| terminating_faults.may_terminate(kind));
-        if failed.is_some_and(|event| is_starved_timeout(fault.start_ns(), event, run)) {
+        // Starvation can delay a node, but does not make it exit.
+        let has_exit =
+            fault.facts.failed_start.is_some() || fault.facts.unrecovered.iter().any(has_exited);
+        if failed.is_some_and(|event| !has_exit && is_starved_timeout(fault.start_ns(), event, run))
+        {
             starved += 1;
-        } else {
-            failures.extend(failed.map(|event| failed_restart(event, &fault.facts)));
+        } else if let Some(event) = failed {
+            failures.extend(failed_heal(event, &fault.facts));
         }
     }
     let hidden = run
@@ -200,6 +205,7 @@ fn exited_during_step(process: &FailedProcess) -> Finding {
     );
     Finding {
         time_ns: Some(process.exited_ns),
+        said: process.log_line.clone(),
         ..Finding::of_node(Anomaly::Exit, Some(process.node), explanation)
     }
 }
@@ -222,7 +228,45 @@ fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
     }
 }
 
-fn failed_restart(event: &FaultEvent, facts: &FaultFacts) -> Finding {
+fn has_exited(node: &UnrecoveredNode) -> bool {
+    matches!(node, UnrecoveredNode::Exited { .. })
+}
+
+/// Returns one finding for each node that did not recover from a fault.
+fn failed_heal(event: &FaultEvent, facts: &FaultFacts) -> Vec<Finding> {
+    if facts.unrecovered.is_empty() {
+        let (exited, log_line) = facts.failed_start.clone().unzip();
+        let only_target = event.nodes.first().filter(|_| event.nodes.len() == 1);
+        return vec![failed_restart(
+            event,
+            exited.or(only_target.copied()),
+            log_line,
+        )];
+    }
+    let findings = facts.unrecovered.iter().map(|one| match one {
+        UnrecoveredNode::Exited { node, log_line } => {
+            failed_restart(event, Some(*node), log_line.clone())
+        }
+        UnrecoveredNode::Running { node, error } => running_unserved(event, *node, error),
+    });
+    findings.collect()
+}
+
+fn running_unserved(event: &FaultEvent, node: u16, error: &str) -> Finding {
+    let explanation = format!(
+        "after {} (fault {}), {} is running, but still did not serve clients at {}: {error}",
+        event.name,
+        fault_number(event.fault),
+        words::node(node),
+        seconds(event.time_ns)
+    );
+    Finding {
+        time_ns: Some(event.time_ns),
+        ..Finding::of_node(Anomaly::MemberUnserved, Some(node), explanation)
+    }
+}
+
+fn failed_restart(event: &FaultEvent, node: Option<u16>, log_line: Option<String>) -> Finding {
     let explanation = format!(
         "after {} (fault {}), the node had not recovered by {}: {}",
         event.name,
@@ -230,15 +274,9 @@ fn failed_restart(event: &FaultEvent, facts: &FaultFacts) -> Finding {
         seconds(event.time_ns),
         event.evidence
     );
-    let (exited, said) = facts.failed_start.clone().unzip();
-    let only_target = event.nodes.first().filter(|_| event.nodes.len() == 1);
     Finding {
         time_ns: Some(event.time_ns),
-        said,
-        ..Finding::of_node(
-            Anomaly::FailedRestart,
-            exited.or(only_target.copied()),
-            explanation,
-        )
+        said: log_line,
+        ..Finding::of_node(Anomaly::FailedRestart, node, explanation)
     }
 }

@@ -32,6 +32,19 @@ pub struct FaultFacts {
     /// If healing failed because a node exited, that node and the line of its log that explains the exit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_start: Option<(u16, String)>,
+    /// If healing failed, every target that was not serving requests. Earlier versions recorded only `failed_start`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unrecovered: Vec<UnrecoveredNode>,
+}
+
+/// A node that was not serving requests when the healing of a fault failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "kebab-case")]
+pub enum UnrecoveredNode {
+    /// The process had exited. `log_line` is the line from the store's log that explains why.
+    Exited { node: u16, log_line: Option<String> },
+    /// The process was running, but its readiness check failed with `error`.
+    Running { node: u16, error: String },
 }
 
 /// The structured details of an operator step's outcome.
@@ -103,6 +116,11 @@ pub fn facts_line(index: u64, facts: EventFacts) -> serde_json::Result<String> {
 }
 
 impl Facts {
+    /// Returns whether the event with this index has stored facts.
+    pub fn contains(&self, index: u64) -> bool {
+        self.0.contains_key(&index)
+    }
+
     /// Reads a facts file. A missing file is treated as empty.
     pub fn read(path: &Path) -> io::Result<Facts> {
         match fs::read(path) {

@@ -9,6 +9,7 @@ use keyquake_rollout::Call;
 use crate::facts::{ExitFacts, FaultFacts, OutcomeFacts};
 use crate::finding_facts::{FindingFacts, ReaderRole};
 use crate::node::node_position;
+use crate::node_log::{last_error, node_output};
 use crate::subject::{StepSubject, SubjectKind};
 
 pub(crate) fn fault(event: &FaultEvent) -> FaultFacts {
@@ -40,6 +41,34 @@ pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
         description: description.to_owned(),
         status_lost: description == "ended, and its exit status was lost",
         log_line: parts.map(|(_, line)| line.to_owned()),
+    }
+}
+
+/// Parses `exited with code 1`.
+pub(crate) fn exit_code(ending: &str) -> Option<i32> {
+    ending.strip_prefix("exited with code ")?.parse().ok()
+}
+
+/// Finds the reason for an exit or stall that was recorded at `time_ns` without one. This is the last line of a process
+/// that exited with a code, and otherwise its last error.
+pub(crate) fn exit_line(log: &str, time_ns: u64) -> Option<String> {
+    /// The maximum delay between an exit appearing in the node's log and the run recording it.
+    const NOTICED_WITHIN_S: f64 = 2.0;
+    let age_s = |line: &str| {
+        let seconds: f64 = line.split_whitespace().next()?.parse().ok()?;
+        Some(time_ns as f64 / 1e9 - seconds)
+    };
+    let lines = Vec::from_iter(
+        log.lines()
+            .take_while(|line| age_s(line).is_none_or(|age| age >= -0.1)),
+    );
+    let is_exit = |line: &str| {
+        line.contains(" --- exited with code ")
+            && age_s(line).is_some_and(|age| age < NOTICED_WITHIN_S)
+    };
+    match lines.windows(2).rfind(|pair| is_exit(pair[1])) {
+        Some(exit) => node_output(exit[0]).map(str::to_owned),
+        None => last_error(&lines.join("\n")).map(str::to_owned),
     }
 }
 
@@ -116,6 +145,25 @@ pub fn names_workload(explanation: &str, workload: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_exit_has_a_line_of_its_own_process() {
+        let log = [
+            "5.0 err ERROR no key",
+            "5.1 --- exited with code 1",
+            "5.2 --- started n1",
+            r"9.0 err ERROR shutting down\nstack trace",
+            "29.0 err WARN peer sent INTERNAL_ERROR",
+            "40.0 err ERROR later",
+        ]
+        .join("\n");
+        assert_eq!(exit_line(&log, 5_700_000_000).unwrap(), "ERROR no key");
+        assert_eq!(exit_line(&log, 8_000_000_000), None);
+        assert_eq!(
+            exit_line(&log, 30_000_000_000).unwrap(),
+            "ERROR shutting down"
+        );
+    }
 
     #[test]
     fn the_index_of_a_response_is_parsed() {

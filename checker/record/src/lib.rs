@@ -7,10 +7,13 @@
 //! stores these details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from
 //! the text.
 
+mod cpu_load;
+mod evidence;
 mod facts;
 mod finding_facts;
 pub mod legacy;
 mod node;
+mod node_log;
 mod object_entry;
 mod observations;
 mod operations;
@@ -25,11 +28,19 @@ mod wording;
 
 pub use elle_rs::history::FaultStep;
 
-pub use facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, facts_line, facts_path};
+pub use cpu_load::CpuLoad;
+pub use evidence::{
+    CatchUp, Collection, EVIDENCE_FILE, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange,
+    MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy, TimeApart,
+};
+pub use facts::{
+    EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, UnrecoveredNode, facts_line, facts_path,
+};
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
+pub use node_log::{PROCESS_STARTED, last_error, node_output, read_node_log};
 pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
-pub use observations::{FailedProcess, Leadership, Observations, TimeApart};
+pub use observations::{FailedProcess, Leadership, Observations};
 pub use operations::{MALFORMED_RESPONSE_CLASS, RecordedOperation, changes};
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 pub use revisions::{

@@ -1,14 +1,12 @@
 //! Observations that are not part of a run's histories, such as leaders, sidecars and host load.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
 
-use serde::{Deserialize, Serialize};
-
+use crate::evidence::{EvidenceIndex, ProcessLoad, SidecarCopy, TimeApart};
+use crate::legacy;
 use crate::node::node_position;
 use crate::probes::ProbeLog;
-use crate::starved::{StarvedTime, StoredCollection, with_long_copies};
+use crate::starved::{StarvedTime, with_long_copies};
 
 /// The observations in `evidence.json`. Each list is sorted by time, and empty if the run did not record it.
 #[derive(Clone, Debug, Default)]
@@ -29,12 +27,14 @@ pub struct Observations {
 }
 
 /// A node's process that exited with an error code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedProcess {
     pub node: u16,
     pub started_ns: u64,
     pub exited_ns: u64,
     pub code: i32,
+    /// The line from the store's log that explains the exit.
+    pub log_line: Option<String>,
 }
 
 /// A period in which one node was the leader. It lasts until the next period starts.
@@ -45,66 +45,22 @@ pub struct Leadership {
     pub node: u16,
 }
 
-/// A period in which the Raft groups had different leaders.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TimeApart {
-    pub from_ns: u64,
-    pub until_ns: u64,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Stored {
-    collections: Vec<StoredCollection>,
-    leaders: Vec<StoredLeader>,
-    leaders_apart: Vec<TimeApart>,
-    machine: Option<StoredLoad>,
-    probes: Option<ProbeLog>,
-    sidecars: Vec<StoredSidecar>,
-    loads: Vec<StoredProcess>,
-}
-
-/// A recorded state of a node's sidecar.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StoredSidecar {
-    node: String,
-    /// The path of the sidecar's copy, or `None` if the node had no sidecar.
-    file: Option<String>,
-    /// The PID of the node's process when this state was observed.
-    pid: Option<u32>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StoredProcess {
-    node: String,
-    /// Whether the release and flags of the process support encryption.
-    capable: bool,
-    begun_ns: u64,
-    ended_ns: Option<u64>,
-    ending: Option<String>,
-}
-
-impl StoredProcess {
+impl ProcessLoad {
     fn failed(&self) -> Option<FailedProcess> {
-        // The file format stores the exit status only as text.
         let code = self
-            .ending
-            .as_ref()?
-            .strip_prefix("exited with code ")?
-            .parse()
-            .ok();
+            .exit_code
+            .or_else(|| legacy::exit_code(self.ending.as_ref()?));
         Some(FailedProcess {
             node: node_position(&self.node)?,
             started_ns: self.begun_ns,
             exited_ns: self.ended_ns?,
             code: code.filter(|code| *code != 0)?,
+            log_line: self.log_line.clone(),
         })
     }
 }
 
-impl Stored {
+impl EvidenceIndex {
     fn without_keys(&self) -> Vec<u16> {
         if self.sidecars.iter().all(|state| state.file.is_none()) {
             return Vec::new();
@@ -114,7 +70,7 @@ impl Stored {
             // A sidecar that appears while the node is down was restored by an operator step, not written by the
             // node.
             let was_restored =
-                |pair: &[&StoredSidecar]| pair[0].file.is_none() && pair[1].pid.is_none();
+                |pair: &[&SidecarCopy]| pair[0].file.is_none() && pair[1].pid.is_none();
             states.last().is_none_or(|last| last.file.is_none())
                 || states.windows(2).any(was_restored)
         };
@@ -131,43 +87,79 @@ impl Stored {
     }
 }
 
-#[derive(Deserialize)]
-struct StoredLeader {
-    time_ns: u64,
-    node: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StoredLoad {
-    starved: Vec<StarvedTime>,
-    busy: Vec<StarvedTime>,
-}
-
 impl Observations {
-    /// Reads the observations from a run directory. An unreadable file is ignored here, because the audit reports it.
-    pub(crate) fn read(run: &Path) -> Observations {
-        let bytes = fs::read(run.join("evidence/evidence.json")).unwrap_or_default();
-        let stored: Stored = serde_json::from_slice(&bytes).unwrap_or_default();
+    pub(crate) fn of(stored: &EvidenceIndex) -> Observations {
         let leaders = stored.leaders.iter().filter_map(|leader| {
             let (since_ns, node) = (leader.time_ns, node_position(&leader.node)?);
             Some(Leadership { since_ns, node })
         });
         let without_keys = stored.without_keys();
-        let StoredLoad { starved, busy } = stored.machine.unwrap_or_default();
+        let host = stored.machine.clone().unwrap_or_default();
+        let copies = || stored.copies().map(|copy| (copy.time_ns, copy.stopped_ns));
         Observations {
             leaders: leaders.collect(),
-            leaders_apart: stored.leaders_apart,
+            leaders_apart: stored.leaders_apart.clone(),
             without_keys,
             failed_processes: stored
                 .loads
                 .iter()
-                .filter_map(StoredProcess::failed)
+                .filter_map(ProcessLoad::failed)
                 .collect(),
             // Runs of earlier versions recorded only the starved periods.
-            busy: with_long_copies([busy, starved.clone()].concat(), &stored.collections),
-            starved: with_long_copies(starved, &stored.collections),
-            probes: stored.probes,
+            busy: with_long_copies([host.busy, host.starved.clone()].concat(), copies()),
+            starved: with_long_copies(host.starved, copies()),
+            probes: stored.probes.clone(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Collection, CpuLoad, NodeCopy};
+
+    #[test]
+    fn long_copies_count_as_starvation() {
+        const MS: u64 = 1_000_000;
+        let copy = |at: u64, took: u64| NodeCopy {
+            time_ns: at * MS,
+            stopped_ns: took * MS,
+            ..NodeCopy::default()
+        };
+        let observed = Observations::of(&EvidenceIndex {
+            collections: vec![Collection {
+                nodes: vec![copy(100, 20), copy(500, 400), copy(2_900, 600)],
+                ..Collection::default()
+            }],
+            machine: Some(CpuLoad {
+                starved: vec![StarvedTime {
+                    from_ns: 2_000 * MS,
+                    until_ns: 3_000 * MS,
+                }],
+                ..CpuLoad::default()
+            }),
+            ..EvidenceIndex::default()
+        });
+        let starved = observed.starved.iter();
+        let in_ms = Vec::from_iter(starved.map(|time| (time.from_ns / MS, time.until_ns / MS)));
+        assert_eq!(in_ms, [(500, 900), (2_000, 3_500)]);
+        assert_eq!(observed.busy, observed.starved);
+    }
+
+    #[test]
+    fn only_earlier_versions_have_their_exit_code_parsed() {
+        let code = |ending: &str, exit_code| {
+            let process = ProcessLoad {
+                node: "n1".to_owned(),
+                ended_ns: Some(1),
+                ending: Some(ending.to_owned()),
+                exit_code,
+                ..ProcessLoad::default()
+            };
+            process.failed().map(|failed| failed.code)
+        };
+        assert_eq!(code("reworded", Some(2)), Some(2));
+        assert_eq!(code("reworded", Some(0)), None);
+        assert_eq!(code("exited with code 1", None), Some(1));
     }
 }

@@ -4,9 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use elle_rs::history::file::{ReadError, Reader, TornTail};
-use elle_rs::history::{Action, Event, Step, Value};
+use elle_rs::history::{Action, Event, Step, Value, words};
 
-use crate::facts::{Facts, facts_path};
+use crate::evidence::EvidenceIndex;
+use crate::facts::{EventFacts, Facts, facts_path};
+use crate::legacy;
+use crate::node_log::read_node_log;
 use crate::object_entry::object_entries;
 use crate::observations::Observations;
 use crate::operations::{OpenOperations, RecordedOperation};
@@ -28,6 +31,10 @@ pub struct RecordedRun {
     pub torn: Option<TornTail>,
     pub facts: Facts,
     pub timeline: Timeline,
+    /// The contents of `evidence.json`, or `None` if it is missing or unreadable.
+    pub evidence: Option<EvidenceIndex>,
+    /// Why `evidence.json` is unreadable. The histories can still prove a violation without it.
+    pub evidence_error: Option<io::Error>,
     pub observations: Observations,
 }
 
@@ -73,15 +80,46 @@ impl RecordedRun {
         let path = facts_path(history);
         let facts = Facts::read(&path).map_err(|error| ReadRunError::File { path, error })?;
         let timeline = Timeline::of(&events, &facts);
-        Ok(RecordedRun {
+        let (evidence, evidence_error) = match EvidenceIndex::read(&history.with_file_name("")) {
+            Ok(evidence) => (evidence, None),
+            Err(error) => (None, Some(error)),
+        };
+        let mut run = RecordedRun {
             path: history.to_owned(),
             torn: reader.torn().copied(),
             timeline: Timeline { end_ns, ..timeline },
-            observations: Observations::read(&history.with_file_name("")),
+            observations: evidence.as_ref().map(Observations::of).unwrap_or_default(),
+            evidence,
+            evidence_error,
             events,
             is_whole: is_complete,
             facts,
-        })
+        };
+        run.recover_log_lines();
+        Ok(run)
+    }
+
+    /// Adds the reasons for exits that earlier versions left in the nodes' logs.
+    fn recover_log_lines(&mut self) {
+        let logs = self.path.with_file_name("logs");
+        let recover = |node: u16, time_ns| {
+            let log = read_node_log(&logs, &words::node(node).to_string()).ok()?;
+            legacy::exit_line(&log, time_ns)
+        };
+        for (exit, facts) in &mut self.timeline.exits {
+            if facts.log_line.is_none()
+                && let Some(line) = recover(exit.node, exit.time_ns)
+            {
+                facts.log_line = Some(line);
+                self.facts
+                    .0
+                    .insert(exit.index, EventFacts::Exit(facts.clone()));
+            }
+        }
+        let failed = self.observations.failed_processes.iter_mut();
+        for process in failed.filter(|process| process.log_line.is_none()) {
+            process.log_line = recover(process.node, process.exited_ns);
+        }
     }
 
     /// Visits all events of `history.kqh`.

@@ -16,30 +16,16 @@ pub struct StarvedTime {
     pub until_ns: u64,
 }
 
-/// An entry of `collections` in `evidence.json`.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct StoredCollection {
-    nodes: Vec<StoredCopy>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StoredCopy {
-    time_ns: u64,
-    stopped_ns: u64,
-}
-
-/// Returns the union of `periods` and the long copies, as sorted periods that don't overlap.
+/// Returns the union of `periods` and the long copies, as sorted periods that don't overlap. Each copy is given by
+/// its start time and duration.
 pub(crate) fn with_long_copies(
     mut periods: Vec<StarvedTime>,
-    collections: &[StoredCollection],
+    copies: impl Iterator<Item = (u64, u64)>,
 ) -> Vec<StarvedTime> {
-    let copies = collections.iter().flat_map(|collection| &collection.nodes);
-    let long = copies.filter(|copy| copy.stopped_ns >= LONG_NS);
-    periods.extend(long.map(|copy| StarvedTime {
-        from_ns: copy.time_ns,
-        until_ns: copy.time_ns.saturating_add(copy.stopped_ns),
+    let long = copies.filter(|(_, duration_ns)| *duration_ns >= LONG_NS);
+    periods.extend(long.map(|(from_ns, duration_ns)| StarvedTime {
+        from_ns,
+        until_ns: from_ns.saturating_add(duration_ns),
     }));
     periods.sort_by_key(|period| period.from_ns);
     periods.dedup_by(|next, last| {
@@ -50,35 +36,4 @@ pub(crate) fn with_long_copies(
         overlaps
     });
     periods
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use crate::Observations;
-
-    #[test]
-    fn long_copies_count_as_starvation() {
-        const MS: u64 = 1_000_000;
-        let copy =
-            |at: u64, took: u64| serde_json::json!({"time_ns": at * MS, "stopped_ns": took * MS});
-        let starved = [serde_json::json!({"from_ns": 2_000 * MS, "until_ns": 3_000 * MS})];
-        let evidence = serde_json::json!({
-            "collections": [{"nodes": [copy(100, 20), copy(500, 400)]}, {"nodes": [copy(2_900, 600)]}],
-            "machine": {"starved": starved, "busy": starved},
-        });
-        let run = tempfile::tempdir().unwrap();
-        fs::create_dir(run.path().join("evidence")).unwrap();
-        fs::write(
-            run.path().join("evidence/evidence.json"),
-            evidence.to_string(),
-        )
-        .unwrap();
-        let observed = Observations::read(run.path());
-        let starved = observed.starved.iter();
-        let in_ms = Vec::from_iter(starved.map(|time| (time.from_ns / MS, time.until_ns / MS)));
-        assert_eq!(in_ms, [(500, 900), (2_000, 3_500)]);
-        assert_eq!(observed.busy, observed.starved);
-    }
 }

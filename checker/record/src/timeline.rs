@@ -106,6 +106,7 @@ impl Timeline {
         fault.facts.rotation = facts.rotation.or(fault.facts.rotation.take());
         fault.facts.recovery = facts.recovery;
         fault.facts.failed_start = facts.failed_start;
+        fault.facts.unrecovered = facts.unrecovered;
         fault.events.push(event.clone());
     }
 

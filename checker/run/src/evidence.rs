@@ -11,7 +11,7 @@ use keyquake_operator::{
     Call, CallRequest, Member, MemberChange, Outcome, ROTATE_KEK, Roll, Send, Tamper,
 };
 use keyquake_plan::Plan;
-use keyquake_record::{FaultInterval, Timeline};
+use keyquake_record::{FaultInterval, ReplicaProgress, Timeline};
 use keyquake_results::{RunDir, RunInfo};
 
 use super::expectations::damaged_nodes;
@@ -24,12 +24,11 @@ pub fn of_run(
     timeline: &Timeline,
     raft_id: impl Fn(&str) -> String,
 ) -> RunEvidence {
+    if let Some(settled) = &mut index.settled {
+        exempt_from_service(&mut settled.nodes, plan, timeline);
+    }
     for node in index.node_names() {
         *node = raft_id(node);
-    }
-    if may_not_serve(timeline) {
-        let replicas = index.settled.iter_mut().flat_map(|one| &mut one.nodes);
-        replicas.for_each(|replica| replica.service = None);
     }
     if !index.complete {
         let cut_off = "the run was interrupted while it was collecting evidence";
@@ -38,8 +37,9 @@ pub fn of_run(
     let info = run.read_run().ok();
     let at_start = info.iter().flat_map(before_the_workloads);
     RunEvidence {
-        folder: run.path().to_owned(),
+        dir: run.path().to_owned(),
         index,
+        damaged_files: Vec::new(),
         calls: at_start.chain(calls(plan, timeline)).collect(),
         tampered: tampered(plan, timeline, &raft_id),
         damaged: damaged_nodes(timeline)
@@ -55,11 +55,43 @@ pub fn of_run(
     }
 }
 
-/// Returns whether members may be unable to serve at the end of the run, because a fault could not be healed or the run
-/// ends in an expected outage.
-fn may_not_serve(timeline: &Timeline) -> bool {
-    let mut faults = timeline.faults.values();
-    timeline.ends_in_outage || faults.any(|fault| fault.at(FaultStep::HealFailed).is_some())
+/// Discards the final service check of each member that may be unable to serve. A fault that was not healed exempts its
+/// targets, and the other members only if they lack a majority or the fault is not confined to its targets.
+fn exempt_from_service(members: &mut [ReplicaProgress], plan: &Plan, timeline: &Timeline) {
+    let entries = started(plan, timeline);
+    let mut exempts_all = timeline.ends_in_outage;
+    let mut targets = BTreeSet::new();
+    for (_, planned, fault) in &entries {
+        if fault.at(FaultStep::HealFailed).is_some() {
+            exempts_all |= fault.nodes.is_empty()
+                || planned.kind.needs_links
+                || planned.kind.needs_kms
+                || Member::of(planned).is_some();
+            targets.extend(fault.nodes.iter().copied().map(node_name));
+        }
+    }
+    if !targets.is_empty() {
+        let can_vote = |member: &&ReplicaProgress| {
+            member.service.as_ref().is_some_and(|service| {
+                service.ended.is_none()
+                    && (!targets.contains(&member.node)
+                        || service.protocols.values().all(Option::is_none))
+            })
+        };
+        // Any learner may still be among the remaining members, where it does not count toward the majority.
+        let changes = entries
+            .iter()
+            .filter_map(|(_, planned, _)| Member::of(planned));
+        let learners = changes
+            .filter(|one| one.change == MemberChange::AddLearner)
+            .count();
+        exempts_all |= members.iter().filter(can_vote).count() * 2 <= members.len() + learners;
+    }
+    for member in members {
+        if exempts_all || targets.contains(&member.node) {
+            member.service = None;
+        }
+    }
 }
 
 /// Returns the plan entries that started, sorted by start time.

@@ -9,6 +9,8 @@ mod audit;
 mod evidence;
 mod expectations;
 mod history;
+mod integrity;
+mod manifest;
 mod report;
 mod subject;
 
@@ -28,6 +30,8 @@ use keyquake_results::{PhaseTiming, RunDir, RunInfo, Summary};
 
 pub use self::expectations::{general_expectations, object_histories};
 pub use self::history::History;
+use self::integrity::Integrity;
+use self::manifest::Manifest;
 pub use self::subject::canaries;
 use keyquake_plan::Plan;
 
@@ -37,6 +41,7 @@ pub struct StoredRun {
     pub plan: Plan,
     /// The operations of the clients and the events of the nemesis.
     pub history: History,
+    integrity: Integrity,
 }
 
 /// A run that has been checked, with the verdict stored in its directory.
@@ -71,6 +76,7 @@ impl StoredRun {
     pub fn new(dir: RunDir, plan: Plan) -> anyhow::Result<StoredRun> {
         let history = History::read(&dir.history())?;
         Ok(StoredRun {
+            integrity: Integrity::of(&dir, &plan, &history),
             folder: dir,
             plan,
             history,
@@ -92,6 +98,7 @@ impl StoredRun {
             keyquake_judge::check(&self.history, &objects, disks, &expectations)
         })?;
         checked.judgement.require(&self.plan.require);
+        self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.folder.logs());
         let findings = checked
             .judgement
@@ -117,10 +124,12 @@ impl StoredRun {
             folder: dir,
             plan,
             history,
+            ..
         } = self;
         let mut unwritten = Vec::new();
         let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();
         if let Some(finished) = finished {
+            written(Manifest::write(&dir), &mut unwritten);
             info.phases.push(PhaseTiming {
                 name: "judge".to_owned(),
                 ms: finished.elapsed().as_millis() as u64,

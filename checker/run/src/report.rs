@@ -45,6 +45,7 @@ impl JudgedRun {
             folder: dir,
             plan,
             history,
+            ..
         } = StoredRun::read(dir)?;
         let report = build(&dir, &info, history, &plan, &judgement)?;
         let summary = report.summary.clone();
@@ -90,7 +91,7 @@ fn holds(path: &Path, text: &str) -> bool {
 pub fn build(
     dir: &RunDir,
     info: &RunInfo,
-    history: History,
+    mut history: History,
     plan: &Plan,
     judgement: &Judgement,
 ) -> anyhow::Result<Report> {
@@ -100,7 +101,7 @@ pub fn build(
     let sources = ReportSources {
         objects: object_histories(dir, plan),
         // The verdict already reports unreadable evidence, and the rest of the report is still useful.
-        evidence: dir.read_evidence().ok().flatten().unwrap_or_default(),
+        evidence: history.0.evidence.take().unwrap_or_default(),
         facts: history.facts.clone(),
         effects: plan.faults.iter().map(effect).collect(),
         spares: plan.cluster.spares,

@@ -22,6 +22,7 @@ impl StoredRun {
             folder: run,
             plan,
             history,
+            integrity,
         } = self;
         let files = KeyFiles::of_run(run.path());
         // keyquake generates the keys only if it can read the store's encryption format.
@@ -45,13 +46,13 @@ impl StoredRun {
             }
         };
         let canary = Canary::of_seed(plan.seed);
-        let evidence = run.read_evidence()?;
+        let evidence = history.evidence.clone();
         let is_missing = evidence.is_none() && plan.needs_keys();
         let evidence = evidence.unwrap_or_else(|| EvidenceIndex {
             lost: Vec::from_iter(is_missing.then(|| {
                 let dir = run.path().join("evidence");
                 format!(
-                    "evidence collected during the run ({} has no evidence.json)",
+                    "evidence collected during the run ({} has no readable evidence.json)",
                     dir.display()
                 )
             })),
@@ -70,7 +71,8 @@ impl StoredRun {
             Some(index) => node(index).name,
             None => name.to_owned(),
         };
-        let evidence = evidence::of_run(run, evidence, plan, &history.timeline, raft_id);
+        let mut evidence = evidence::of_run(run, evidence, plan, &history.timeline, raft_id);
+        evidence.damaged_files.extend(integrity.messages());
         Ok(Subject {
             kek: has_known_keys.then(|| files.kek()),
             kms_record: cluster.kms.map(|_| run.path().join(KMS_RECORD_FILE)),

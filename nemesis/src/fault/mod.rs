@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{Cluster, Ending, NodeStatus};
-use keyquake_record::RotationFacts;
+use keyquake_record::{RotationFacts, UnrecoveredNode};
 use toml::Table;
 
 use crate::active::{ActiveFault, ActiveFaults};
@@ -166,20 +166,40 @@ impl Context<'_> {
         exit_log_line(exit_status, self.supervisor.exit_reason(self, node).await)
     }
 
-    /// Returns the first of these nodes that has exited with an exit code and logged why, together with that line.
-    pub(crate) async fn first_exited(&self, nodes: Vec<u16>) -> Option<(u16, String)> {
-        // A node with damaged files is allowed to exit.
+    /// Returns those of these nodes that have exited, or that are running but not serving requests.
+    pub(crate) async fn unrecovered(&self, nodes: Vec<u16>) -> Vec<UnrecoveredNode> {
+        /// How long a running node may take to respond. It has already had the time that healing allows.
+        const READY_WITHIN: Duration = Duration::from_secs(1);
+        let members =
+            (0..self.cluster.node_count()).filter(|node| self.supervisor.is_member(*node));
+        let (up, down): (Vec<_>, Vec<_>) =
+            members.partition(|node| self.cluster.status(*node).is_up());
+        let mut unrecovered = Vec::new();
+        // A node with damaged files is allowed to fail.
         for node in nodes
             .into_iter()
-            .filter(|node| !self.active.is_damaged(*node))
+            .filter(|node| !self.active.is_damaged(*node) && self.supervisor.is_member(*node))
         {
-            if let NodeStatus::Exited(Ending::Code(_)) = self.cluster.status(node)
-                && let Some(line) = self.supervisor.exit_reason(self, node).await
-            {
-                return Some((node, line));
+            match self.cluster.status(node) {
+                NodeStatus::Exited(Ending::Code(_)) => {
+                    let log_line = self.supervisor.exit_reason(self, node).await;
+                    unrecovered.push(UnrecoveredNode::Exited { node, log_line });
+                }
+                NodeStatus::Exited(_) => unrecovered.push(UnrecoveredNode::Exited {
+                    node,
+                    log_line: None,
+                }),
+                // Without a majority, a correct node does not serve requests either.
+                NodeStatus::Running { .. } if up.len() <= down.len() => {}
+                NodeStatus::Running { .. } => {
+                    let failed = self.serves(node, Instant::now() + READY_WITHIN).await.err();
+                    unrecovered
+                        .extend(failed.map(|error| UnrecoveredNode::Running { node, error }));
+                }
+                NodeStatus::Paused { .. } | NodeStatus::NeverStarted => {}
             }
         }
-        None
+        unrecovered
     }
 
     /// Waits until there is a leader, and returns its name.

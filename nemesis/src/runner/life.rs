@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use keyquake_record::{FaultFacts, FaultStep};
+use keyquake_record::{FaultFacts, FaultStep, UnrecoveredNode};
 use tokio::sync::watch;
 
 use super::log::FaultLog;
@@ -77,18 +77,23 @@ impl Runner<'_> {
         }
         drop(shown);
         let outcome = log.outcome(state == FaultStep::Effective, healed.is_ok());
-        let (state, recovery, failed_start) = match healed {
-            Ok(evidence) => (FaultStep::Healed, evidence, None),
+        let (state, recovery, unrecovered) = match healed {
+            Ok(evidence) => (FaultStep::Healed, evidence, Vec::new()),
             Err(reason) => (
                 FaultStep::HealFailed,
                 reason,
-                context.first_exited(fault.nodes()).await,
+                context.unrecovered(fault.nodes()).await,
             ),
         };
         let evidence = to_the_end + &recovery;
+        let failed_start = unrecovered.iter().find_map(|one| match one {
+            UnrecoveredNode::Exited { node, log_line } => Some((*node, log_line.clone()?)),
+            UnrecoveredNode::Running { .. } => None,
+        });
         let facts = FaultFacts {
             recovery: Some(recovery),
             failed_start,
+            unrecovered,
             ..FaultFacts::default()
         };
         log.record_with(state, None, facts, evidence);

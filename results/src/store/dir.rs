@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_judge::{Judgement, Verdict};
-use keyquake_record::facts_path;
+use keyquake_record::{EVIDENCE_FILE, facts_path};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -195,7 +195,7 @@ impl RunDir {
     }
 
     fn evidence_json(&self) -> PathBuf {
-        self.evidence().join("evidence.json")
+        self.path.join(EVIDENCE_FILE)
     }
 
     /// Returns the path of `audit.json`, which has the statistics of the disk audit.
@@ -234,7 +234,7 @@ impl RunDir {
         }
         let hint =
             "this file is the index of the collected evidence, which cannot be read without it";
-        let text = self.read(&self.evidence_json(), "evidence/evidence.json", hint)?;
+        let text = self.read(&self.evidence_json(), EVIDENCE_FILE, hint)?;
         parse(&self.evidence_json(), &text, EVIDENCE_FORMAT).map(Some)
     }
 

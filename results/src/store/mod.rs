@@ -22,7 +22,7 @@ pub use command::{repeat_command, shell_quote};
 pub use dir::{DATA, ListedRun, RunDir, VERDICT_FORMAT};
 pub use disk_steps::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 pub use error::StoreError;
-pub use files::{cache_digest, digest, digest_file};
+pub use files::{cache_digest, digest, digest_file, write_atomically};
 pub use usage::RunInUse;
 
 /// The runs stored under one root directory, by default `results/runs`.

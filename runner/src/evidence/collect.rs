@@ -248,8 +248,8 @@ impl Collector {
         let name = raft_id(&data);
         let work = move || {
             let mut copier = copier.lock().unwrap_or_else(PoisonError::into_inner);
-            copier.folder(&data, &to.join("data").join(name))?;
-            copier.folder(&keys, &to.join("keys"))?;
+            copier.dir(&data, &to.join("data").join(name))?;
+            copier.dir(&keys, &to.join("keys"))?;
             if let Some(pid) = status.pid() {
                 copier.deleted(pid, &data, &to.join("deleted"))?;
             }
@@ -286,7 +286,7 @@ impl Collector {
                 let written = written.map_err(|error| format!("{}: {error}", file.display()));
                 responses.extend(self.shared.or_lost(written).map(|()| NodeResponse {
                     node: name.to_owned(),
-                    question: query.to_owned(),
+                    rpc: query.to_owned(),
                     time_ns,
                     file: self.shared.relative(&file),
                 }));

@@ -35,7 +35,7 @@ impl Version {
 
 impl Copier {
     /// Copies a directory recursively. Files that disappear during the copy are skipped.
-    pub fn folder(&mut self, from: &Path, to: &Path) -> Result<(), String> {
+    pub fn dir(&mut self, from: &Path, to: &Path) -> Result<(), String> {
         let failed = |path: &Path| {
             let path = path.display().to_string();
             move |error: io::Error| format!("{path}: {error}")
@@ -56,7 +56,7 @@ impl Copier {
                 continue;
             }
             if path.is_dir() {
-                self.folder(&path, &target)?;
+                self.dir(&path, &target)?;
             } else {
                 self.file(&path, &target).map_err(failed(&path))?;
             }
@@ -126,14 +126,14 @@ mod tests {
         fs::write(from.join("stays"), b"0123456789").unwrap();
         fs::write(from.join("below/grows"), b"01234").unwrap();
         let mut copier = Copier::default();
-        copier.folder(&from, &to.join("1")).unwrap();
+        copier.dir(&from, &to.join("1")).unwrap();
         assert_eq!(copier.bytes, 15);
         let mut grows = fs::OpenOptions::new()
             .append(true)
             .open(from.join("below/grows"))
             .unwrap();
         grows.write_all(b"567").unwrap();
-        copier.folder(&from, &to.join("2")).unwrap();
+        copier.dir(&from, &to.join("2")).unwrap();
         assert_eq!(copier.bytes, 15 + 8);
         let ino = |path: &str| fs::metadata(to.join(path)).unwrap().ino();
         assert_eq!(ino("1/stays"), ino("2/stays"));
@@ -143,9 +143,7 @@ mod tests {
         );
         assert_eq!(fs::read(to.join("1/below/grows")).unwrap(), b"01234");
         assert_eq!(fs::read(to.join("2/below/grows")).unwrap(), b"01234567");
-        copier
-            .folder(&dir.path().join("none"), &to.join("3"))
-            .unwrap();
+        copier.dir(&dir.path().join("none"), &to.join("3")).unwrap();
         assert!(to.join("3").is_dir());
     }
 

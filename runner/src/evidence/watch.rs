@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keyquake_audit::{ProcessLoad, SidecarCopy};
-use keyquake_cluster::NodeStatus;
+use keyquake_cluster::{Ending, NodeStatus};
 use keyquake_operator::Setup;
 
 use super::Shared;
 use super::requests::{Reason, Requests};
+use crate::exit_reason::{self, exit_log};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// The maximum numbers of sidecar states and of processes that are recorded per run.
@@ -69,6 +70,12 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
                 NodeStatus::Exited(exit_status) => Some(exit_status.to_string()),
                 _ => None,
             };
+            if let NodeStatus::Exited(Ending::Code(code)) = status {
+                load.exit_code = Some(code);
+                if code != 0 {
+                    tokio::spawn(add_log_line(shared.clone(), position, load.begun_ns, code));
+                }
+            }
         }
         drop(index);
         requests.send(Reason::Down(position));
@@ -96,7 +103,24 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
             begun_ns: now,
             ended_ns: None,
             ending: None,
+            exit_code: None,
+            log_line: None,
         });
+    }
+}
+
+/// Records why the process that started at `started_ns` exited with this code.
+async fn add_log_line(shared: Shared, node: u16, started_ns: u64, code: i32) {
+    let spec = &shared.specs[usize::from(node)];
+    let log = exit_log(spec, Ending::Code(code)).await;
+    let reason = log.and_then(|log| exit_reason::of_exit(Some(&*shared.operator), &log));
+    let mut index = shared.index();
+    if let Some(process) = index
+        .loads
+        .iter_mut()
+        .rfind(|one| one.node == spec.id && one.begun_ns == started_ns)
+    {
+        process.log_line = reason.map(|reason| reason.line);
     }
 }
 

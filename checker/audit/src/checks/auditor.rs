@@ -42,7 +42,7 @@ enum FirstPass {
 pub(super) struct Auditor<'a> {
     reader: Reader<'a>,
     /// The invariant checkers, in the order of [`INVARIANTS`].
-    judges: Vec<Box<dyn InvariantChecker>>,
+    checkers: Vec<Box<dyn InvariantChecker>>,
     facts: Facts,
     versions: Versions,
     findings: Findings,
@@ -53,11 +53,11 @@ pub(super) struct Auditor<'a> {
 impl<'a> Auditor<'a> {
     pub(super) fn new(reader: Reader<'a>) -> Auditor<'a> {
         let mut findings = Findings::default();
-        let judges = INVARIANTS
+        let checkers = INVARIANTS
             .iter()
             .map(|invariant| (invariant.new_checker)(reader.known, &mut findings));
         Auditor {
-            judges: judges.collect(),
+            checkers: checkers.collect(),
             reader,
             facts: Facts::default(),
             versions: Versions::default(),
@@ -90,6 +90,11 @@ impl<'a> Auditor<'a> {
             self.answers(evidence);
             let lost = evidence.index.lost.iter().cloned();
             self.reader.tally.copies.gaps.extend(lost);
+            self.reader
+                .tally
+                .end
+                .gaps
+                .extend_from_slice(&evidence.damaged_files);
         }
         for (position, partial) in partial.into_iter().enumerate() {
             if let Some(partial) = partial {
@@ -102,7 +107,7 @@ impl<'a> Auditor<'a> {
         }
         let Auditor {
             reader,
-            mut judges,
+            mut checkers,
             facts,
             versions,
             findings,
@@ -116,7 +121,7 @@ impl<'a> Auditor<'a> {
             facts,
             findings,
         };
-        conclude(gathered, &mut judges, &versions)
+        conclude(gathered, &mut checkers, &versions)
     }
 
     fn copies(&mut self, evidence: &RunEvidence) {
@@ -209,7 +214,7 @@ impl<'a> Auditor<'a> {
             if let Some(paths) = nodes.find(|node| node.name == response.node) {
                 let node = known.node_during_run(paths, response.time_ns, false);
                 self.reader.tally.evidence.answers += 1;
-                self.scan(&node, Place::Answer, &evidence.folder.join(&response.file));
+                self.scan(&node, Place::Answer, &evidence.dir.join(&response.file));
             }
         }
     }
@@ -247,7 +252,7 @@ impl<'a> Auditor<'a> {
         let disk: DiskSnapshot<'_> = self.reader.snapshot(node, &found);
         self.facts.see(&disk);
         self.versions.see(&disk);
-        for checker in &mut self.judges {
+        for checker in &mut self.checkers {
             checker.see(&disk, &mut self.findings);
         }
     }
@@ -259,7 +264,7 @@ impl<'a> Auditor<'a> {
 
     fn occur(&mut self, occurrences: &[Occurrence<'_>]) {
         for occurrence in occurrences {
-            for checker in &mut self.judges {
+            for checker in &mut self.checkers {
                 checker.occurs(occurrence, &mut self.findings);
             }
         }

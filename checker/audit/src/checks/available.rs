@@ -8,6 +8,7 @@ use keyquake_judge::{Finding, Location, Place};
 use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CatchUp, MemberService, ReplicaProgress};
 use crate::finding::{Findings, finding};
+use crate::wording::list;
 
 const ID: Invariant = Invariant::Avail;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -35,17 +36,33 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
     let waited_s = replicas.waited_ns / 1_000_000_000;
     for ReplicaProgress { node, service, .. } in &replicas.nodes {
         let Some(service) = service else { continue };
-        let Some((anomaly, text)) = unserved(node, service, waited_s) else {
+        let Some((anomaly, mut text)) = unserved(node, service, waited_s) else {
             continue;
         };
+        let has_same_errors = |other: &&ReplicaProgress| {
+            other.node != *node
+                && other
+                    .service
+                    .as_ref()
+                    .is_some_and(|other| other.protocols == service.protocols)
+        };
+        let others = list(
+            replicas
+                .nodes
+                .iter()
+                .filter(has_same_errors)
+                .map(|other| &other.node),
+        );
+        if anomaly == Anomaly::MemberUnserved && !others.is_empty() {
+            text += &format!("; the same error occurs on {others}");
+        }
         if let Some(why) = starved.filter(|_| service.ended.is_none()) {
             unknown.push(format!("{text}; however, {why}"));
             continue;
         }
         let location = Location::new(node, Place::Other, Path::new(""));
-        let log_line = service.said.clone();
         let found = Finding {
-            said: log_line,
+            said: service.log_line.clone(),
             ..finding(anomaly, location, text)
         };
         findings.push(ID, anomaly, found);
@@ -56,9 +73,7 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
 /// Returns the anomaly and its explanation if a member is not serving requests.
 fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(Anomaly, String)> {
     if let Some(exit_status) = &service.ended {
-        let text = format!(
-            "{node} failed to restart and is down at the end of the run: its process {exit_status}"
-        );
+        let text = format!("{node} is down at the end of the run: its process {exit_status}");
         return Some((Anomaly::MemberDown, text));
     }
     let protocols = service.protocols.iter();

@@ -163,10 +163,10 @@ pub fn audit_with_nonces(subject: &Subject, nonces: &mut NonceSet) -> Result<Aud
 
 fn conclude(
     mut all: AuditState<'_>,
-    judges: &mut [Box<dyn InvariantChecker>],
+    checkers: &mut [Box<dyn InvariantChecker>],
     versions: &Versions,
 ) -> Audit {
-    let bases = judges.iter_mut().map(|checker| checker.verdict(&mut all));
+    let bases = checkers.iter_mut().map(|checker| checker.verdict(&mut all));
     let bases = Vec::from_iter(bases);
     let results = INVARIANTS.iter().zip(bases);
     let invariants = results.filter_map(|(invariant, basis)| all.build_verdict(invariant, basis));

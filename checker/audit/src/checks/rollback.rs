@@ -301,7 +301,7 @@ fn check_manifest_not_rolled_back(
     findings: &mut Findings,
 ) {
     let file = |engine_state: &EngineState, number: u64| -> PathBuf {
-        engine_state.folder.join(format!("{number:06}.sst"))
+        engine_state.dir.join(format!("{number:06}.sst"))
     };
     for engine_state in &now.engine_states {
         let was = before.engine_states.iter();
@@ -332,7 +332,7 @@ fn check_manifest_not_rolled_back(
                 describe(was.reached),
                 describe(engine_state.reached)
             );
-            let location = at.file(Place::Tables, &engine_state.folder);
+            let location = at.file(Place::Tables, &engine_state.dir);
             findings.add(ID, Anomaly::ManifestRegressed, location, text);
         }
     }

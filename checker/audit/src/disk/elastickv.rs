@@ -53,18 +53,18 @@ pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
         unlogged: UNLOGGED,
         ..DiskContents::default()
     };
-    found.folder(data_dir, Part::Logs);
+    found.read_dir(data_dir, Part::Logs);
     found
 }
 
 /// Reads everything except the Raft log.
 pub(super) fn read_rest(data_dir: &Path, mut found: DiskContents) -> DiskContents {
-    found.folder(data_dir, Part::Rest);
+    found.read_dir(data_dir, Part::Rest);
     found
 }
 
 impl DiskContents {
-    fn folder(&mut self, data_dir: &Path, part: Part) {
+    fn read_dir(&mut self, data_dir: &Path, part: Part) {
         let paths = match entries(data_dir) {
             Ok(paths) => paths,
             // `read_rest` lists the same directory, and reports this error.

@@ -273,7 +273,7 @@ pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
 }
 
 /// Returns all files under a directory recursively, in sorted order. Skips symbolic links.
-pub(crate) fn files(dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
+pub fn files(dir: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let mut found = Vec::new();
     for path in entries(dir)? {
         if path.is_symlink() {

@@ -84,6 +84,29 @@ fn copy_file(from: &File, to: &File) -> io::Result<u64> {
     Ok(copied)
 }
 
+/// Returns the CRC-32C of the offset and contents of each nonzero block in the first `length` bytes of a file. The
+/// result is the same whether or not zeros are stored as holes.
+pub fn checksum(path: &Path, length: u64) -> io::Result<u32> {
+    let file = File::open(path)?;
+    let mut buffer = [0; 16 * BLOCK_BYTES];
+    let (mut at, mut crc) = (0, 0);
+    for range in data(&file)? {
+        at = (range.start - range.start % BLOCK_BYTES as u64).max(at);
+        while at < range.end.min(length) {
+            let wanted = (length - at).min(buffer.len() as u64) as usize;
+            file.read_exact_at(&mut buffer[..wanted], at)?;
+            for block in buffer[..wanted].chunks(BLOCK_BYTES) {
+                if *block != [0; BLOCK_BYTES][..block.len()] {
+                    crc = crc32c::crc32c_append(crc, &at.to_le_bytes());
+                    crc = crc32c::crc32c_append(crc, block);
+                }
+                at += block.len() as u64;
+            }
+        }
+    }
+    Ok(crc)
+}
+
 /// Frees the disk space taken by zeroed blocks and unused preallocation in all files under a directory. File contents
 /// do not change, and symbolic links are not followed.
 ///

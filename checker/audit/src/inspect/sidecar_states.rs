@@ -57,7 +57,7 @@ impl SidecarStates {
     pub(crate) fn read(evidence: &RunEvidence) -> SidecarStates {
         let mut all = SidecarStates::default();
         for copy in &evidence.index.sidecars {
-            let file = copy.file.as_ref().map(|file| evidence.folder.join(file));
+            let file = copy.file.as_ref().map(|file| evidence.dir.join(file));
             let times = (copy.time_ns, copy.not_yet_ns);
             if evidence.is_tampered(&copy.node, copy.time_ns) {
                 let state = file.and_then(|file| state_of(&copy.node, &file, times).ok());

@@ -6,7 +6,7 @@
 use std::fs;
 
 use keyquake_audit::{
-    CatchUp, MachineLoad, MemberService, ProcessLoad, ReplicaProgress, SidecarCopy, Verdict,
+    CatchUp, CpuLoad, MemberService, ProcessLoad, ReplicaProgress, SidecarCopy, Verdict,
 };
 use keyquake_record::StarvedTime;
 use serde_json::{Value, json};
@@ -77,9 +77,9 @@ fn stuck_replica_violates_convergence() {
                 standing("n3", Some(95), false),
             ],
         });
-        evidence.index.machine = Some(MachineLoad {
+        evidence.index.machine = Some(CpuLoad {
             starved: starved.to_vec(),
-            ..MachineLoad::default()
+            ..CpuLoad::default()
         });
         let audit = audited(&disks, evidence);
         let converged = audit.invariant("CONV").unwrap();
@@ -170,7 +170,7 @@ fn reports_member_that_does_not_serve() {
     assert!(only_protocol.explanation.starts_with(expected));
     let down = &check(Some(MemberService {
         ended: Some("exited with code 1".to_owned()),
-        said: Some("no such key 7".to_owned()),
+        log_line: Some("no such key 7".to_owned()),
         ..MemberService::default()
     }))[0];
     assert_eq!(down.anomaly, "member-down");

@@ -34,7 +34,8 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
         _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
         // A decreased epoch means that the node has reverted to an older state of its keys.
         (_, Some(Anomaly::EpochRegressed)) => Kind::Keys,
-        (Some(Invariant::Avail), _) | (_, Some(Anomaly::ReplicaBehind)) => Kind::Service,
+        (Some(Invariant::Avail), _)
+        | (_, Some(Anomaly::ReplicaBehind | Anomaly::MemberUnserved)) => Kind::Service,
         (Some(Invariant::Conv), _) => Kind::Replicas,
         _ => Kind::Disk,
     };

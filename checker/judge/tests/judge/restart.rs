@@ -78,6 +78,7 @@ fn cpu_starvation_explains_a_slow_restart_but_not_an_exit() {
         started_ns: 0,
         exited_ns: MINUTE_NS,
         code: 1,
+        log_line: None,
     };
     for result in [check(MINUTE_NS, Vec::new()), check(0, vec![exit])] {
         assert_violated(&result, "ROL-RESTART", &["failed-restart"]);
@@ -196,6 +197,7 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
             started_ns,
             exited_ns: during_ns,
             code: 1,
+            log_line: None,
         });
         history.check_observed(&expectations, &observed)
     };

@@ -1,20 +1,14 @@
 //! Finds the log line that explains why a node's last process exited. This must work for any store, so it searches
 //! for common keywords.
 
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
 use std::time::Duration;
 
 use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::Context;
+use keyquake_record::{PROCESS_STARTED, node_output, read_node_log};
 
-/// The maximum number of bytes to read from the end of a log.
-const READ_BYTES_MAX: u64 = 1 << 20;
 /// How long a process's final output may take to reach the log after the process exits.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-/// The marker that keyquake writes to the log when it starts a process.
-const STARTED: &str = " --- started ";
 /// Keywords that mark the reason for an exit, most informative first. The lines after a panic are only its stack
 /// trace.
 const EXIT_KEYWORDS: [&[&str]; 3] = [
@@ -31,7 +25,7 @@ pub(super) async fn of_node(context: &Context<'_>, node: u16) -> Option<String> 
 
 /// Returns the log line that explains why a node's last process exited.
 pub fn exit_line(node: &NodeSpec) -> Option<String> {
-    let log = end_of(&node.log_dir.join(format!("{}.log", node.id))).ok()?;
+    let log = read_node_log(&node.log_dir, &node.id).ok()?;
     find_exit_line(&log).map(str::to_owned)
 }
 
@@ -39,7 +33,7 @@ pub fn exit_line(node: &NodeSpec) -> Option<String> {
 ///
 /// A crash loop may start the next process before the exit of this one is noticed.
 pub fn log_until(node: &NodeSpec, exit_status: Ending) -> Option<String> {
-    let log = end_of(&node.log_dir.join(format!("{}.log", node.id))).ok()?;
+    let log = read_node_log(&node.log_dir, &node.id).ok()?;
     process_with(&log, &format!(" --- {exit_status}\n")).map(str::to_owned)
 }
 
@@ -47,31 +41,21 @@ fn process_with<'a>(log: &'a str, note: &str) -> Option<&'a str> {
     let exit = log.rfind(note)?;
     // The last output may arrive after the exit marker.
     let end = log[exit..]
-        .find(STARTED)
+        .find(PROCESS_STARTED)
         .map_or(log.len(), |next| exit + next);
-    Some(&log[log[..exit].rfind(STARTED)?..end])
-}
-
-/// Reads the end of a log. If that omits earlier lines, a start marker takes their place, so that the remaining lines
-/// of a process with a long log are still attributed to it.
-fn end_of(log: &Path) -> io::Result<String> {
-    let mut file = File::open(log)?;
-    let omitted = file.metadata()?.len().saturating_sub(READ_BYTES_MAX);
-    file.seek(SeekFrom::Start(omitted))?;
-    let mut bytes = Vec::from(if omitted > 0 { STARTED } else { "" });
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Some(&log[log[..exit].rfind(PROCESS_STARTED)?..end])
 }
 
 /// Returns the first panic of the most recently started process. Falls back to its last error, and then to its last
 /// line.
 pub fn find_exit_line(log: &str) -> Option<&str> {
-    let (_, of_last) = log.rsplit_once(STARTED)?;
+    let (_, of_last) = log.rsplit_once(PROCESS_STARTED)?;
     // Skip the first line, which is keyquake's own start marker and not output of the node.
     let lines: Vec<&str> = of_last
         .lines()
         .skip(1)
-        .filter_map(strip_log_prefix)
+        .filter_map(node_output)
+        .filter(|line| !line.is_empty())
         .collect();
     let has = |line: &str, needles: &[&str]| {
         let line = line.to_lowercase();
@@ -89,14 +73,6 @@ pub fn is_go_segfault(log: &str) -> bool {
     log.contains("[signal SIGSEGV: segmentation violation")
 }
 
-/// Returns the node's own output in a log line, without the timestamp and the stream name.
-fn strip_log_prefix(line: &str) -> Option<&str> {
-    let (_seconds, line) = line.trim_start().split_once(' ')?;
-    let (stream, message) = line.split_once(' ')?;
-    let message = message.trim();
-    (stream != "---" && !message.is_empty()).then_some(message)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,15 +85,15 @@ mod tests {
     }
 
     #[test]
-    fn finds_the_reason_at_the_end_of_a_long_log() {
-        let lines = "  1.1 err slow request\n".repeat(READ_BYTES_MAX as usize / 10);
+    fn finds_the_reason_at_the_start_of_a_long_log() {
+        let lines = "  1.1 err slow request\n".repeat(50_000);
         let exit = " --- exited with code 2\n";
         let text = format!(
-            "  1.0 --- started n1\n{lines}  1.2 err panic: a\n  1.2 err main.go:17\n  1.3{exit}"
+            "  1.0 --- started n1\n  1.0 err panic: a\n  1.0 err main.go:17\n{lines}  1.3{exit}"
         );
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, text).unwrap();
-        let log = end_of(file.path()).unwrap();
+        let logs = tempfile::tempdir().unwrap();
+        std::fs::write(logs.path().join("n1.log"), text).unwrap();
+        let log = read_node_log(logs.path(), "n1").unwrap();
         assert_eq!(find_exit_line(&log), Some("panic: a"));
         assert_eq!(
             process_with(&log, exit).and_then(find_exit_line),

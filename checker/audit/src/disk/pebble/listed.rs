@@ -56,7 +56,7 @@ impl ListedTable {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EngineState {
     /// The database directory.
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
     /// The current manifest number, the next file number and the last sequence number.
     pub(crate) reached: (u64, u64, u64),
     /// The intact live tables by file number, each with its description in the manifest and a hash of its bytes.

@@ -30,7 +30,7 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
         Err(error) => return found.gaps.push(error),
     };
     let mut engine_state = EngineState {
-        folder: dir.to_owned(),
+        dir: dir.to_owned(),
         ..EngineState::default()
     };
     let live = if is_state {

@@ -3,11 +3,16 @@
 //! Times are nanoseconds on the history's clock. Paths are relative to the run directory.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
 
-use keyquake_record::TimeApart;
 use serde::{Deserialize, Serialize};
 
-use super::host_load::MachineLoad;
+use crate::cpu_load::CpuLoad;
+use crate::probes::ProbeLog;
+
+/// The path of the index, relative to the run directory.
+pub const EVIDENCE_FILE: &str = "evidence/evidence.json";
 
 /// The version of `evidence.json` that this code writes, and the newest it reads.
 pub const EVIDENCE_FORMAT: u32 = 1;
@@ -43,10 +48,10 @@ pub struct EvidenceIndex {
     pub leaders: Vec<LeaderChange>,
     /// The CPU load of the host, if recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<MachineLoad>,
+    pub machine: Option<CpuLoad>,
     /// The results of the availability probe, if the run had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub probes: Option<keyquake_record::ProbeLog>,
+    pub probes: Option<ProbeLog>,
 }
 
 /// A change of leader, as reported by the nodes themselves.
@@ -57,9 +62,36 @@ pub struct LeaderChange {
     pub node: String,
 }
 
+/// A period in which the Raft groups had different leaders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeApart {
+    pub from_ns: u64,
+    pub until_ns: u64,
+}
+
 impl EvidenceIndex {
+    /// Reads the index from a run directory, or returns `None` if there is none.
+    pub(crate) fn read(run: &Path) -> io::Result<Option<EvidenceIndex>> {
+        let index: EvidenceIndex = match fs::read(run.join(EVIDENCE_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => serde_json::from_slice(&bytes?)?,
+        };
+        if index.format > EVIDENCE_FORMAT {
+            let format = index.format;
+            return Err(io::Error::other(format!(
+                "format {format} requires a newer version of keyquake"
+            )));
+        }
+        Ok(Some(index))
+    }
+
+    /// Returns the copies of the nodes' files, oldest first.
+    pub fn copies(&self) -> impl Iterator<Item = &NodeCopy> {
+        self.collections.iter().flat_map(|one| &one.nodes)
+    }
+
     /// Returns how far the replicas of a Raft group caught up after the last write.
-    pub(crate) fn catch_up(&self, group: u64) -> Option<&CatchUp> {
+    pub fn catch_up(&self, group: u64) -> Option<&CatchUp> {
         let mut groups = self.settled.iter().chain(&self.further_groups);
         groups.nth(usize::try_from(group.checked_sub(1)?).ok()?)
     }
@@ -115,7 +147,8 @@ pub struct MemberService {
     /// Maps each protocol to the reason why no read succeeded before the deadline, or to `None` if a read succeeded.
     pub protocols: BTreeMap<String, Option<String>>,
     /// The relevant line from the member's log, if the member failed to serve requests.
-    pub said: Option<String>,
+    #[serde(rename = "said")]
+    pub log_line: Option<String>,
 }
 
 /// Disk copies and node responses that were collected together.
@@ -163,7 +196,8 @@ impl NodeCopy {
 pub struct NodeResponse {
     pub node: String,
     /// The name of the RPC, such as `GetSidecarState` or `GetCapability`.
-    pub question: String,
+    #[serde(rename = "question")]
+    pub rpc: String,
     pub time_ns: u64,
     pub file: String,
 }
@@ -208,7 +242,14 @@ pub struct ProcessLoad {
     pub begun_ns: u64,
     /// When the exit was observed, or `None` if the process ran until the end of the run.
     pub ended_ns: Option<u64>,
+    /// The exit status, for display.
     pub ending: Option<String>,
+    /// The exit code, if the process exited by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// The line from the store's log that explains a nonzero exit code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_line: Option<String>,
 }
 
 impl ProcessLoad {

@@ -3,16 +3,12 @@
 //!
 //! All times are nanoseconds on the history's clock.
 
-mod host_load;
-mod index;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-pub use host_load::MachineLoad;
-pub use index::{
-    CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService, NodeCopy,
-    NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy,
+pub use keyquake_record::{
+    CatchUp, Collection, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService,
+    NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy,
 };
 
 use crate::disk::DEFAULT_GROUP;
@@ -20,9 +16,11 @@ use crate::disk::DEFAULT_GROUP;
 #[derive(Clone, Debug, Default)]
 pub struct RunEvidence {
     /// The run directory. Paths in the index are relative to it.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The collected evidence. Nodes are identified by their Raft IDs.
     pub index: EvidenceIndex,
+    /// A message for each file of the run directory that was lost or modified after the run.
+    pub damaged_files: Vec<String>,
     /// The admin requests that change keys, and their outcomes.
     pub calls: Vec<KeyCall>,
     /// Maps each node to the time at which the plan first tampered with its files. The store cannot be blamed for
@@ -92,13 +90,13 @@ impl RunEvidence {
 
     /// Returns the copies of node files that the plan had not tampered with, oldest first.
     pub(crate) fn copies(&self) -> impl Iterator<Item = &NodeCopy> {
-        let all = self.index.collections.iter().flat_map(|one| &one.nodes);
+        let all = self.index.copies();
         all.filter(|copy| !self.is_tampered(&copy.raft_id, copy.time_ns))
     }
 
     /// Returns the directory of files that the process had deleted but still held open, if the copy has any.
     pub(crate) fn deleted_files(&self, copy: &NodeCopy) -> Option<PathBuf> {
-        let dir = self.folder.join(&copy.folder).join("deleted");
+        let dir = self.dir.join(&copy.folder).join("deleted");
         dir.is_dir().then_some(dir)
     }
 

@@ -1,11 +1,12 @@
 //! The CPU load of the host during a run.
 
-use keyquake_record::StarvedTime;
 use serde::{Deserialize, Serialize};
+
+use crate::starved::StarvedTime;
 
 /// How much processes on the host had to wait for a CPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MachineLoad {
+pub struct CpuLoad {
     /// The source of the measurements. Earlier versions recorded the CPU pressure of the whole host.
     pub source: String,
     /// The percentage of the run during which the most delayed thread of a node was waiting for a CPU.
@@ -18,7 +19,7 @@ pub struct MachineLoad {
     pub busy: Vec<StarvedTime>,
 }
 
-impl MachineLoad {
+impl CpuLoad {
     /// Returns how long the host was starved of CPU between two times.
     pub fn starved_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
         let within = self.starved.iter().map(|time| {
