@@ -2,7 +2,7 @@
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::campaign::page::minute;
-use keyquake_campaigns::findings::evidence::{evidence, observed};
+use keyquake_campaigns::findings::evidence::Evidence;
 use keyquake_campaigns::findings::find::{find, find_among};
 use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
 use keyquake_campaigns::findings::masking::unmasking_advice;
@@ -34,12 +34,20 @@ pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
 
 fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let trials = store::read(&args.results.root)?;
+    let (trials, earlier) = store::read_and_upgrade(&args.results.root)?;
     let findings = known.findings(trials.iter());
     if args.json {
         let findings: Vec<&TrackedFinding> = findings.iter().map(|(finding, _)| finding).collect();
         println!("{}", serde_json::to_string_pretty(&findings)?);
         return Ok(Done::Fine);
+    }
+    // Whoever used this directory before an upgrade knows its findings by these IDs.
+    let is_unlisted = |name: &&Signature| findings.iter().all(|(one, _)| one.signature != **name);
+    let changed = Vec::from_iter(earlier.iter().filter(is_unlisted).map(Signature::id)).join(", ");
+    if !changed.is_empty() {
+        eprintln!(
+            "note: these IDs have changed since the last campaign, but still work in all commands: {changed}"
+        );
     }
     if findings.is_empty() {
         println!("no findings in {}", args.results.root.display());
@@ -87,26 +95,22 @@ fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
     };
     let trials = counted(finding.trials.len() as u64, "trial");
     let rate = finding.rate * 100.0;
-    // Include the IDs that earlier versions assigned, because scripts search this output for them.
-    let former = Vec::from_iter(finding.former.iter().map(Signature::id)).join(", ");
-    let former = if former.is_empty() {
-        former
-    } else {
-        format!("  (earlier IDs: {former})")
-    };
     format!(
-        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}{former}",
+        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}",
         finding.id, finding.severity, finding.title
     )
 }
 
 fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     let trials = store::read(&args.results.root)?;
-    let found = find_among(trials.clone(), &args.results.root, &args.id);
-    let finding = found
-        .map_err(input)?
-        .swap_remove(0)
-        .with_common(trials.iter());
+    let mut found = find_among(trials.clone(), &args.results.root, &args.id).map_err(input)?;
+    let finding = found.remove(0).with_common(trials.iter());
+    for other in &found {
+        eprintln!(
+            "note: {} also refers to {}: {}",
+            args.id, other.id, other.title
+        );
+    }
     if args.json {
         println!("{}", serde_json::to_string_pretty(&finding)?);
         return Ok(Done::Fine);
@@ -119,13 +123,17 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         return Ok(Done::Fine);
     }
     let occurrence = &finding.sighting;
+    let evidence = Evidence::read(&run, occurrence);
     let mut about = vec![
         ("expected", occurrence.expectation()),
-        ("observed", observed(&run, occurrence)),
+        ("observed", evidence.observed),
     ];
     let mut add =
         |name, texts: Vec<String>| about.extend(texts.into_iter().map(|text| (name, text)));
-    add("evidence", evidence(&run, occurrence));
+    add(
+        "evidence",
+        [evidence.counterexample, evidence.faults].concat(),
+    );
     add("log", Vec::from_iter(occurrence.said.clone()));
     add("only", Vec::from_iter(finding.only_seen()));
     add("common", Vec::from_iter(finding.in_common()));
@@ -143,6 +151,7 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     add("first", vec![minute(finding.first)]);
     add("last", vec![minute(finding.last)]);
     add("build", finding.builds.iter().cloned().collect());
+    add("formerly", Vec::from_iter(finding.earlier_ids()));
     let to_copy = [
         ("shortest", finding.shortest.clone()),
         ("report", run.report_html().display().to_string()),

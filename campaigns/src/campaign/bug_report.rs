@@ -8,7 +8,7 @@ use keyquake_findings::{is_crash, log_template, shortened};
 use keyquake_results::{RunDir, counted};
 
 use super::page::minute;
-use crate::findings::evidence::{evidence, observed};
+use crate::findings::evidence::Evidence;
 use crate::findings::tracked::TrackedFinding;
 
 /// The number of log lines to show before the line that the finding quotes. Repetitive lines, which start with the same
@@ -22,16 +22,22 @@ const LINE: usize = 400;
 /// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted.
 pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
     let occurrence = &finding.sighting;
+    let Evidence {
+        observed,
+        node,
+        counterexample,
+        faults,
+    } = Evidence::read(run, occurrence);
     let mut text = format!("# {}\n\n", finding.title);
     let _ = writeln!(text, "**Severity:** {}\n", finding.severity);
     let _ = writeln!(text, "**Expected:** {}\n", occurrence.expectation());
-    let _ = writeln!(text, "**Observed:** {}\n", observed(run, occurrence));
-    let evidence = evidence(run, occurrence).join("\n");
+    let _ = writeln!(text, "**Observed:** {observed}\n");
+    let evidence = [counterexample, faults].concat().join("\n");
     if !evidence.is_empty() {
         let _ = writeln!(text, "**Evidence**\n\n```text\n{evidence}\n```\n");
     }
     if let Some(message) = &occurrence.said {
-        let log = log(run, message).unwrap_or_else(|| shortened(message, LINE));
+        let log = log(run, node.as_deref(), message).unwrap_or_else(|| shortened(message, LINE));
         let _ = writeln!(text, "**The store's log**\n\n```text\n{log}\n```\n");
     }
     if let Some(circumstances) = finding.only_seen() {
@@ -88,10 +94,13 @@ fn without_paths(text: &str, run: &str) -> String {
 }
 
 /// Returns the log lines that lead up to and include `message`. Returns `None` if no log contains `message`, or if the
-/// excerpt would be a single line.
-fn log(run: &RunDir, message: &str) -> Option<String> {
+/// excerpt would be a single line. If the finding has a node, only its log is searched.
+fn log(run: &RunDir, node: Option<&str>, message: &str) -> Option<String> {
     let logs = fs::read_dir(run.logs()).into_iter().flatten().flatten();
-    let mut found = logs.filter_map(|entry| lines_before(&entry.path(), message));
+    let mut found = logs
+        .map(|entry| entry.path())
+        .filter(|path| node.is_none_or(|node| path.ends_with(format!("{node}.log"))))
+        .filter_map(|path| lines_before(&path, message));
     found.next().filter(|log| log.contains('\n'))
 }
 

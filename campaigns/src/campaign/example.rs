@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use keyquake_plan::generate::sustained_time;
 use keyquake_systems::SystemName;
 use toml::Value;
 
@@ -9,8 +10,11 @@ use super::available::Available;
 
 /// The maximum length of a line in an example.
 const WIDTH: usize = 120;
+/// The shortest duration of a trial in seconds, which leaves enough time for operator steps.
+const TIME_MIN_S: u64 = 40;
 
-/// The templates for an example file, with the placeholders `{system}`, `{combine}`, `{lifecycle}` and `{random}`.
+/// The templates for an example file, with the placeholders `{system}`, `{time}`, `{combine}`, `{lifecycle}` and
+/// `{random}`.
 pub struct Templates {
     /// The template for stores that support the staged encryption rollout.
     pub rollout: &'static str,
@@ -36,7 +40,9 @@ impl Templates {
         let random = available.fault_names().len();
         // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
         let is_built_in = keyquake_systems::system(system).is_built_in();
+        let time = sustained_time(keyquake_systems::system(system).recovery_bound());
         template
+            .replacen("{time}", &format!("{}s", time.as_secs().max(TIME_MIN_S)), 1)
             .replacen("{lifecycle}", if is_built_in { "\"9\", " } else { "" }, 1)
             .replacen("{random}", &random.to_string(), 1)
             .replacen("{combine}\n", &combine(available), 1)
@@ -66,7 +72,7 @@ fn combine(available: &Available) -> String {
     text += &list("variant", strings(available.variants.clone()));
     text += "# Each trial picks one to three faults.";
     if available.has_operator {
-        text += " Two out of three trials also include operator steps.";
+        text += " Some trials also include operator steps.";
     }
     text += "\n";
     text += &list(
@@ -177,5 +183,19 @@ mod tests {
         let kinds = CampaignFile::parse(&text).unwrap().combine.fault_kinds();
         assert!(kinds.len() > 5 && kinds.iter().all(|kind| !kind.needs_links));
         assert!(text.contains("network-hold (no namespaces)"), "{text}");
+    }
+
+    #[test]
+    fn trials_are_long_enough_for_the_recovery_bound_of_the_store() {
+        for (store, time) in [
+            ("reference", 40),
+            ("etcd", 40),
+            ("elastickv", 65),
+            ("nats", 65),
+        ] {
+            let system = store.parse().unwrap();
+            let text = CAMPAIGN.example(store, system, &Available::new(system, |_| None));
+            assert!(text.contains(&format!("\ntime = \"{time}s\"")), "{text}");
+        }
     }
 }

@@ -61,14 +61,13 @@ impl Named {
     /// fault may have had no effect. `tried` contains the plan features that took effect in the trial.
     pub(super) fn was_tried(&self, tried: &Features) -> bool {
         match self.kind {
-            NamedKind::Fault if self.word == OPERATOR => {
-                tried.iter().any(|feature| feature.starts_with("step "))
-            }
+            NamedKind::Fault if self.word == OPERATOR => tried.has_steps(),
             NamedKind::Fault => {
                 // The value may name a family of faults. For example, `partition` includes `partition-halves`.
                 let kinds = CATALOGUE.family(&self.word).unwrap_or_default();
-                let mut faults = tried.iter().filter_map(|one| one.strip_prefix("fault "));
-                faults.any(|fault| kinds.iter().any(|kind| kind.name == fault))
+                tried
+                    .faults()
+                    .any(|fault| kinds.iter().any(|kind| kind.name == fault))
             }
             _ => true,
         }

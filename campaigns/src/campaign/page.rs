@@ -1,6 +1,6 @@
 //! Renders the summary of a campaign as Markdown, HTML and JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use keyquake_findings::shortened;
 use keyquake_invariants::label_leading;
 use keyquake_judge::Verdict;
 use keyquake_results::counted;
-use keyquake_trials::{CoverageSummary, Gap};
+use keyquake_trials::{CoverageSummary, FeatureKind, Gap};
 use maud::html;
 
 use super::progress::percent;
@@ -20,6 +20,8 @@ use super::summary::{CampaignSummary, ListedFinding, ListedShard, ListedTrial};
 
 /// The maximum length of an explanation in a table, in characters.
 const SHOWN: usize = 240;
+/// The length of an abbreviated digest: `sha256:` and 12 digits.
+const DIGEST: usize = 19;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
@@ -172,11 +174,12 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns the display name of a plan feature. The prefix `brings`, which marks an event that the plan is expected to
-/// cause, is displayed as `expected`.
+/// Returns the display name of a plan feature.
 fn feature_name(feature: &str) -> String {
-    let event = feature.strip_prefix("brings ");
-    event.map_or_else(|| feature.to_owned(), |event| format!("expected {event}"))
+    match FeatureKind::split(feature) {
+        Some((FeatureKind::Event, event)) => format!("expected {event}"),
+        _ => feature.to_owned(),
+    }
 }
 
 fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
@@ -248,6 +251,24 @@ fn headline(summary: &CampaignSummary) -> [String; 2] {
     [format!("{}{so_far}: {what}", summary.verdict), counts]
 }
 
+/// Returns a sentence that names the store and its builds, each with the releases that it ran as.
+pub fn tested<'a>(system: &str, builds: impl IntoIterator<Item = &'a String>) -> String {
+    let mut by_digest: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (releases, digest) in builds.into_iter().filter_map(|build| build.split_once(' ')) {
+        by_digest
+            .entry(digest)
+            .or_default()
+            .extend(releases.split('+'));
+    }
+    let builds = by_digest.into_iter().map(|(digest, releases)| {
+        format!(
+            ", build {digest:.DIGEST$} ({})",
+            Vec::from_iter(releases).join(", ")
+        )
+    });
+    format!("Store: {system}{}", String::from_iter(builds))
+}
+
 /// Returns a name such as "campaign of 2026-12-01 22:04 UTC", followed by the job if the campaign was sharded.
 fn name(summary: &CampaignSummary) -> String {
     let started = minute(summary.began);
@@ -261,6 +282,9 @@ pub fn markdown(summary: &CampaignSummary) -> String {
     let [verdict, counts] = headline(summary);
     let name = name(summary).replacen('c', "C", 1);
     let mut text = format!("# {name}\n\n**{verdict}**\n\n{counts}\n");
+    if let Some(system) = &summary.system {
+        text += &format!("\n{}\n", tested(system, &summary.builds));
+    }
     for section in sections(summary) {
         text += &section.markdown();
     }
@@ -278,6 +302,7 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
     let lines = html! {
         p { (reason(summary)) }
         p { (counts) }
+        @if let Some(system) = &summary.system { p { (tested(system, &summary.builds)) } }
         p { (finished) " " (minute(summary.ended)) "." }
         p { code { (summary.command) } }
     };

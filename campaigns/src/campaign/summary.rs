@@ -1,6 +1,6 @@
 //! Summarizes the results of a campaign.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use jiff::Timestamp;
 use keyquake_judge::Verdict;
@@ -28,6 +28,12 @@ pub struct CampaignSummary {
     pub under_way: bool,
     /// The command line that started the campaign.
     pub command: String,
+    /// The store under test, if any trial ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
+    /// The binaries and images that the trials ran, as release and digest.
+    #[serde(default)]
+    pub builds: BTreeSet<String>,
     pub began: Timestamp,
     pub ended: Timestamp,
     pub trials: TrialCounts,
@@ -177,6 +183,12 @@ impl CampaignSummary {
             lacks: gaps,
             under_way: false,
             command: String::new(),
+            system: tonight.first().map(|trial| trial.system.clone()),
+            builds: tonight
+                .iter()
+                .flat_map(|trial| &trial.builds)
+                .cloned()
+                .collect(),
             began: started,
             ended: clock::timestamp(),
             open,
@@ -203,8 +215,6 @@ impl CampaignSummary {
 }
 
 fn listed(trial: &TrialRecord) -> ListedTrial {
-    let mut features = trial.features.iter();
-    let release = features.find_map(|feature| feature.strip_prefix("release "));
     let plan = trial.note.plan.clone();
     ListedTrial {
         id: trial.id.clone(),
@@ -213,7 +223,7 @@ fn listed(trial: &TrialRecord) -> ListedTrial {
         verdict: trial.verdict,
         counts: trial.note.counts,
         what: plan.unwrap_or_else(|| title(&trial.features)),
-        release: release.unwrap_or_default().to_owned(),
+        release: trial.features.release().unwrap_or_default().to_owned(),
         found: (trial.sightings.iter())
             .map(|one| one.signature.id())
             .collect(),

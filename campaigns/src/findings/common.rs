@@ -12,11 +12,21 @@ pub(super) const OCCURRENCES_MIN: usize = 3;
 const CHANCE_MAX: f64 = 0.01;
 const LISTED: usize = 4;
 
-/// Returns the features common to the trials with these IDs, sorted by frequency among all trials, rarest first.
-pub(super) fn common_features<'a>(
+/// A plan feature that every trial with a finding has.
+pub struct SharedFeature {
+    pub feature: &'static str,
+    /// The number of trials that show the finding.
+    pub(super) shown: usize,
+    /// The numbers of all trials with and without the feature.
+    pub(super) with: usize,
+    pub(super) without: usize,
+}
+
+/// Returns the features that all trials with these IDs have, if there are enough of those trials.
+pub(super) fn shared_features<'a>(
     ids: &[String],
     trials: impl Iterator<Item = &'a TrialRecord>,
-) -> Vec<&'static str> {
+) -> Vec<SharedFeature> {
     let ids: HashSet<&String> = ids.iter().collect();
     // Records from other hosts may have no features.
     let trials =
@@ -25,27 +35,40 @@ pub(super) fn common_features<'a>(
     if showing.len() < OCCURRENCES_MIN {
         return Vec::new();
     }
-    let mut common = Vec::new();
-    for feature in showing[0]
+    let is_shared = |feature: &&str| {
+        !is_outcome(feature) && showing.iter().all(|trial| trial.features.contains(feature))
+    };
+    let count = |feature| {
+        let with = trials
+            .iter()
+            .filter(|trial| trial.features.contains(feature))
+            .count();
+        SharedFeature {
+            feature,
+            shown: showing.len(),
+            with,
+            without: trials.len() - with,
+        }
+    };
+    showing[0]
         .features
         .iter()
-        .filter(|feature| !is_outcome(feature))
-    {
-        if showing.iter().all(|trial| trial.features.contains(feature)) {
-            let with = trials
-                .iter()
-                .filter(|trial| trial.features.contains(feature))
-                .count();
-            let chance = (with as f64 / trials.len() as f64).powf(showing.len() as f64);
-            common.extend((chance <= CHANCE_MAX).then_some((with, feature)));
-        }
-    }
-    common.sort_unstable();
-    common
-        .into_iter()
-        .take(LISTED)
-        .map(|(_, feature)| feature)
+        .filter(is_shared)
+        .map(count)
         .collect()
+}
+
+/// Returns the features common to the trials with these IDs, sorted by frequency among all trials, rarest first.
+pub(super) fn common_features<'a>(
+    ids: &[String],
+    trials: impl Iterator<Item = &'a TrialRecord>,
+) -> Vec<&'static str> {
+    let mut common = shared_features(ids, trials);
+    common.retain(|one| {
+        (one.with as f64 / (one.with + one.without) as f64).powf(one.shown as f64) <= CHANCE_MAX
+    });
+    common.sort_by_key(|one| one.with);
+    common.iter().take(LISTED).map(|one| one.feature).collect()
 }
 
 #[cfg(test)]

@@ -1,17 +1,18 @@
 //! Reads the counterexample of a finding from its run.
 
+use std::path::Path;
+
 use elle_rs::history::FaultStep;
 use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
-use keyquake_findings::FindingOccurrence;
+use keyquake_findings::{FindingContext, FindingOccurrence, power_loss};
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
-use keyquake_record::RecordedRun;
+use keyquake_record::{FaultInterval, RecordedRun, fault_number};
 use keyquake_results::{Collected, RunDir, node_name};
 
 /// The number of operations that are listed.
 const OPERATIONS: usize = 12;
-const POWER_LOSS: &str = "power-loss";
 
 /// Looks up the full finding in a run's verdict, given its occurrence in the trial record.
 pub fn finding_of<'a>(
@@ -26,51 +27,84 @@ pub fn finding_of<'a>(
         .find(|one| one.anomaly == occurrence.anomaly && one.explanation.starts_with(start))
 }
 
-/// Returns the complete explanation of an occurrence, or the shortened one if the run's verdict is no longer available.
-pub fn observed(run: &RunDir, occurrence: &FindingOccurrence) -> String {
-    let check_result = run.read_verdict().ok();
-    let finding = check_result
-        .as_ref()
-        .and_then(|check_result| finding_of(check_result, occurrence));
-    finding
-        .map_or(&occurrence.explanation, |finding| &finding.explanation)
-        .clone()
+/// What a run shows about one of its findings. The lists are empty if the run's data was deleted.
+#[derive(Default)]
+pub struct Evidence {
+    /// The complete explanation, or the shortened one if the run's verdict is no longer available.
+    pub observed: String,
+    pub node: Option<String>,
+    /// One line for each operation in the counterexample, or else its location on disk.
+    pub counterexample: Vec<String>,
+    /// One line for each disk fault that preceded the violation and concerns its node or its lost writes.
+    pub faults: Vec<String>,
 }
 
-/// Returns one line for each operation in the counterexample, or else the counterexample's location on disk. Returns
-/// nothing if the run's data was deleted.
-pub fn evidence(run: &RunDir, occurrence: &FindingOccurrence) -> Vec<String> {
-    let mut lines = read(run, occurrence).unwrap_or_default();
-    lines.extend(power_loss(run));
-    lines
+impl Evidence {
+    pub fn read(run: &RunDir, occurrence: &FindingOccurrence) -> Evidence {
+        let check_result = run.read_verdict().ok();
+        match check_result
+            .as_ref()
+            .and_then(|result| finding_of(result, occurrence))
+        {
+            Some(finding) => Evidence {
+                observed: finding.explanation.clone(),
+                node: finding.location.node.clone(),
+                counterexample: counterexample(run, finding).unwrap_or_default(),
+                faults: faults(run, finding).unwrap_or_default(),
+            },
+            None => Evidence {
+                observed: occurrence.explanation.clone(),
+                ..Evidence::default()
+            },
+        }
+    }
 }
 
-/// Describes the files changed by the last power loss in a run.
-pub fn power_loss(run: &RunDir) -> Option<String> {
-    let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
-    plan.faults
+fn faults(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
+    let recorded = RecordedRun::read_timeline(&run.history()).ok()?;
+    let context = FindingContext::of(&recorded, [finding])?;
+    let faults = match power_loss(finding, &context) {
+        Some(fault) => vec![fault],
+        None => {
+            let last_operation = context.operations(finding).map(|one| one.last_ns()).max();
+            let seen_ns = finding
+                .time_ns
+                .or(last_operation)
+                .or_else(|| copied_at(run, finding))?;
+            context.disk_faults_before(finding, seen_ns)
+        }
+    };
+    let describe = |fault: &FaultInterval| {
+        Some(format!(
+            "Preceded by fault {} ({}) at {:.1} s: {}",
+            fault_number(fault.position),
+            fault.title,
+            fault.start_ns() as f64 / 1e9,
+            fault.at(FaultStep::Effective)?.evidence
+        ))
+    };
+    Some(faults.into_iter().filter_map(describe).collect())
+}
+
+/// Returns when the file of a finding was copied, or `u64::MAX` if the finding concerns the final state of a node.
+fn copied_at(run: &RunDir, finding: &Finding) -> Option<u64> {
+    let index = run.read_evidence().ok()??;
+    let file = Path::new(finding.location.file.as_deref().unwrap_or_default());
+    let sidecars = index
+        .sidecars
         .iter()
-        .find(|fault| fault.kind.name == POWER_LOSS)?;
-    let faults = RecordedRun::read_timeline(&run.history())
-        .ok()?
-        .timeline
-        .faults;
-    let losses = faults
-        .values()
-        .filter(|fault| fault.facts.kind == POWER_LOSS);
-    let last = losses
-        .filter_map(|fault| fault.at(FaultStep::Effective))
-        .next_back()?;
-    Some(format!(
-        "Last power loss, at {:.1} s: {}",
-        last.time_ns as f64 / 1e9,
-        last.evidence
-    ))
+        .filter_map(|copy| Some((copy.file.as_ref()?, copy.time_ns)));
+    let disks = index
+        .collections
+        .iter()
+        .map(|copy| (&copy.folder, copy.time_ns));
+    let copy = sidecars
+        .chain(disks)
+        .find(|(path, _)| file.starts_with(path));
+    Some(copy.map_or(u64::MAX, |(_, time_ns)| time_ns))
 }
 
-fn read(run: &RunDir, occurrence: &FindingOccurrence) -> Option<Vec<String>> {
-    let check_result = run.read_verdict().ok()?;
-    let finding = finding_of(&check_result, occurrence)?;
+fn counterexample(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
     if finding.ops.is_empty() {
         return finding
             .location

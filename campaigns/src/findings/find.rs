@@ -34,8 +34,15 @@ pub fn find_among(
     if !named.is_empty() {
         return Ok(named);
     }
+    // The current ID of a consequence takes precedence over the earlier IDs of other findings.
+    let is_current = trials
+        .iter()
+        .filter_map(|trial| trial.find(id))
+        .any(|one| one.has_current_id(id));
     for trial in &mut trials {
-        alone(trial, |one| one.has_id(id));
+        alone(trial, |one| {
+            one.has_current_id(id) || !is_current && one.has_id(id)
+        });
     }
     let named = findings(trials.iter());
     if !named.is_empty() {

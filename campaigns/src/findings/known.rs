@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
-use keyquake_findings::{Circumstances, FindingOccurrence, Signature, has};
+use keyquake_findings::{Circumstances, FindingOccurrence, ID_VERSION, Signature, has};
 use keyquake_plan::names::unknown_in_file;
 use keyquake_runner::with_causes;
 use keyquake_systems::text_file;
@@ -16,7 +16,7 @@ use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
 
-use super::tracked::{TrackedFinding, by_store, findings_among};
+use super::tracked::{TrackedFinding, by_store, distinguish_titles, findings_among};
 
 const FORMAT: u32 = 1;
 
@@ -44,6 +44,10 @@ pub struct KnownFile {
 pub struct KnownFinding {
     /// The finding's ID, such as `F-3k9q`.
     pub id: String,
+    /// The [`ID_VERSION`] of the IDs in this entry. An ID of an earlier version also accepts the findings that have
+    /// since been renamed or split off from it.
+    #[serde(default, rename = "id-version")]
+    pub id_version: u32,
     /// The finding's signature, which makes the entry recognizable to a reader of the file.
     #[serde(default)]
     pub what: String,
@@ -51,8 +55,8 @@ pub struct KnownFinding {
     /// accept the finding in all circumstances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
-    /// The IDs of the finding's consequences, which are the violations that it causes. They are accepted only in a
-    /// trial that also shows the finding itself.
+    /// The IDs of the finding's consequences, which are the violations that it causes. They are accepted only where a
+    /// trial shows that they follow from the finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<String>,
     pub because: String,
@@ -98,6 +102,7 @@ impl KnownFinding {
     pub fn of(finding: &TrackedFinding, because: &str, until: Option<Date>) -> Vec<KnownFinding> {
         let entry = |circumstances| KnownFinding {
             id: finding.id.clone(),
+            id_version: ID_VERSION,
             what: finding.signature.to_string(),
             circumstances,
             symptoms: finding.symptoms.iter().map(Signature::id).collect(),
@@ -123,6 +128,15 @@ impl KnownFinding {
     /// consequence is accepted only if its cause occurred too.
     fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
+        if self.id_version >= ID_VERSION {
+            let is_accepted =
+                |one: &FindingOccurrence| self.names(&one.signature) && self.is_cause(one);
+            let mut causes = trial
+                .iter()
+                .filter(|one| has(&one.behind, &occurrence.signature));
+            return is_accepted(occurrence)
+                || is_symptom(&occurrence.signature) && causes.any(is_accepted);
+        }
         let shows_cause = || {
             let mut all = trial.iter().flat_map(FindingOccurrence::with_consequences);
             all.any(|one| self.is_cause(one))
@@ -223,6 +237,7 @@ impl KnownFindings {
             let of_part = findings_among(trials.iter(), &all).into_iter();
             found.extend(of_part.map(|one| (one, known)));
         }
+        distinguish_titles(found.iter_mut().map(|(one, _)| one));
         found.sort_by_key(|(one, _)| one.rank());
         found
     }
@@ -414,8 +429,12 @@ mod tests {
     fn a_consequence_is_accepted_only_together_with_its_cause() {
         let mut both = trial("1", &["cause"]);
         both.sightings[0].behind = trial("1", &["effect"]).sightings;
-        let known = accepting(&[both]);
-        assert!(open(&known, &trial("2", &["cause", "effect"])).is_empty());
+        let mut known = accepting(std::slice::from_ref(&both));
+        assert!(open(&known, &both).is_empty());
+        let unrelated = trial("2", &["cause", "effect"]);
+        assert_eq!(open(&known, &unrelated), ["effect in 2"]);
+        known.findings[0].id_version = 0;
+        assert!(open(&known, &unrelated).is_empty());
         assert_eq!(open(&known, &trial("2", &["effect"])), ["effect in 2"]);
     }
 
@@ -478,5 +497,15 @@ mod tests {
         assert_eq!(file.read().findings.len(), 1);
         fs::remove_file(&path).unwrap();
         assert_eq!(file.read().findings.len(), 0);
+    }
+
+    #[test]
+    fn only_an_earlier_entry_accepts_the_findings_that_were_split_off() {
+        let mut both = trial("1", &["lost", "lost over grpc"]);
+        both.sightings[1].renamed = vec![signature("lost")];
+        let mut known = accepting(&[trial("0", &["lost"])]);
+        assert_eq!(open(&known, &both), ["lost over grpc in 1"]);
+        known.findings[0].id_version = 0;
+        assert!(open(&known, &both).is_empty());
     }
 }

@@ -1,12 +1,10 @@
 //! Finds the plan feature that an accepted finding depends on. A finding that ends many trials early masks other bugs,
 //! and omitting the feature exposes those bugs.
 
-use std::collections::{BTreeSet, HashSet};
-
 use keyquake_operator::Call;
-use keyquake_trials::{TrialRecord, is_outcome};
+use keyquake_trials::{FeatureKind as Kind, TrialRecord};
 
-use super::common::OCCURRENCES_MIN;
+use super::common::{OCCURRENCES_MIN, SharedFeature, shared_features};
 use super::tracked::TrackedFinding;
 
 /// The confidence needed to conclude that a finding requires a feature. The probability that all trials without the
@@ -17,57 +15,19 @@ const MOST_OFTEN: f64 = 0.9;
 /// A snapshot interval, in entries, that is large enough to disable snapshots.
 const NO_SNAPSHOTS: u64 = 100_000;
 
-/// A plan feature that was present in every occurrence of a finding.
-pub struct RequiredFeature {
-    pub feature: String,
-    /// The number of trials with the feature, and how many of them show the finding.
-    with: (usize, usize),
-    /// The number of trials without the feature. None of them shows the finding.
-    without: usize,
-}
-
 /// Returns the plan feature that a finding most likely requires. `trials` contains the trials on the same store.
-pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<RequiredFeature> {
-    // Records from other hosts may have no features.
-    let trials: Vec<&TrialRecord> = trials
-        .iter()
-        .filter(|trial| !trial.features.is_empty())
-        .copied()
-        .collect();
-    let ids: HashSet<&String> = finding.trials.iter().collect();
-    let shows = |trial: &&&TrialRecord| ids.contains(&trial.id);
-    let showing: Vec<&&TrialRecord> = trials.iter().filter(shows).collect();
-    if showing.len() < OCCURRENCES_MIN {
-        return None;
-    }
-    let mut common: BTreeSet<&str> = showing.first()?.features.iter().collect();
-    common.retain(|feature| {
-        let is_everywhere = showing.iter().all(|trial| trial.features.contains(feature));
-        is_everywhere && !is_outcome(feature) && advice(feature).is_some()
-    });
-    let companions = common.into_iter().map(|feature| {
-        let with = trials
-            .iter()
-            .filter(|trial| trial.features.contains(feature))
-            .count();
-        RequiredFeature {
-            feature: feature.to_owned(),
-            with: (with, showing.len()),
-            without: trials.len() - with,
-        }
-    });
-    let sure = companions.filter(|one| one.chance() < 1.0 - SURE);
-    sure.min_by(|one, other| one.chance().total_cmp(&other.chance()))
+pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<SharedFeature> {
+    shared_features(&finding.trials, trials.iter().copied())
+        .into_iter()
+        .filter(|one| advice(one.feature).is_some() && chance(one) < 1.0 - SURE)
+        .min_by(|one, other| chance(one).total_cmp(&chance(other)))
 }
 
-impl RequiredFeature {
-    /// Returns the probability that all trials without the feature would miss the finding if the feature had no effect
-    /// on the finding's rate.
-    fn chance(&self) -> f64 {
-        let (with, shown) = self.with;
-        let rate = (shown as f64 / with.max(1) as f64).min(MOST_OFTEN);
-        (1.0 - rate).powi(self.without as i32)
-    }
+/// Returns the probability that all trials without a feature would miss the finding if the feature had no effect on the
+/// finding's rate.
+fn chance(feature: &SharedFeature) -> f64 {
+    let rate = (feature.shown as f64 / feature.with as f64).min(MOST_OFTEN);
+    (1.0 - rate).powi(feature.without as i32)
 }
 
 /// Returns advice on changing the campaign file to expose the bugs that a finding masks.
@@ -81,20 +41,17 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
         .filter(|trial| trial.system == shortest.system);
     let trials: Vec<&TrialRecord> = same_store.filter(|trial| trial.note.counts).collect();
     if let Some(companion) = companion(finding, &trials) {
-        let (with, shown) = companion.with;
+        let (with, shown) = (companion.with, companion.shown);
         return Some(format!(
             "the finding occurred in {shown} of {with} trials with `{}`, and in none of the {} trials without that \
              feature; to find the bugs that this finding masks, {}",
             companion.feature,
             companion.without,
-            advice(&companion.feature)?
+            advice(companion.feature)?
         ));
     }
-    let entries = |feature: &str| feature.strip_prefix("snapshots ")?.parse::<u64>().ok();
-    let takes_none = |trial: &&TrialRecord| {
-        let mut entries = trial.features.iter().filter_map(entries);
-        entries.any(|entries| entries >= NO_SNAPSHOTS)
-    };
+    let takes_none =
+        |trial: &&TrialRecord| trial.features.snapshot_interval() >= Some(NO_SNAPSHOTS);
     (!trials.iter().any(takes_none)).then(|| {
         format!(
             "no fault or setting is known to trigger this finding, but all trials so far had snapshots enabled; to \
@@ -105,17 +62,19 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
 
 /// Returns the change to a campaign file that omits a feature, or `None` if the file cannot control that feature.
 fn advice(feature: &str) -> Option<String> {
-    let (kind, value) = feature.split_once(' ')?;
+    let (kind, value) = Kind::split(feature)?;
     let from = |list: &str, value: &str| format!("remove `{value}` from `{list}` in [combine]");
     Some(match kind {
-        "fault" => from("faults", value),
-        "step" if Call::ALL.iter().any(|call| call.to_string() == value) => {
+        Kind::Fault => from("faults", value),
+        Kind::Step if Call::ALL.iter().any(|call| call.to_string() == value) => {
             format!("set `without = [\"{value}\"]` in [combine]")
         }
-        "step" => from("faults", "operator"),
-        "encryption" | "kms" | "release" | "nodes" | "runtime" => from(kind, value),
-        "workload" => from("workload", value.split(' ').next()?),
-        "snapshots" => format!("set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"),
+        Kind::Step => from("faults", "operator"),
+        Kind::Encryption | Kind::Kms | Kind::Release | Kind::Nodes | Kind::Runtime => {
+            from(kind.prefix(), value)
+        }
+        Kind::Workload => from("workload", value.split(' ').next()?),
+        Kind::Snapshots => format!("set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"),
         _ => return None,
     })
 }

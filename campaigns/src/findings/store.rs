@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_causes;
@@ -135,6 +136,11 @@ pub fn removal_order<'a>(
 
 /// Reads all trials in a results directory. This also works while a campaign has the ledger open.
 pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
+    Ok(read_and_upgrade(results)?.0)
+}
+
+/// Like [`read`], but also returns the signatures under which an earlier version recorded findings in the ledger.
+pub fn read_and_upgrade(results: &Path) -> anyhow::Result<(Vec<TrialRecord>, BTreeSet<Signature>)> {
     let ledger = ledger_below(results, WORK_DIR);
     let stored = if ledger.exists() {
         Ledger::read_unlocked(&ledger)
@@ -148,10 +154,13 @@ pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
         ));
         BTreeMap::new()
     });
+    let mut earlier = BTreeSet::new();
     for trial in read_new_runs(results, &trials)? {
-        trials.insert(trial.id.clone(), trial);
+        if let Some(replaced) = trials.insert(trial.id.clone(), trial) {
+            earlier.extend(replaced.sightings.into_iter().map(|one| one.signature));
+        }
     }
-    Ok(trials.into_values().collect())
+    Ok((trials.into_values().collect(), earlier))
 }
 
 pub fn of_system<'a>(
@@ -163,7 +172,7 @@ pub fn of_system<'a>(
 }
 
 /// Reads the runs that have a verdict and are either missing from `known` or were recorded by an earlier version that
-/// did not store circumstances.
+/// assigned other IDs.
 fn read_new_runs(
     results: &Path,
     known: &BTreeMap<String, TrialRecord>,
@@ -174,7 +183,7 @@ fn read_new_runs(
     let mut new = Vec::new();
     let is_complete = |run: &&RunDir| {
         let known = known.get(run.id());
-        known.is_some_and(|known| known.names_causes() || !run.has_data())
+        known.is_some_and(|known| known.has_current_ids() || !run.has_data())
     };
     for run_dir in runs.iter().filter(|run| !is_complete(run)) {
         match read_trial(run_dir) {

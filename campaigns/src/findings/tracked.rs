@@ -82,6 +82,12 @@ impl TrackedFinding {
         })
     }
 
+    /// Returns the IDs that earlier versions gave to the finding, if there are any.
+    pub fn earlier_ids(&self) -> Option<String> {
+        let ids = Vec::from_iter(self.sighting.names().skip(1).map(Signature::id));
+        (!ids.is_empty()).then(|| ids.join(", "))
+    }
+
     /// Returns the title and the ID of each consequence.
     pub fn consequences(&self) -> impl Iterator<Item = String> {
         let all = self.symptom_titles.iter().zip(&self.symptoms);
@@ -134,7 +140,35 @@ pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsBySt
 
 /// Returns the findings of all trials, most severe first. Trials that host load may have affected are skipped.
 pub fn findings<'a>(trials: impl Iterator<Item = &'a TrialRecord> + Clone) -> Vec<TrackedFinding> {
-    findings_among(trials.clone(), &by_store(trials))
+    let mut found = findings_among(trials.clone(), &by_store(trials));
+    distinguish_titles(found.iter_mut());
+    found
+}
+
+/// Extends a title that several findings share with the words in which their signatures differ. Titles are shared by
+/// the findings of different stores, and by long errors that differ only in the part that the title omits.
+pub(super) fn distinguish_titles<'a>(findings: impl Iterator<Item = &'a mut TrackedFinding>) {
+    let mut by_title: BTreeMap<String, Vec<&mut TrackedFinding>> = BTreeMap::new();
+    for finding in findings {
+        by_title
+            .entry(finding.title.clone())
+            .or_default()
+            .push(finding);
+    }
+    for alike in by_title.into_values() {
+        let signatures = Vec::from_iter(alike.iter().map(|one| one.signature.to_string()));
+        let is_distinctive = |word: &&str| {
+            signatures
+                .iter()
+                .any(|other| other.split(' ').all(|known| known != *word))
+        };
+        for (finding, signature) in alike.into_iter().zip(&signatures) {
+            let words = Vec::from_iter(signature.split(' ').filter(is_distinctive)).join(" ");
+            if !words.is_empty() {
+                finding.title += &format!(" ({})", words.trim_end_matches([',', ':']));
+            }
+        }
+    }
 }
 
 /// Like [`findings`], but `trials` may omit the trials without findings, because `all` provides the totals.
@@ -295,5 +329,18 @@ pub mod tests {
         let mut busy = trial("1", &["slow"]);
         busy.note.counts = false;
         assert!(findings([busy].iter()).is_empty());
+    }
+
+    #[test]
+    fn two_findings_never_share_a_title() {
+        let mut both = trial("1", &["ends: apply failed", "ends: replay failed"]);
+        for one in &mut both.sightings {
+            one.title = "Node fails".to_owned();
+        }
+        let titles = BTreeSet::from_iter(findings([both].iter()).into_iter().map(|one| one.title));
+        assert_eq!(
+            Vec::from_iter(titles),
+            ["Node fails (apply)", "Node fails (replay)"]
+        );
     }
 }

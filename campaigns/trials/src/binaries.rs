@@ -1,6 +1,6 @@
 //! Parses and identifies the binaries and images that trials run.
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
@@ -61,4 +61,10 @@ pub fn digests(binaries: &Programs) -> anyhow::Result<Vec<String>> {
         Ok(format!("{}={source}", release.unwrap_or_default()))
     });
     digests.collect()
+}
+
+/// Returns the digest of the running keyquake binary.
+pub fn own_digest() -> anyhow::Result<String> {
+    let own = std::env::current_exe().context("failed to locate the keyquake binary")?;
+    Ok(digest_file(&own)?)
 }

@@ -9,6 +9,8 @@ use keyquake_findings::stable_hash;
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::feature_kind::FeatureKind;
+
 /// All labels that this process has interned.
 static LABELS: LazyLock<RwLock<HashMap<&'static str, &'static Feature>>> =
     LazyLock::new(RwLock::default);
@@ -59,6 +61,28 @@ impl Feature {
 impl Features {
     pub fn iter(&self) -> impl Iterator<Item = &'static str> + Clone + '_ {
         self.0.iter().map(|feature| feature.label.as_str())
+    }
+
+    fn values(&self, kind: FeatureKind) -> impl Iterator<Item = &'static str> + '_ {
+        self.iter().filter_map(move |label| kind.value(label))
+    }
+
+    pub fn faults(&self) -> impl Iterator<Item = &'static str> + '_ {
+        self.values(FeatureKind::Fault)
+    }
+
+    pub fn has_steps(&self) -> bool {
+        self.values(FeatureKind::Step).next().is_some()
+    }
+
+    /// Returns the releases that the nodes start with, joined by `+`.
+    pub fn release(&self) -> Option<&'static str> {
+        self.values(FeatureKind::Release).next()
+    }
+
+    /// Returns the number of log entries between snapshots, unless it is the store's default.
+    pub fn snapshot_interval(&self) -> Option<u64> {
+        self.values(FeatureKind::Snapshots).next()?.parse().ok()
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &'static Feature> + '_ {

@@ -18,6 +18,7 @@ pub mod clock;
 mod coverage;
 pub mod engine;
 pub mod examine;
+mod feature_kind;
 mod features;
 pub mod ledger;
 pub mod needs;
@@ -37,6 +38,7 @@ pub mod width;
 pub mod work_dir;
 
 pub use coverage::{Coverage, CoverageSummary, Gap, is_outcome};
+pub use feature_kind::FeatureKind;
 pub use features::Features;
 pub use record::{JobShard, TrialNote, TrialRecord, may_be_load_induced};
 pub use segment::Segment;

@@ -10,7 +10,7 @@ use keyquake_plan::Plan;
 use keyquake_plan::generate::{expected_events, expected_outcomes};
 use keyquake_workloads::Load;
 
-use crate::Features;
+use crate::{FeatureKind as Kind, Features};
 
 /// A plan is labeled as causing "some" or "many" events of a kind if the expected number of such events reaches these
 /// thresholds.
@@ -23,71 +23,78 @@ const LONG: Duration = Duration::from_secs(9);
 pub fn features(plan: &Plan) -> Features {
     let cluster = &plan.cluster;
     let mut all = BTreeSet::new();
-    let mut add = |kind: &str, what: &str| {
-        all.insert(format!("{kind} {what}"));
+    let mut add = |kind: Kind, what: &str| {
+        all.insert(format!("{} {what}", kind.prefix()));
     };
     let mut releases: BTreeSet<&str> = cluster.releases.values().map(String::as_str).collect();
     if releases.len() < usize::from(cluster.nodes) {
         releases.insert(&cluster.release);
     }
     let releases: Vec<_> = releases.into_iter().collect();
-    add("release", &releases.join("+"));
-    add("encryption", &cluster.encryption.to_string());
-    add("runtime", &cluster.runtime.to_string());
-    add("nodes", &cluster.nodes.to_string());
+    add(Kind::Release, &releases.join("+"));
+    add(Kind::Encryption, &cluster.encryption.to_string());
+    add(Kind::Runtime, &cluster.runtime.to_string());
+    add(Kind::Nodes, &cluster.nodes.to_string());
     if let Some(kms) = cluster.kms {
-        add("kms", kms.as_str());
+        add(Kind::Kms, kms.as_str());
     }
     if let Some(variant) = &cluster.variant {
-        add("variant", variant);
+        add(Kind::Variant, variant);
     }
     if cluster.groups > 1 {
-        add("groups", &cluster.groups.to_string());
-        add("leaders", &cluster.leaders.to_string());
+        add(Kind::Groups, &cluster.groups.to_string());
+        add(Kind::Leaders, &cluster.leaders.to_string());
     }
     let snapshots = cluster
         .snapshot_every
         .map_or("by default".to_owned(), |entries| entries.to_string());
-    add("snapshots", &snapshots);
+    add(Kind::Snapshots, &snapshots);
     for workload in &plan.workloads {
         add(
-            "workload",
+            Kind::Workload,
             &format!("{} over {}", workload.name, workload.protocol),
         );
-        add("clients at", &workload.target.to_string());
+        add(Kind::Target, &workload.target.to_string());
         if workload.large_values {
-            add("values", "large");
+            add(Kind::Values, "large");
         }
         if workload.load != Load::Steady {
-            add("load", &format!("{:?}", workload.load).to_lowercase());
+            add(Kind::Load, &format!("{:?}", workload.load).to_lowercase());
         }
     }
     for fault in &plan.faults {
-        let kind = if fault.kind.step { "step" } else { "fault" };
+        let kind = if fault.kind.step {
+            Kind::Step
+        } else {
+            Kind::Fault
+        };
         // If a step sends an admin call, use the call's name, which is more specific than the step's.
         let call = fault.details.get("call").and_then(|call| call.as_str());
         add(kind, call.unwrap_or(fault.kind.name));
         if let Some(when) = &fault.when {
-            add("trigger", &trigger(&when.trigger));
+            add(Kind::Trigger, &trigger(&when.trigger));
         }
         // The probe measures the outages during a fault.
         if fault.hold >= LONG && plan.probe {
-            add("long", fault.kind.name);
+            add(Kind::LongFault, fault.kind.name);
         }
         if fault.kind.needs_clocks || fault.kind.needs_links {
             for setting in fault.details.keys() {
-                add("setting", &format!("{setting} of {}", fault.kind.name));
+                add(
+                    Kind::FaultSetting,
+                    &format!("{setting} of {}", fault.kind.name),
+                );
             }
         }
         if plan.faults.iter().any(|step| spans(fault, step)) {
-            add("steps during", fault.kind.name);
+            add(Kind::StepsDuring, fault.kind.name);
         }
     }
     for (event, count) in expected_events(plan).counts() {
         if count >= MANY {
-            add("brings", &format!("many {event}"));
+            add(Kind::Event, &format!("many {event}"));
         } else if count >= SOME {
-            add("brings", event);
+            add(Kind::Event, event);
         }
     }
     all.extend(expected_outcomes(plan));
@@ -103,11 +110,15 @@ pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
     let done = features(&done);
     let is_of_entry = |feature: &str| {
         let kinds = [
-            "brings", "fault", "long", "setting", "step", "steps", "trigger",
+            Kind::Event,
+            Kind::Fault,
+            Kind::LongFault,
+            Kind::FaultSetting,
+            Kind::Step,
+            Kind::StepsDuring,
+            Kind::Trigger,
         ];
-        feature
-            .split_once(' ')
-            .is_some_and(|(kind, _)| kinds.contains(&kind))
+        Kind::split(feature).is_some_and(|(kind, _)| kinds.contains(&kind))
     };
     let all = features(plan);
     let tried = all

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context;
-use keyquake_findings::{FindingContext, FindingOccurrence, Signature, defects};
+use keyquake_findings::{FindingContext, FindingOccurrence, ID_VERSION, Signature, defects};
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
@@ -38,8 +38,9 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         .iter()
         .map(|one| format!("{} {}", one.release, one.id));
     let check_ref = check_result.as_ref();
-    let context =
-        check_ref.and_then(|check_result| FindingContext::read(&run_dir.history(), check_result));
+    let context = check_ref
+        .and_then(|check_result| FindingContext::read(&run_dir.history(), check_result))
+        .map(|context| context.with_plan(plan.cluster.nodes, &plan.workloads));
     let context = context.as_ref();
     Ok(Some(TrialRecord {
         id: run_dir.id().to_owned(),
@@ -58,6 +59,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         sightings: check_ref.map_or(Vec::new(), |check_result| {
             of_store(plan.cluster.system, defects(check_result, context))
         }),
+        id_version: ID_VERSION,
         plan_s: plan.time.as_secs_f64(),
         entries: plan.faults.len(),
         phases: phases.collect(),

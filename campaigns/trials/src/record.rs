@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use jiff::Timestamp;
-use keyquake_findings::{FindingOccurrence, Signature, has, is_timing_related};
+use keyquake_findings::{FindingOccurrence, ID_VERSION, Signature, has, is_timing_related};
 use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -97,6 +97,9 @@ pub struct TrialRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<Features>,
     pub sightings: Vec<FindingOccurrence>,
+    /// The [`ID_VERSION`] with which the findings were grouped and named.
+    #[serde(default)]
+    pub id_version: u32,
     /// The plan's duration in seconds.
     pub plan_s: f64,
     pub entries: usize,
@@ -140,7 +143,8 @@ impl TrialRecord {
     pub fn find(&self, id: &str) -> Option<&FindingOccurrence> {
         let masked = self.sightings.iter().flat_map(|one| &one.behind);
         let mut all = self.sightings.iter().chain(masked);
-        all.find(|one| one.has_id(id))
+        let current = all.clone().find(|one| one.has_current_id(id));
+        current.or_else(|| all.find(|one| one.has_id(id)))
     }
 
     /// Returns a copy with only the fields needed to aggregate findings. The other fields are expensive to copy.
@@ -183,10 +187,9 @@ impl TrialRecord {
         (self.is_decided() && self.note.counts).then_some(tried)
     }
 
-    /// Returns whether the record uses the current format for findings, which identifies each by its root cause and
-    /// stores its circumstances. This is false for records from earlier versions.
-    pub fn names_causes(&self) -> bool {
-        self.sightings.iter().all(|one| !one.violations.is_empty())
+    /// Returns whether the findings are grouped and named by the rules of this version.
+    pub fn has_current_ids(&self) -> bool {
+        self.sightings.is_empty() || self.id_version >= ID_VERSION
     }
 }
 

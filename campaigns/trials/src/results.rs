@@ -4,13 +4,11 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use anyhow::Context;
 use keyquake_plan::{Plan, Programs};
-use keyquake_results::digest_file;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::binaries::digests;
+use super::binaries::{digests, own_digest};
 use super::engine::Trial;
 use super::ledger::{Ledger, LedgerEntry};
 use super::planned::PlannedTrials;
@@ -80,8 +78,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
 }
 
 fn digest(binaries: &Programs) -> anyhow::Result<String> {
-    let own = std::env::current_exe().context("failed to locate the keyquake binary")?;
     let mut all = digests(binaries)?;
-    all.insert(0, digest_file(&own)?);
+    all.insert(0, own_digest()?);
     Ok(all.join(" "))
 }

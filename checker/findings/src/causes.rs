@@ -9,6 +9,8 @@ use crate::defects::{Cause, Defect, causes};
 
 /// Returns one entry for each defect that [`defects`](crate::defects()) returns, in the same order.
 pub fn root_causes(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<RootCause> {
+    let empty = FindingContext::default();
+    let context = context.unwrap_or(&empty);
     causes(judgement, context).iter().map(summary).collect()
 }
 
@@ -44,8 +46,8 @@ fn summary(cause: &Cause<'_>) -> RootCause {
         explanation: first.finding.explanation.clone(),
         count: alike().map(count).sum(),
         nodes: nodes.into_iter().map(str::to_owned).collect(),
-        time_ns: all().filter_map(|one| one.finding.time_ns).min(),
-        said: all().find_map(|one| one.finding.said.clone()),
+        time_ns: cause.root.all().filter_map(|one| one.finding.time_ns).min(),
+        said: cause.root.log_line(),
         about: alike().filter_map(Defect::about).min(),
         consequences,
     }
@@ -106,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn exit_is_a_consequence_of_missing_keys() {
+    fn findings_that_share_only_a_node_are_separate_causes() {
         let halted = Finding {
             said: Some("open n4.keys/sidecar.json: no such file".to_owned()),
             ..finding("exit", Some("n4"), 33, 0)
@@ -132,19 +134,20 @@ mod tests {
         assert_eq!(
             describe(&causes),
             [
-                "key-missing-here 2976 [n4]: exit 1",
-                // A plaintext leak is never listed as a consequence of another defect.
+                "key-missing-here 2976 [n4]: ",
+                "exit 1 [n4]: ",
                 "clear-value 7000 [n4]: ",
                 "G0 1 []: G1c 1"
             ]
         );
-        assert!(causes[0].said.as_ref().unwrap().contains("no such file"));
+        assert_eq!(causes[0].said, None);
+        assert!(causes[1].said.as_ref().unwrap().contains("no such file"));
     }
 
     #[test]
     fn halting_call_is_the_cause_of_unavailability() {
         let causes = root_causes(&[
-            broken("AVAIL", vec![finding("unavailable", None, 12, 0)]),
+            broken("AVAIL", vec![finding("unavailable", Some("n1"), 12, 0)]),
             broken(
                 "ROL-IDEMPOTENT",
                 vec![Finding {
@@ -192,7 +195,8 @@ mod tests {
         assert_eq!(
             describe(&causes),
             [
-                "lost-write 1 []: stale-read 2",
+                "lost-write 1 []: ",
+                "stale-read 2 []: ",
                 "replica-behind 2 [n2 n3]: "
             ]
         );

@@ -1,15 +1,21 @@
 //! The parts of a recorded run that determine the identity of its findings.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
-use elle_rs::history::FaultStep;
+use elle_rs::history::{FaultStep, Key, Kind};
 use keyquake_judge::{Finding, Judgement};
-use keyquake_nemesis::FAULTS;
+use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind};
 use keyquake_record::{
-    FaultInterval, Leadership, RecordedOperation, RecordedRun, StepOutcome, Timeline,
+    FaultInterval, Leadership, RecordedOperation, RecordedRun, StepOutcome, Timeline, node_position,
 };
 use keyquake_rollout::Outcome;
+use keyquake_workloads::generator::KEYS_PER_WORKLOAD;
+use keyquake_workloads::{Protocol, WorkloadOptions};
+
+use crate::faults::Faults;
 
 /// The name of the membership step in plans.
 const MEMBER_STEP: &str = "member";
@@ -21,19 +27,17 @@ pub struct FindingContext {
     pub(crate) leaders: Vec<Leadership>,
     /// The indexes of the nodes that ran without a sidecar while the cluster had keys.
     pub(crate) without_keys: Vec<u16>,
-    /// The faults, sorted by start time.
-    pub(crate) faults: Vec<ActiveFault>,
+    pub(crate) faults: Faults,
+    /// The faults that earlier versions took into account. They are needed only to compute earlier IDs.
+    pub(crate) released_faults: Faults,
+    /// The initial size of the cluster.
+    pub(crate) nodes: Option<u16>,
+    /// The protocol of each workload of the plan, unless it is the workload's default.
+    pub(crate) protocols: Vec<Option<Protocol>>,
     /// The operations, keyed by (object history name, invocation index).
-    operations: BTreeMap<(Option<String>, u64), RecordedOperation>,
-}
-
-/// A fault that stays active for a period of time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ActiveFault {
-    pub kind: String,
-    pub from_ns: u64,
-    /// When the fault was healed, or `u64::MAX` if it never was.
-    pub until_ns: u64,
+    pub(crate) operations: BTreeMap<(Option<String>, u64), RecordedOperation>,
+    /// The start and end of each acknowledged write to the keys of the findings.
+    pub(crate) writes: BTreeMap<Key, Vec<(u64, u64)>>,
 }
 
 impl FindingContext {
@@ -48,7 +52,9 @@ impl FindingContext {
         findings: impl IntoIterator<Item = &'a Finding>,
     ) -> Option<FindingContext> {
         let mut wanted: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
+        let mut writes = BTreeMap::new();
         for finding in findings.into_iter().filter(|one| !one.ops.is_empty()) {
+            writes.extend(finding.key.map(|key| (key, Vec::new())));
             wanted
                 .entry(history_of(finding))
                 .or_default()
@@ -57,6 +63,13 @@ impl FindingContext {
         let mut operations = BTreeMap::new();
         for (history, indexes) in &wanted {
             let read = run.operations(history.as_deref(), |operation| {
+                if operation.outcome == Kind::Ok {
+                    for key in &operation.written {
+                        if let Some(writes) = writes.get_mut(key) {
+                            writes.push((operation.invoked_ns, operation.last_ns()));
+                        }
+                    }
+                }
                 if indexes.contains(&operation.index) {
                     operations.insert((history.clone(), operation.index), operation);
                 }
@@ -66,15 +79,101 @@ impl FindingContext {
                 return None;
             }
         }
-        let mut faults = Vec::from_iter(run.timeline.faults.values().filter_map(ActiveFault::of));
-        faults.sort_by_key(|fault| fault.from_ns);
+        let faults = || run.timeline.faults.values();
         Some(FindingContext {
             timeline: run.timeline.clone(),
             leaders: run.observations.leaders.clone(),
             without_keys: run.observations.without_keys.clone(),
-            faults,
+            faults: Faults::of(faults()),
+            released_faults: Faults::of(faults().filter(|fault| !fault.facts.has_options)),
             operations,
+            writes,
+            ..FindingContext::default()
         })
+    }
+
+    /// Adds the cluster size and the workloads of the run's plan.
+    #[must_use]
+    pub fn with_plan(self, nodes: u16, workloads: &[WorkloadOptions]) -> FindingContext {
+        let protocol =
+            |one: &WorkloadOptions| (one.protocol != one.name.protocol).then_some(one.protocol);
+        FindingContext {
+            nodes: Some(nodes),
+            protocols: workloads.iter().map(protocol).collect(),
+            ..self
+        }
+    }
+
+    /// Returns the protocol of a finding's operations, unless it is the default of their workload.
+    pub(crate) fn protocol(&self, finding: &Finding) -> Option<Protocol> {
+        let workload: usize = match history_of(finding) {
+            // An object history is named after the position of its workload in the plan.
+            Some(file) => Path::new(&file).file_stem()?.to_str()?.parse().ok()?,
+            None => usize::try_from(self.keys(finding).next()? / KEYS_PER_WORKLOAD).ok()?,
+        };
+        *self.protocols.get(workload)?
+    }
+
+    /// Returns the keys of a finding and of its operations.
+    pub(crate) fn keys(&self, finding: &Finding) -> impl Iterator<Item = Key> {
+        let accessed = self
+            .operations(finding)
+            .flat_map(|one| one.keys.iter().copied());
+        finding.key.into_iter().chain(accessed)
+    }
+
+    /// Returns the latest fault of each kind that altered the disk of a finding's node by `seen_ns`, oldest first.
+    pub fn disk_faults_before(&self, finding: &Finding, seen_ns: u64) -> Vec<&FaultInterval> {
+        let Some(node) = finding.location.node.as_deref().and_then(node_position) else {
+            return Vec::new();
+        };
+        let alters_disk = |kind: &FaultKind| kind.needs_power || kind.name == FILE_DAMAGE.name;
+        let mut faults = Vec::from_iter(self.faults_on(node, alters_disk));
+        faults.retain(|fault| {
+            fault.start_ns() <= seen_ns && fault.at(FaultStep::Effective).is_some()
+        });
+        faults.sort_by_key(|fault| Reverse(fault.start_ns()));
+        let mut kinds = BTreeSet::new();
+        faults.retain(|fault| kinds.insert(&fault.facts.kind));
+        faults.reverse();
+        faults
+    }
+
+    fn faults_on(
+        &self,
+        node: u16,
+        is_wanted: impl Fn(&FaultKind) -> bool,
+    ) -> impl Iterator<Item = &FaultInterval> {
+        self.timeline.faults.values().filter(move |fault| {
+            // A fault that lists no nodes affects the whole cluster.
+            (fault.nodes.is_empty() || fault.nodes.contains(&node))
+                && FAULTS
+                    .iter()
+                    .any(|kind| kind.name == fault.facts.kind && is_wanted(kind))
+        })
+    }
+
+    /// Returns whether a new process of the node started to serve in this period.
+    pub(crate) fn has_restarted(&self, node: u16, period: &Range<u64>) -> bool {
+        let outcomes = || {
+            self.timeline
+                .outcomes
+                .iter()
+                .filter(|one| one.event.node == Some(node))
+        };
+        // A fault is also recorded as healed if its node refuses to start.
+        let stayed_down = |fault: &FaultInterval| {
+            outcomes().any(|one| one.event.fault == fault.position && one.is_halt_or_rejection())
+        };
+        let healed = self
+            .faults_on(node, |kind| kind.terminates_nodes)
+            .filter(|fault| !stayed_down(fault))
+            .filter_map(|fault| fault.time_of(FaultStep::Healed));
+        let served = outcomes().filter(|one| one.observed == Some(Outcome::Serves));
+        served
+            .map(|one| one.event.time_ns)
+            .chain(healed)
+            .any(|time_ns| period.contains(&time_ns))
     }
 
     /// Returns the operations that a finding refers to.
@@ -127,31 +226,6 @@ impl FindingContext {
             .first()
             .copied()
             .filter(|_| step.facts.kind == MEMBER_STEP)
-    }
-
-    /// Returns the latest fault that was active at some time in this period.
-    pub(crate) fn active(&self, from_ns: u64, until_ns: u64) -> Option<&ActiveFault> {
-        let is_active =
-            |fault: &&ActiveFault| fault.from_ns <= until_ns && from_ns <= fault.until_ns;
-        self.faults.iter().rfind(is_active)
-    }
-
-    /// Returns the first fault that started after `after_ns`.
-    pub(crate) fn next(&self, after_ns: u64) -> Option<&ActiveFault> {
-        self.faults.iter().find(|fault| fault.from_ns > after_ns)
-    }
-}
-
-impl ActiveFault {
-    /// Converts a timeline entry. Returns `None` for an operator step or a fault with options, because released
-    /// versions of keyquake ignored these, and including them would change finding IDs.
-    fn of(fault: &FaultInterval) -> Option<ActiveFault> {
-        let is_fault = FAULTS.iter().any(|kind| kind.name == fault.facts.kind);
-        (is_fault && !fault.facts.has_options).then(|| ActiveFault {
-            kind: fault.facts.kind.clone(),
-            from_ns: fault.start_ns(),
-            until_ns: fault.time_of(FaultStep::Healed).unwrap_or(u64::MAX),
-        })
     }
 }
 

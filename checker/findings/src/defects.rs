@@ -1,28 +1,29 @@
 //! Derives defects from the findings of a run. Each defect is named after its cause, as far as the evidence identifies
 //! it, so that a bug has the same name in every run. A defect's consequences are listed under it.
 
-mod broken_nodes;
 mod clients;
 mod disks;
+mod exits;
 mod follows;
+mod keyless;
+mod outages;
 mod steps;
 mod titles;
 mod violations;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use keyquake_judge::{Finding, InvariantVerdict, Judgement};
-use keyquake_record::FindingFacts;
-use keyquake_rollout::Outcome;
 
 use crate::context::FindingContext;
 use crate::former_name::former_name;
 use crate::occurrence::FindingOccurrence;
+use crate::roles::Role;
 use crate::severity::Severity;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
 use clients::Symptom;
-use follows::Link;
+pub use clients::power_loss;
 
 /// The layer in which a defect appears. The variants are ordered so that a defect's cause is always in the same layer
 /// or an earlier one.
@@ -30,6 +31,8 @@ use follows::Link;
 enum Kind {
     /// An operator step had an outcome that is not allowed.
     Step,
+    /// Clients received incorrect responses, or none, during a cutover or from a halted node.
+    Rollout(Symptom),
     /// A node is missing its keys.
     Keys,
     /// A process exited unexpectedly, or did not serve after it was started.
@@ -54,19 +57,26 @@ enum Kind {
     Service,
 }
 
-/// A finding, together with the name (signature) of the bug that it reveals.
+/// What identifies a bug. The title and the severity are built from the same facts as the signature, so that they hold
+/// for every occurrence of an ID.
+#[derive(Clone)]
+struct Name {
+    kind: Kind,
+    signature: String,
+    title: String,
+    severity: Severity,
+}
+
+/// A finding, together with the name of the bug that it reveals.
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
-    kind: Kind,
-    name: String,
-    /// The name that the previous keyquake release gave to this defect. That release did not identify crashes by their
-    /// full error message, and did not merge a node's findings as `broken_nodes` does.
+    name: Name,
+    /// The signature that earlier releases gave to this defect.
     released_name: String,
     /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
-    links: BTreeSet<Link>,
-    /// The node that responded to the finding's last read, and the time of the response.
-    reader: Option<(u16, u64)>,
+    /// For a stale read, the role of the node that served it.
+    role: Option<Role>,
     pub invariant: &'a str,
     pub finding: &'a Finding,
     circumstances: Circumstances,
@@ -76,52 +86,33 @@ impl<'a> Defect<'a> {
     fn of(
         invariant: &'a InvariantVerdict,
         finding: &'a Finding,
-        context: Option<&FindingContext>,
+        context: &FindingContext,
     ) -> Defect<'a> {
         let invariant = invariant.id.as_str();
-        let (kind, name) = steps::name(invariant, finding, context)
+        let (name, released_name) = exits::name(finding)
+            .or_else(|| steps::name(invariant, finding, context))
+            .or_else(|| outages::name(invariant, finding, context))
             .or_else(|| clients::name(invariant, finding, context))
             .unwrap_or_else(|| disks::name(invariant, finding));
+        let is_order = name.kind == Kind::Responses(Symptom::Order);
         Defect {
-            kind,
-            released_name: name.clone(),
             name,
+            released_name,
             is_symptom: false,
-            links: follows::links(finding, context),
-            reader: context.and_then(|context| follows::reader(finding, context)),
+            role: clients::stale_reader(finding, context).filter(|_| is_order),
             invariant,
             finding,
             circumstances: Circumstances::new(),
         }
     }
 
-    fn severity(&self) -> Severity {
-        let halts = matches!(
-            self.finding.circumstances(),
-            Some(FindingFacts::Step {
-                observed: Outcome::Halts(_),
-                ..
-            })
-        );
-        if halts || self.kind == Kind::Process {
-            return Severity::Availability;
-        }
-        // A write that is applied twice overwrites later ones, which the checker may report as lost updates.
-        if matches!(
-            self.kind,
-            Kind::Responses(Symptom::Twice) | Kind::Objects(Symptom::Twice)
-        ) {
-            return Severity::Consistency;
-        }
-        Severity::of(self.invariant, &self.finding.anomaly)
-    }
-
     /// Whether the defect is an incorrect response to a client. Such a defect is not blamed on the node in the finding,
     /// which is merely the node that the client happened to contact.
     fn is_of_clients(&self) -> bool {
         matches!(
-            self.kind,
+            self.name.kind,
             Kind::Responses(_)
+                | Kind::Rollout(_)
                 | Kind::Objects(_)
                 | Kind::Groups
                 | Kind::Revisions
@@ -137,6 +128,10 @@ impl<'a> Defect<'a> {
     /// Returns the key that distinguishes this finding from others with the same anomaly.
     pub fn about(&self) -> Option<String> {
         let file = self.finding.location.file.as_deref();
+        self.about_file(file.map(disks::significant_part))
+    }
+
+    fn about_file(&self, file: Option<&str>) -> Option<String> {
         let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
         self.finding.about.clone().or_else(of_file)
     }
@@ -145,8 +140,9 @@ impl<'a> Defect<'a> {
         former_name(
             self.invariant,
             &self.finding.anomaly,
-            self.about().as_deref(),
-            steps::released_log_line(self.finding),
+            self.about_file(self.finding.location.file.as_deref())
+                .as_deref(),
+            exits::released_log_line(self.finding),
         )
     }
 
@@ -167,26 +163,38 @@ impl Group<'_> {
         std::iter::once(&self.first).chain(&self.others)
     }
 
-    fn follows_from(&self, other: &Group<'_>) -> bool {
+    /// Returns whether `other` explains every finding of this group. If one remains, it may be a different bug.
+    fn follows_from(&self, other: &Group<'_>, context: &FindingContext) -> bool {
         // Data loss and exposed secrets are too severe to be listed as a consequence, unless the cause has the same
         // severity.
-        let severity = self.first.severity();
-        if severity.is_critical() && severity != other.first.severity() {
+        let severity = self.first.name.severity;
+        if severity.is_critical() && severity != other.first.name.severity {
             return false;
         }
-        let mut pairs = self
-            .all()
-            .flat_map(|one| other.all().map(move |cause| (one, cause)));
-        pairs.any(|(one, cause)| follows::follows(one, cause))
+        let causes = Vec::from_iter(other.all());
+        self.all()
+            .all(|one| follows::follows(one, &causes, context))
     }
 
-    fn occurrence(&self, context: Option<&FindingContext>) -> FindingOccurrence {
+    /// Returns the log line that explains the first finding. It must come from that finding's node.
+    pub fn log_line(&self) -> Option<String> {
+        let node = self.first.node();
+        let mut of_node = self
+            .all()
+            .filter(|one| node.is_none() || one.node() == node);
+        of_node.find_map(|one| one.finding.said.clone())
+    }
+
+    fn occurrence(&self, context: &FindingContext) -> FindingOccurrence {
         let first = &self.first;
         let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
         former.sort();
         former.dedup();
         let mut renamed: Vec<Signature> = Vec::new();
-        if self.all().any(|one| one.released_name != one.name) {
+        if self
+            .all()
+            .any(|one| one.released_name != one.name.signature)
+        {
             // Always list the root cause's previous name first, even if it is unchanged. Otherwise the first name would
             // be that of a symptom, and a user who accepted only the symptom as a known finding would implicitly accept
             // the root cause too.
@@ -196,16 +204,14 @@ impl Group<'_> {
                 }
             }
         }
-        let log_line = self.all().find_map(|one| one.finding.said.clone());
         FindingOccurrence {
             renamed,
-            signature: Signature::new(first.name.clone()),
+            signature: Signature::new(first.name.signature.clone()),
             former: Some(former),
-            said: log_line,
-            severity: self.all().map(Defect::severity).min(),
-            title: titles::title(first, context),
-            expected: broken_nodes::expectation(first)
-                .or_else(|| context?.expectation(first.finding)),
+            said: self.log_line(),
+            severity: Some(first.name.severity),
+            title: first.name.title.clone(),
+            expected: keyless::expectation(first).or_else(|| context.expectation(first.finding)),
             violations: violations::violations(self.all()),
             ..FindingOccurrence::of(first.invariant, first.finding)
         }
@@ -220,6 +226,8 @@ pub(crate) struct Cause<'a> {
 
 /// Returns the defects of a run, starting with the first root cause.
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
+    let empty = FindingContext::default();
+    let context = context.unwrap_or(&empty);
     let occurrence = |cause: &Cause<'_>| FindingOccurrence {
         behind: cause
             .consequences
@@ -232,10 +240,7 @@ pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<F
 }
 
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
-pub(crate) fn causes<'a>(
-    judgement: &'a Judgement,
-    context: Option<&FindingContext>,
-) -> Vec<Cause<'a>> {
+pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> Vec<Cause<'a>> {
     let findings = (judgement.invariants.iter())
         .flat_map(|invariant| invariant.findings.iter().map(move |one| (invariant, one)));
     let mut defects: Vec<Defect<'_>> = findings
@@ -244,19 +249,16 @@ pub(crate) fn causes<'a>(
     for at in 0..defects.len() {
         defects[at].circumstances = violations::circumstances(&defects[at], &defects, context);
     }
-    clients::unify(&mut defects);
+    clients::unify(&mut defects, context);
     disks::unify(&mut defects);
-    for defect in &mut defects {
-        steps::rename(defect, context);
-    }
-    steps::unify(&mut defects);
-    broken_nodes::unify(&mut defects, context);
-    defects.sort_by_key(|one| (one.kind, one.is_symptom, one.time_ns()));
+    exits::unify(&mut defects, context);
+    keyless::unify(&mut defects, context);
+    defects.sort_by_key(|one| (one.name.kind, one.is_symptom, one.time_ns()));
     let mut groups: Vec<Group<'_>> = Vec::new();
     for defect in defects {
         match groups
             .iter_mut()
-            .find(|group| group.first.name == defect.name)
+            .find(|group| group.first.name.signature == defect.name.signature)
         {
             Some(group) => group.others.push(defect),
             None => groups.push(Group {
@@ -267,7 +269,7 @@ pub(crate) fn causes<'a>(
     }
     // If two groups could each be a consequence of the other, the earlier group is the cause.
     let cause_of = |at: usize| {
-        let follows = |one: usize, cause: usize| groups[one].follows_from(&groups[cause]);
+        let follows = |one: usize, cause: usize| groups[one].follows_from(&groups[cause], context);
         let mut others = (0..groups.len()).filter(|other| *other != at);
         others.find(|other| follows(at, *other) && (*other < at || !follows(*other, at)))
     };

@@ -121,6 +121,10 @@ impl FindingOccurrence {
         is_timing_related(&self.anomaly)
     }
 
+    pub fn has_current_id(&self, id: &str) -> bool {
+        self.signature.id().eq_ignore_ascii_case(id)
+    }
+
     /// Returns whether the defect has this ID, or had it in an earlier version.
     pub fn has_id(&self, id: &str) -> bool {
         self.names().any(|name| name.id().eq_ignore_ascii_case(id))

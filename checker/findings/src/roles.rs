@@ -4,6 +4,7 @@ use keyquake_judge::{Finding, REPLICA_LAG};
 use keyquake_record::{FindingFacts, ReaderRole, RecordedOperation};
 
 use crate::context::FindingContext;
+use crate::faults::Faults;
 
 /// The maximum delay between a leader's election and keyquake observing it.
 const LEADER_LAG_NS: u64 = 1_000_000_000;
@@ -20,7 +21,7 @@ pub enum Role {
 }
 
 /// Returns the role of the node that responded last, or `None` if the leader is unknown.
-pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role> {
+pub fn role(finding: &Finding, context: &FindingContext, faults: &Faults) -> Option<Role> {
     if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
         return Some(match role {
             // If the read is within normal replication lag, the follower was connected even if a fault was active. An
@@ -33,14 +34,13 @@ pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role>
             _ => Role::Follower,
         });
     }
-    let context = context?;
     let last = |changes: bool| {
         let operations = context.operations(finding);
         let alike = operations.filter(|one| one.changes == changes);
         alike.max_by_key(|one| one.invoked_ns)
     };
     match last(false) {
-        Some(read) => role_at(context, read),
+        Some(read) => role_at(context, faults, read),
         // A finding whose operations are all writes is attributed to the leader, because writes go through its log
         // regardless of which node received the request.
         None => last(true)
@@ -50,7 +50,7 @@ pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role>
 }
 
 /// Returns the role of a node at the time of its response, according to the recorded leaders.
-fn role_at(context: &FindingContext, read: &RecordedOperation) -> Option<Role> {
+fn role_at(context: &FindingContext, faults: &Faults, read: &RecordedOperation) -> Option<Role> {
     let leader_at = |time_ns: u64| {
         let known = context
             .leaders
@@ -60,7 +60,7 @@ fn role_at(context: &FindingContext, read: &RecordedOperation) -> Option<Role> {
     };
     let late_leader = leader_at(read.last_ns() + LEADER_LAG_NS)?;
     let since_ns = read.invoked_ns.saturating_sub(REJOINS_WITHIN_NS);
-    Some(if context.active(since_ns, read.last_ns()).is_some() {
+    Some(if faults.active(since_ns, read.last_ns()).is_some() {
         Role::CutOff
     } else if [leader_at(read.last_ns()), Some(late_leader)] == [read.node; 2] {
         Role::Leader
@@ -75,20 +75,22 @@ mod tests {
     use keyquake_record::Leadership;
 
     use super::*;
-    use crate::context::ActiveFault;
+    use crate::faults::ActiveFault;
 
     #[test]
     fn node_counts_as_isolated_during_a_fault() {
         let second = 1_000_000_000;
-        let mut context = FindingContext::default();
-        context.leaders = [(0, 0), (5 * second, 1)]
-            .map(|(since_ns, node)| Leadership { since_ns, node })
-            .to_vec();
-        context.faults = vec![ActiveFault {
-            kind: "partition-one".to_owned(),
+        let context = FindingContext {
+            leaders: [(0, 0), (5 * second, 1)]
+                .map(|(since_ns, node)| Leadership { since_ns, node })
+                .to_vec(),
+            ..FindingContext::default()
+        };
+        let faults = Faults(vec![ActiveFault {
             from_ns: 3 * second,
             until_ns: 9 * second,
-        }];
+            ..ActiveFault::default()
+        }]);
         let role = |node, at: u64| {
             let read = RecordedOperation {
                 index: 0,
@@ -99,8 +101,9 @@ mod tests {
                 node: Some(node),
                 changes: false,
                 keys: Vec::new(),
+                written: Vec::new(),
             };
-            role_at(&context, &read).unwrap()
+            role_at(&context, &faults, &read).unwrap()
         };
         assert_eq!((role(0, 1), role(1, 1)), (Role::Leader, Role::Follower));
         assert_eq!((role(0, 6), role(1, 6)), (Role::CutOff, Role::CutOff));

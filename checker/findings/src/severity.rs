@@ -21,7 +21,12 @@ pub enum Severity {
     Conformance,
 }
 
-const DATA_LOSS: [Anomaly; 8] = [
+const DATA_LOSS: &[Anomaly] = &[
+    Anomaly::KeyMissingHere,
+    Anomaly::KeyUnknown,
+    Anomaly::KeyDoesNotUnwrap,
+    Anomaly::SidecarMissing,
+    Anomaly::SidecarIncomplete,
     Anomaly::RetiredKeyOnDisk,
     Anomaly::RewrapChangedKey,
     Anomaly::RewrapLostKey,
@@ -31,7 +36,10 @@ const DATA_LOSS: [Anomaly; 8] = [
     Anomaly::DroppedKeyInUse,
     Anomaly::LostWithThePower,
 ];
-const EXPOSURE: [Anomaly; 6] = [
+const EXPOSURE: &[Anomaly] = &[
+    // A node that has turned encryption off writes plaintext from then on.
+    Anomaly::Phase1Off,
+    Anomaly::CutoverOff,
     Anomaly::KeyFileAccessible,
     Anomaly::CanaryInTheClear,
     Anomaly::ClearValue,
@@ -54,11 +62,11 @@ impl Severity {
         use Invariant as I;
         let is = |anomalies: &[Anomaly]| Anomaly::is_among(anomaly, anomalies);
         // `elle-rs` has several anomalies of this family: `lost`, `lost-append`, `lost-update`, and more.
-        if is(&DATA_LOSS) || anomaly.split('-').next() == Some(Anomaly::Lost.as_str()) {
+        if is(DATA_LOSS) || anomaly.split('-').next() == Some(Anomaly::Lost.as_str()) {
             return Severity::DataLoss;
         }
         match Invariant::parse(invariant) {
-            _ if is(&EXPOSURE) => Severity::Exposure,
+            _ if is(EXPOSURE) => Severity::Exposure,
             _ if is(&AVAILABILITY) => Severity::Availability,
             Some(I::Avail | I::RolRestart | I::RolRecover | I::RwrReplay | I::KmsRun) => {
                 Severity::Availability

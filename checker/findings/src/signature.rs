@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::stable_hash::stable_hash;
 
+/// The version of the rules that assign signatures. Ledgers and known-findings files store it, because an ID from an
+/// earlier version may cover what are now several findings. Data without a version has version 0.
+pub const ID_VERSION: u32 = 1;
+
 /// The alphabet of IDs, which omits characters that are easily confused.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 

@@ -26,6 +26,8 @@ pub struct RecordedOperation {
     pub changes: bool,
     /// The keys that the operation accesses. Empty for an operation of an object history.
     pub keys: Vec<Key>,
+    /// The keys that the operation changes if it succeeds.
+    pub written: Vec<Key>,
     /// The error class and message.
     pub error: Option<String>,
 }
@@ -53,8 +55,8 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
         match event {
             Event::Op(op) if op.kind == Kind::Invoke => {
                 let changes = changes(&op.action);
-                self.invoke(op.process, op.index, op.time_ns, op.node, changes)
-                    .keys = keys(&op.action);
+                let operation = self.invoke(op.process, op.index, op.time_ns, op.node, changes);
+                (operation.keys, operation.written) = (keys(&op.action), written(&op.action));
             }
             Event::Op(op) => self.complete(op.process, op.kind, op.time_ns, op.error.clone()),
             _ => {}
@@ -87,6 +89,7 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
             node,
             changes,
             keys: Vec::new(),
+            written: Vec::new(),
             error: None,
         };
         if let Some(incomplete) = self.open.remove(&process) {
@@ -125,6 +128,19 @@ fn keys(action: &Action) -> Vec<Key> {
     match action {
         Action::Txn { steps } => steps.iter().map(key).collect(),
         single => Vec::from_iter(single.key()),
+    }
+}
+
+fn written(action: &Action) -> Vec<Key> {
+    let appended = |step: &Step| match step {
+        Step::Append { key, .. } => Some(*key),
+        Step::Read { .. } => None,
+    };
+    match action {
+        Action::Txn { steps } => steps.iter().filter_map(appended).collect(),
+        Action::Write { .. } | Action::Swap { .. } => keys(action),
+        // A compare-and-set can complete without a change.
+        Action::Read { .. } | Action::Cas { .. } => Vec::new(),
     }
 }
 

@@ -105,7 +105,8 @@ impl StoredRun {
             .invariants
             .iter()
             .flat_map(|one| &one.findings);
-        let context = FindingContext::of(&self.history, findings);
+        let context = FindingContext::of(&self.history, findings)
+            .map(|context| context.with_plan(self.plan.cluster.nodes, &self.plan.workloads));
         checked.judgement.causes = root_causes(&checked.judgement, context.as_ref());
         Ok((checked, audit))
     }

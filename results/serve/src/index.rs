@@ -217,7 +217,7 @@ impl RunIndex {
         let facets = facets(info.as_ref(), judgement.as_ref(), &plan);
         let known = self.recorded.get(dir.id());
         let has_data = dir.has_data();
-        let is_enough = |known: &&TrialRecord| known.names_causes() || !has_data;
+        let is_enough = |known: &&TrialRecord| known.has_current_ids() || !has_data;
         IndexedRun {
             text: text(dir.id(), info.as_ref(), &facets),
             verdict: judgement.map(|judgement| judgement.verdict),

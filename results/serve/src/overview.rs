@@ -1,10 +1,11 @@
 //! Aggregates all runs: the findings with their history across campaigns, and the values to filter by.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
 use jiff::{Timestamp, ZonedDateTime};
+use keyquake_campaigns::campaign::page::tested;
 use keyquake_campaigns::campaign::summary::ListedFinding;
 use keyquake_campaigns::findings::known::KnownFindings;
 use keyquake_runner::with_causes;
@@ -32,9 +33,10 @@ pub struct Overview {
 
 pub struct CampaignTrials {
     pub campaign: StoredCampaign,
-    /// The number of trials with a conclusive verdict, excluding those that may have been affected by an overloaded
-    /// host.
-    pub decided: usize,
+    /// The number of trials, excluding those that an overloaded host may have affected. All rates count trials this way.
+    pub counted: usize,
+    /// A sentence that names the store and its builds, if the campaign has any trials.
+    pub tested: Option<String>,
 }
 
 /// A finding, with the number of trials in which it occurred, per campaign and per release.
@@ -75,10 +77,13 @@ impl Overview {
             findings: trials.findings(&known),
             campaigns: campaigns
                 .into_iter()
-                .zip(&trials.decided)
-                .map(|(campaign, decided)| CampaignTrials {
+                .enumerate()
+                .map(|(at, campaign)| CampaignTrials {
                     campaign,
-                    decided: *decided,
+                    counted: trials.counted[at],
+                    tested: trials.tested[at]
+                        .as_ref()
+                        .map(|(system, builds)| tested(system, builds.iter().copied())),
                 })
                 .collect(),
             facets: facets(&runs),
@@ -113,16 +118,18 @@ fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
 struct Trials<'a> {
     trials: &'a [&'a TrialRecord],
     by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
-    /// The number of trials with a conclusive verdict in each campaign, excluding those that may have been affected by
-    /// an overloaded host.
-    decided: Vec<usize>,
+    /// The value of [`CampaignTrials::counted`] for each campaign.
+    counted: Vec<usize>,
+    /// The store and the builds of each campaign. Summaries of earlier versions do not record them.
+    tested: Vec<Option<(&'a str, BTreeSet<&'a String>)>>,
     /// The start time of the latest campaign.
     latest: Timestamp,
 }
 
 impl<'a> Trials<'a> {
     fn new(trials: &'a [&'a TrialRecord], campaigns: &[StoredCampaign]) -> Trials<'a> {
-        let mut decided = vec![0; campaigns.len()];
+        let mut counted = vec![0; campaigns.len()];
+        let mut tested = vec![None; campaigns.len()];
         let mut by_id = HashMap::new();
         let jobs: HashMap<&str, usize> = campaigns
             .iter()
@@ -136,15 +143,18 @@ impl<'a> Trials<'a> {
             let part = trial.note.part.as_ref();
             let job = part.and_then(|part| jobs.get(part.job.as_str()).copied());
             let campaign = job.or_else(|| campaigns.iter().position(is_of));
-            if let Some(campaign) = campaign.filter(|_| trial.tried().is_some()) {
-                decided[campaign] += 1;
+            if let Some(campaign) = campaign.filter(|_| trial.note.counts) {
+                counted[campaign] += 1;
+                let (_, builds) = tested[campaign].get_or_insert((&*trial.system, BTreeSet::new()));
+                builds.extend(&trial.builds);
             }
             by_id.insert(trial.id.as_str(), (*trial, campaign));
         }
         Trials {
             trials,
             by_id,
-            decided,
+            counted,
+            tested,
             latest: campaigns.first().map_or(Timestamp::MAX, |one| one.started),
         }
     }
@@ -163,7 +173,7 @@ impl<'a> Trials<'a> {
                 .iter()
                 .filter_map(|id| self.by_id.get(id.as_str()))
                 .collect();
-            let mut shown = vec![0; self.decided.len()];
+            let mut shown = vec![0; self.counted.len()];
             for campaign in of_it.iter().filter_map(|(_, campaign)| *campaign) {
                 shown[campaign] += 1;
             }
@@ -198,12 +208,42 @@ impl<'a> Trials<'a> {
     ) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
         for trial in trials.filter(|trial| trial.note.counts) {
-            let features = trial.features.iter();
-            let mut releases = features.filter_map(|feature| feature.strip_prefix("release "));
-            if let Some(release) = releases.next() {
+            if let Some(release) = trial.features.release() {
                 *counts.entry(release.to_owned()).or_default() += 1;
             }
         }
         counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_judge::Verdict;
+
+    use super::*;
+
+    #[test]
+    fn a_campaign_names_its_build_and_counts_trials_like_a_release() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("campaigns")).unwrap();
+        std::fs::write(dir.path().join("campaigns/19700101T000000Z.md"), "valid").unwrap();
+        let records = [Verdict::Violated, Verdict::Inconclusive].map(|verdict| TrialRecord {
+            system: "etcd".to_owned(),
+            builds: vec!["3.6 sha256:0123456789abcdef".to_owned()],
+            verdict: Some(verdict),
+            features: ["release 3.6"].into_iter().collect(),
+            ..TrialRecord::default()
+        });
+        let all = records.each_ref();
+        let trials = Trials::new(&all, &campaigns::read(dir.path()));
+        assert_eq!(
+            (trials.counted[0], trials.releases(records.iter())["3.6"]),
+            (2, 2)
+        );
+        let (system, builds) = trials.tested[0].clone().unwrap();
+        assert_eq!(
+            tested(system, builds),
+            "Store: etcd, build sha256:0123456789ab (3.6)"
+        );
     }
 }

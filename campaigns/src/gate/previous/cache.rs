@@ -10,7 +10,7 @@ use keyquake_docker::ImageSource;
 use keyquake_findings::stable_hash;
 use keyquake_plan::Programs;
 use keyquake_runner::with_causes;
-use keyquake_trials::binaries::digests;
+use keyquake_trials::binaries::{digests, own_digest};
 use keyquake_trials::progress::warn;
 
 use super::samples::BuildSample;
@@ -34,8 +34,8 @@ impl SampleCache {
             return Ok(None);
         }
         digests.sort();
-        // Include keyquake's version, because a different version may find different violations.
-        digests.push(env!("CARGO_PKG_VERSION").to_owned());
+        // A different build of keyquake may find different violations.
+        digests.push(own_digest()?);
         let key = stable_hash(digests.join("\n").as_bytes());
         let directory = results.join(DIRECTORY).join(format!("{key:016x}"));
         Ok(Some(SampleCache { directory }))
@@ -94,5 +94,20 @@ impl SampleCache {
 
     fn path(&self, plan: &str) -> PathBuf {
         self.directory.join(format!("{plan}.json"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_trials::binaries::parse;
+
+    use super::*;
+
+    #[test]
+    fn the_key_includes_the_digest_of_keyquake() {
+        let build = parse(&[], &["store@sha256:1".to_owned()]).unwrap();
+        let cache = SampleCache::of(Path::new("runs"), &build).unwrap().unwrap();
+        let key = stable_hash(format!("=store@sha256:1\n{}", own_digest().unwrap()).as_bytes());
+        assert!(cache.directory.ends_with(format!("{key:016x}")));
     }
 }

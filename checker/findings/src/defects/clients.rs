@@ -1,41 +1,16 @@
-//! Builds the signatures of client-visible defects.
+//! Names the incorrect responses that clients received.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
+use keyquake_record::{FaultInterval, RecordedOperation};
 
-use super::{Defect, Kind};
+use super::{Defect, Kind, Name, disks, titles};
 use crate::context::FindingContext;
+use crate::occurrence::is_timing_related;
 use crate::roles::{Role, role};
+use crate::severity::Severity;
 
-/// Rollout invariants that a client-visible anomaly can also violate, in which case it is reported under both
-/// invariants. Each is paired with the suffix that it adds to the signature.
-const RULES: [(Invariant, &str); 2] = [
-    (Invariant::RolBarrier, "at the raft cutover"),
-    (Invariant::RolHalt, "by a halted node"),
-];
-/// The invariants of transactions across Raft groups, each with the signature of a violation.
-const OF_GROUPS: [(Invariant, &str); 2] = [
-    (
-        Invariant::GroupAtomic,
-        "clients: transactions over Raft groups are seen in part",
-    ),
-    (
-        Invariant::GroupOrder,
-        "clients: transactions over Raft groups have no common order",
-    ),
-];
-/// Maps a substring of an anomaly's name to its symptom.
-const SYMPTOMS: [(&str, Symptom); 7] = [
-    ("lost", Symptom::Lost),
-    ("duplicate", Symptom::Twice),
-    ("dirty", Symptom::Refused),
-    (Anomaly::G1a.as_str(), Symptom::Refused),
-    ("refused", Symptom::Refused),
-    (Anomaly::ThinAir.as_str(), Symptom::Corrupt),
-    ("corrupt", Symptom::Corrupt),
-];
-/// The faults that lose unsynced data.
-const POWER: [&str; 2] = ["power-loss", "disk-error"];
+const LOST_WITH_POWER: &str = "clients: acknowledged writes are lost with the power";
 
 /// The kinds of incorrect responses, ordered so that each can be caused by the ones declared before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,12 +25,50 @@ pub enum Symptom {
 
 impl Symptom {
     pub fn of(finding: &Finding) -> Symptom {
+        use Anomaly as A;
         if finding.about.as_deref() == Some(Anomaly::DuplicateWrite.as_str()) {
             return Symptom::Twice;
         }
-        let mut all = SYMPTOMS.iter();
-        let symptom = all.find(|(part, _)| finding.anomaly.contains(part));
-        symptom.map_or(Symptom::Order, |(_, symptom)| *symptom)
+        match Anomaly::parse(&finding.anomaly) {
+            Some(A::CorruptValue | A::ThinAir) => Symptom::Corrupt,
+            Some(A::DirtyRead | A::G1a) => Symptom::Refused,
+            Some(A::DuplicateElements | A::DuplicateMessage | A::DuplicateWrite) => Symptom::Twice,
+            Some(A::Lost | A::LostAppend | A::LostElement | A::LostMessage | A::LostWrite) => {
+                Symptom::Lost
+            }
+            Some(_) => Symptom::Order,
+            // The anomalies that only `elle-rs` defines start with the name of their family, as in `lost-update`.
+            None => match finding.anomaly.split('-').next() {
+                Some("dirty") => Symptom::Refused,
+                Some("duplicate" | "duplicated") => Symptom::Twice,
+                Some("lost") => Symptom::Lost,
+                _ => Symptom::Order,
+            },
+        }
+    }
+
+    fn title(self) -> &'static str {
+        match self {
+            Symptom::Corrupt => "Reads return values that were never written",
+            Symptom::Refused => "Rejected writes take effect",
+            Symptom::Twice => "Writes take effect twice",
+            Symptom::Lost => "Acknowledged writes are lost",
+            Symptom::Order => "Responses are inconsistent",
+        }
+    }
+
+    /// Returns the name of this symptom. `scope` narrows it down, in the signature and in the title.
+    fn name(self, kind: Kind, scope: (&str, &str)) -> Name {
+        Name {
+            kind,
+            signature: format!("clients: {}{}", self.description(), scope.0),
+            title: format!("{}{}", self.title(), scope.1),
+            severity: if self == Symptom::Lost {
+                Severity::DataLoss
+            } else {
+                Severity::Consistency
+            },
+        }
     }
 
     fn description(self) -> &'static str {
@@ -69,133 +82,253 @@ impl Symptom {
     }
 }
 
+/// Returns the name of an incorrect response, and its signature in earlier releases.
 pub fn name(
     invariant: &str,
     finding: &Finding,
-    context: Option<&FindingContext>,
-) -> Option<(Kind, String)> {
+    context: &FindingContext,
+) -> Option<(Name, String)> {
+    let (mut name, released) = match Invariant::parse(invariant)? {
+        id @ (Invariant::RolBarrier | Invariant::RolHalt) => return Some(of_rollout(id, finding)),
+        _ if finding.anomaly == Anomaly::MalformedResponse => unchanged(inconsistency(
+            Kind::Responses(Symptom::Corrupt),
+            "clients: malformed responses",
+            "Responses don't match their requests",
+        )),
+        Invariant::GroupAtomic => unchanged(inconsistency(
+            Kind::Groups,
+            "clients: transactions over Raft groups are seen in part",
+            "A transaction across Raft groups is not atomic",
+        )),
+        Invariant::GroupOrder => unchanged(inconsistency(
+            Kind::Groups,
+            "clients: transactions over Raft groups have no common order",
+            "Transactions across Raft groups have no common order",
+        )),
+        Invariant::Rev => {
+            let signature = format!("revisions: {}", finding.anomaly);
+            let title = titles::of_anomaly(invariant, &finding.anomaly);
+            (
+                inconsistency(Kind::Revisions, &signature, &title),
+                "clients: wrong revisions".to_owned(),
+            )
+        }
+        Invariant::Watch => unchanged(of_watch(Kind::Watches, &finding.anomaly)),
+        Invariant::Obj => of_object(finding),
+        id if Invariant::OF_CLIENTS.contains(&id) => of_key(finding, context),
+        _ => return None,
+    };
+    // A store handles each protocol in different code, so the same symptom may have different causes.
+    if let Some(protocol) = context.protocol(finding) {
+        name.signature += &format!(" over {protocol}");
+        name.title += &format!(" ({protocol} protocol)");
+    }
+    Some((name, released))
+}
+
+fn inconsistency(kind: Kind, signature: &str, title: &str) -> Name {
+    Name {
+        kind,
+        signature: signature.to_owned(),
+        title: title.to_owned(),
+        severity: Severity::Consistency,
+    }
+}
+
+fn unchanged(name: Name) -> (Name, String) {
+    let released = name.signature.clone();
+    (name, released)
+}
+
+fn of_watch(kind: Kind, anomaly: &str) -> Name {
+    let title = titles::of_anomaly(Invariant::Watch.as_str(), anomaly);
+    inconsistency(kind, &format!("watches: {anomaly}"), &title)
+}
+
+/// Names an anomaly that occurred during the Raft cutover or on a halted node.
+fn of_rollout(invariant: Invariant, finding: &Finding) -> (Name, String) {
     let symptom = Symptom::of(finding);
-    if let Some((_, rule)) = RULES.iter().find(|(id, _)| invariant == *id) {
-        let is_service = finding.anomaly == Anomaly::Unavailable;
-        let what = match symptom {
-            _ if is_service => "no service",
-            // Enabling Raft log encryption (the cutover) blocks all in-flight writes. If a later read misses such a
-            // write, the write is classified as lost at the cutover.
-            Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.description(),
-            _ => symptom.description(),
-        };
-        return Some((Kind::Step, format!("clients: {what} {rule}")));
-    }
-    if invariant == Invariant::Avail && finding.anomaly == Anomaly::Unavailable {
-        return Some((Kind::Service, unavailable(finding, context)));
-    }
-    if finding.anomaly == Anomaly::MalformedResponse {
-        let name = "clients: malformed responses";
-        return Some((Kind::Responses(Symptom::Corrupt), name.to_owned()));
-    }
-    if finding.anomaly == Anomaly::LeadersApart {
-        let name = "clients: refused while different nodes lead the Raft groups";
-        return Some((Kind::Service, name.to_owned()));
-    }
-    if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| invariant == *id) {
-        return Some((Kind::Groups, (*name).to_owned()));
-    }
-    // A node whose revisions are off by one triggers every REV anomaly, so these anomalies share a signature.
-    if invariant == Invariant::Rev {
-        return Some((Kind::Revisions, "clients: wrong revisions".to_owned()));
-    }
-    if invariant == Invariant::Watch {
-        return Some((Kind::Watches, format!("watches: {}", finding.anomaly)));
-    }
-    if invariant == Invariant::Obj {
-        let workload = finding.about.as_deref().unwrap_or("objects");
-        let name = match workload {
-            // All counter anomalies share a signature, because one lost increment makes all later responses incorrect.
-            "counter" => "clients: counter: wrong counts".to_owned(),
-            _ => format!("clients: {workload}: {}", symptom.description()),
-        };
-        return Some((Kind::Objects(symptom), name));
-    }
-    if !Invariant::is_among(invariant, &Invariant::OF_CLIENTS) {
-        return None;
-    }
-    let is_power_loss = || {
-        let context = context?;
-        let change = context
-            .operations(finding)
-            .filter(|one| one.changes)
-            .max_by_key(|one| one.invoked_ns)?;
-        let active = context.active(change.invoked_ns, change.last_ns());
-        let fault = active.or_else(|| context.next(change.last_ns()))?;
-        Some(POWER.contains(&&*fault.kind))
-    };
-    Some(match symptom {
-        Symptom::Lost if is_power_loss() == Some(true) => {
-            let name = "clients: acknowledged writes are lost with the power";
-            (Kind::PowerLoss, name.to_owned())
-        }
-        Symptom::Order => {
-            let role = role(finding, context);
-            (Kind::Responses(symptom), stale_reads(role))
-        }
-        _ => (
-            Kind::Responses(symptom),
-            format!("clients: {}", symptom.description()),
+    let kind = Kind::Rollout(symptom);
+    let (scope, released) = match invariant {
+        Invariant::RolBarrier => (
+            (
+                " at the raft cutover",
+                " when Raft log encryption is enabled",
+            ),
+            symptom.min(Symptom::Lost),
         ),
-    })
-}
-
-fn stale_reads(role: Option<Role>) -> String {
-    let by = match role {
-        None => "",
-        Some(Role::Leader) => " of the leader",
-        Some(Role::Follower) => " of followers",
-        Some(Role::CutOff) => " of nodes that a fault cuts off",
+        _ => ((" by a halted node", " on a halted node"), symptom),
     };
-    format!("clients: old answers{by}")
+    let name = if is_timing_related(&finding.anomaly) {
+        Name {
+            kind,
+            signature: format!("clients: no service{}", scope.0),
+            title: format!("Service stops{}", scope.1),
+            severity: Severity::Availability,
+        }
+    } else if finding.anomaly == Anomaly::ProposedTwice {
+        // The audit finds this anomaly in the Raft log, whether or not a client noticed it.
+        disks::name(invariant.as_str(), finding).0
+    } else {
+        symptom.name(kind, scope)
+    };
+    if finding.anomaly == Anomaly::Unavailable {
+        return unchanged(name);
+    }
+    (name, released.name(kind, scope).signature)
 }
 
-/// Returns the node role named in a stale-read signature.
-pub fn role_in(name: &str) -> Option<Role> {
-    [Role::CutOff, Role::Follower, Role::Leader]
+fn of_object(finding: &Finding) -> (Name, String) {
+    let symptom = Symptom::of(finding);
+    let kind = Kind::Objects(symptom);
+    let workload = finding.about.as_deref().unwrap_or("objects");
+    let scope = format!(" in the {workload} workload");
+    let released = format!("clients: {workload}: {}", symptom.description());
+    let specific = |title: &str| {
+        inconsistency(
+            kind,
+            &format!("clients: {workload}: {}", finding.anomaly),
+            &format!("{title}{scope}"),
+        )
+    };
+    let name = match (workload, Anomaly::parse(&finding.anomaly)) {
+        // All counter anomalies share a signature, because one lost increment makes all later responses incorrect.
+        ("counter", _) => {
+            return unchanged(inconsistency(
+                kind,
+                "clients: counter: wrong counts",
+                "Counters have wrong values",
+            ));
+        }
+        // The lists of this workload are the events that a watcher received.
+        ("watch", _) if symptom == Symptom::Twice => {
+            of_watch(kind, Anomaly::RepeatedEvent.as_str())
+        }
+        (_, Some(Anomaly::DeletedValue)) => specific("Deleted values reappear"),
+        (_, Some(Anomaly::WrongSize)) => specific("Sizes are wrong"),
+        _ => Name {
+            signature: released.clone(),
+            ..symptom.name(kind, ("", &scope))
+        },
+    };
+    (name, released)
+}
+
+/// Names an anomaly of a register or a list.
+fn of_key(finding: &Finding, context: &FindingContext) -> (Name, String) {
+    let symptom = Symptom::of(finding);
+    let general = symptom.name(Kind::Responses(symptom), ("", ""));
+    // Earlier releases blamed a power loss whenever it was the next fault.
+    let faults = &context.released_faults;
+    let next = last_write(finding, context).and_then(|write| {
+        faults
+            .active(write.invoked_ns, write.last_ns())
+            .or_else(|| faults.next(write.last_ns()))
+    });
+    let released = match next {
+        Some(fault) if fault.loses_unsynced_data && symptom == Symptom::Lost => {
+            LOST_WITH_POWER.to_owned()
+        }
+        _ => general.signature.clone(),
+    };
+    let name = if symptom == Symptom::Order {
+        stale_reads(stale_reader(finding, context))
+    } else if power_loss(finding, context).is_some() {
+        Name {
+            signature: LOST_WITH_POWER.to_owned(),
+            ..symptom.name(Kind::PowerLoss, ("", " after a power loss"))
+        }
+    } else {
+        general
+    };
+    (name, released)
+}
+
+fn last_write<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a RecordedOperation> {
+    context
+        .operations(finding)
+        .filter(|one| one.changes)
+        .max_by_key(|one| one.invoked_ns)
+}
+
+/// If a finding reports lost writes, returns the power loss or disk error that explains them.
+pub fn power_loss<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a FaultInterval> {
+    let write = last_write(finding, context).filter(|_| Symptom::of(finding) == Symptom::Lost)?;
+    let fault = context
+        .faults
+        .0
+        .iter()
+        .find(|fault| fault.loses_unsynced_data && write.invoked_ns <= fault.until_ns)?;
+    // Such a fault discards the end of the log. It cannot have lost a write if a later one survived it, or if a client
+    // missed the write before the fault.
+    let writes = finding.key.and_then(|key| context.writes.get(&key));
+    let has_survivor = writes
         .into_iter()
-        .find(|role| stale_reads(Some(*role)) == name)
+        .flatten()
+        .any(|&(start_ns, end_ns)| write.last_ns() < start_ns && end_ns < fault.from_ns);
+    let is_seen_at_end = finding.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]);
+    let was_missed_before = !is_seen_at_end
+        && context
+            .operations(finding)
+            .all(|one| one.last_ns() < fault.from_ns);
+    let is_next = context
+        .faults
+        .next(write.last_ns())
+        .is_none_or(|next| fault.from_ns <= next.from_ns);
+    context
+        .timeline
+        .faults
+        .get(&fault.position)
+        .filter(|_| is_next && !has_survivor && !was_missed_before)
 }
 
-/// Returns the signature of an outage. It names the operations that failed, and where they failed.
-fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
-    let operations = context.map(|context| context.operations(finding));
-    let all = operations
-        .map(Iterator::collect::<Vec<_>>)
-        .unwrap_or_default();
-    let what = match &finding.about {
-        Some(command) => command,
-        None if !all.is_empty() && all.iter().all(|one| one.changes) => "writes",
-        None => "operations",
-    };
-    let location = match finding.location.node {
-        Some(_) => "at a node",
-        None => "anywhere",
-    };
-    format!("clients: no {what} succeed {location}")
+/// Returns the role of the node that served a stale read. Other anomalies, such as cycles, do not show which of their
+/// responses is the wrong one.
+pub fn stale_reader(finding: &Finding, context: &FindingContext) -> Option<Role> {
+    role(finding, context, &context.faults).filter(|_| finding.anomaly == Anomaly::StaleRead)
 }
 
-/// Gives all stale reads of a run the same name, because one bug can cause them on nodes in several roles. The most
-/// general role determines the name. A bug that affects connected followers also affects isolated nodes, and a bug in
-/// the leader's state also affects the followers that replicate it.
-pub fn unify(defects: &mut [Defect<'_>]) {
-    let order = [
-        None,
-        Some(Role::CutOff),
-        Some(Role::Follower),
-        Some(Role::Leader),
-    ];
-    let names = order.map(stale_reads);
-    let rank = |one: &Defect<'_>| names.iter().position(|name| *name == one.name);
-    if let Some(most) = defects.iter().filter_map(rank).max() {
-        for defect in defects.iter_mut().filter(|one| rank(one).is_some()) {
-            defect.name.clone_from(&names[most]);
-            defect.released_name.clone_from(&names[most]);
+fn stale_reads(role: Option<Role>) -> Name {
+    let (scope, title) = match role {
+        None => ("", Symptom::Order.title()),
+        Some(Role::Leader) => (" of the leader", "Stale read from the leader"),
+        Some(Role::Follower) => (" of followers", "Stale read from a follower"),
+        Some(Role::CutOff) => (
+            " of nodes that a fault cuts off",
+            "Stale read during a fault",
+        ),
+    };
+    Name {
+        title: title.to_owned(),
+        ..Symptom::Order.name(Kind::Responses(Symptom::Order), (scope, ""))
+    }
+}
+
+/// Names stale reads during faults after those of connected followers, if the run has both over the same protocol. A
+/// node that reads its local state without asking the leader also does so while it is isolated.
+pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
+    let is_order = |one: &Defect<'_>| one.name.kind == Kind::Responses(Symptom::Order);
+    // Earlier releases named all of these anomalies after the most general role in the run.
+    let roles = defects
+        .iter()
+        .filter(|one| is_order(one))
+        .filter_map(|one| role(one.finding, context, &context.released_faults));
+    let released = stale_reads(roles.max()).signature;
+    let followers = Vec::from_iter(
+        defects
+            .iter()
+            .filter(|one| one.role == Some(Role::Follower))
+            .cloned(),
+    );
+    for defect in defects.iter_mut().filter(|one| is_order(one)) {
+        defect.released_name.clone_from(&released);
+        let protocol = context.protocol(defect.finding);
+        if defect.role == Some(Role::CutOff)
+            && let Some(cause) = followers
+                .iter()
+                .find(|one| context.protocol(one.finding) == protocol)
+        {
+            (defect.name, defect.is_symptom) = (cause.name.clone(), true);
         }
     }
 }

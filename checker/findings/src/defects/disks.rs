@@ -1,16 +1,23 @@
-//! Builds the signatures of defects that the disk audit found.
+//! Names the defects that the disk audit found.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
 
-use super::{Defect, Kind};
+use super::{Defect, Kind, Name, titles};
+use crate::severity::Severity;
 
-/// Anomalies which indicate that a node is missing its keys. The missing keys explain the node's other findings.
+/// Anomalies which indicate that a node is missing its keys.
 pub const WITHOUT_KEYS: [Anomaly; 4] = [
     Anomaly::KeyMissingHere,
     Anomaly::SidecarMissing,
     Anomaly::SidecarIncomplete,
     Anomaly::KeyDoesNotUnwrap,
+];
+/// Anomalies in which the sidecars of two nodes disagree.
+pub const DIFFERENCES: [Anomaly; 3] = [
+    Anomaly::SidecarsDiffer,
+    Anomaly::CutoversDiffer,
+    Anomaly::KeysDiffer,
 ];
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
 const REPLICAS_DIFFER: &str = "replicas differ";
@@ -28,7 +35,8 @@ const SAME: [(Anomaly, &str); 10] = [
     (Anomaly::MemberUnserved, "a node serves no client"),
 ];
 
-pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
+/// Returns the name of a finding of the audit, and its signature in earlier releases.
+pub fn name(invariant: &str, finding: &Finding) -> (Name, String) {
     let anomaly = finding.anomaly.as_str();
     let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
         _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
@@ -39,38 +47,80 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
         (Some(Invariant::Conv), _) => Kind::Replicas,
         _ => Kind::Disk,
     };
-    let same = SAME.iter().find(|(known, _)| anomaly == *known);
-    let what = same.map_or(anomaly, |(_, name)| name);
-    if let Some(mechanism) = &finding.mechanism {
-        return (kind, format!("disks: {what}: {mechanism}"));
-    }
-    let is_about_file =
-        Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
-    let file = finding.location.file.as_deref().filter(|_| is_about_file);
-    let name = match file.map(purpose) {
-        // A plaintext value in the Raft log means that its entry is unencrypted.
-        Some("log") if anomaly == Anomaly::CanaryInTheClear => PLAINTEXT_ENTRIES.to_owned(),
-        Some(file) => format!("disks: {what}: {file}"),
-        None => format!("disks: {what}"),
+    let path = finding.location.file.as_deref();
+    let file = path.map(significant_part).map(purpose);
+    let is_leak = Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
+    let mechanism = finding.mechanism.as_deref();
+    let released = canonical(anomaly, mechanism.or(path.map(purpose).filter(|_| is_leak)));
+    let detail = match Anomaly::parse(anomaly) {
+        // The mechanism of a difference depends on which disk copy revealed it.
+        Some(Anomaly::RowDiffers | Anomaly::RowMissing) => None,
+        // The Raft log and the stored values have separate keys.
+        Some(Anomaly::OldKeyUsed) => file.filter(|file| *file == "log"),
+        _ => mechanism.or(file.filter(|_| is_leak)),
     };
-    (kind, name)
+    let (anomaly, detail) = canonical(anomaly, detail);
+    let suffix = detail.map_or(String::new(), |detail| format!(" ({detail})"));
+    let name = Name {
+        kind,
+        signature: signature((anomaly, detail)),
+        title: titles::of_anomaly(invariant, anomaly) + &suffix,
+        severity: Severity::of(invariant, anomaly),
+    };
+    (name, signature(released))
 }
 
-/// Gives all differences between replicas the same name. Their `mechanism`, such as a lost range of the log, is not a
-/// stable identifier, because it depends on which disk copy revealed the difference.
+/// Treats a plaintext value in the Raft log as an unencrypted entry.
+fn canonical<'a>(anomaly: &'a str, detail: Option<&'a str>) -> (&'a str, Option<&'a str>) {
+    match detail {
+        Some("log") if anomaly == Anomaly::CanaryInTheClear => {
+            (Anomaly::ClearAboveCutover.as_str(), None)
+        }
+        _ => (anomaly, detail),
+    }
+}
+
+fn signature((anomaly, detail): (&str, Option<&str>)) -> String {
+    let same = SAME.iter().find(|(known, _)| anomaly == *known);
+    let what = same.map_or(anomaly, |(_, name)| name);
+    match detail {
+        Some(detail) => format!("disks: {what}: {detail}"),
+        None => format!("disks: {what}"),
+    }
+}
+
+/// Sets the earlier signature of the differences between replicas, which were all named after the largest one.
 pub fn unify(defects: &mut [Defect<'_>]) {
-    let differences = defects
-        .iter()
-        .filter(|one| one.kind == Kind::Replicas && one.finding.mechanism.is_some());
-    let Some(largest) = differences
-        .max_by_key(|one| one.finding.places)
-        .map(|one| one.name.clone())
-    else {
-        return;
+    let is_difference = |one: &Defect<'_>| {
+        one.finding
+            .is_any(&[Anomaly::RowDiffers, Anomaly::RowMissing])
     };
-    for defect in defects.iter_mut().filter(|one| one.kind == Kind::Replicas) {
-        defect.released_name.clone_from(&largest);
-        defect.name = format!("disks: {REPLICAS_DIFFER}");
+    let explained = defects
+        .iter()
+        .filter(|one| is_difference(one) && one.finding.mechanism.is_some());
+    if let Some(largest) = explained
+        .max_by_key(|one| one.finding.places)
+        .map(|one| one.released_name.clone())
+    {
+        for defect in defects.iter_mut().filter(|one| is_difference(one)) {
+            defect.released_name.clone_from(&largest);
+        }
+    }
+}
+
+/// Returns the part of a path that shows the file's purpose. This excludes the directory of a disk copy, which is named
+/// after the preceding fault or step, and the layout within a database.
+pub fn significant_part(path: &str) -> &str {
+    let in_copy = path
+        .strip_prefix("evidence/")
+        .and_then(|rest| rest.split_once('/'));
+    let path = match in_copy {
+        Some((directory, rest)) if directory != "sidecars" => rest,
+        _ => path,
+    };
+    match path.find(".db/") {
+        Some(at) if purpose(path) != "temporary file" => &path[..at + ".db".len()],
+        _ => path,
     }
 }
 
@@ -94,7 +144,7 @@ pub fn kind_of_file(path: &str) -> &'static str {
 
 /// Returns the purpose of a file. This is more specific than [`kind_of_file`], which the signatures of earlier
 /// versions use.
-pub fn purpose(path: &str) -> &'static str {
+fn purpose(path: &str) -> &'static str {
     let lower = path.to_lowercase();
     match kind_of_file(path) {
         _ if lower.contains(".part") => "temporary file",

@@ -1,240 +1,198 @@
 //! Decides whether a defect is the consequence of another one.
 //!
-//! When a user accepts a cause as a known finding, its consequences are accepted too, so a wrong match could hide a
-//! bug. A plausible order of events is therefore not enough, and the two defects must also share a node or a [`Link`].
+//! When a user accepts a cause as a known finding, its consequences are accepted too, so a wrong match hides a bug.
+//! Each rule therefore needs both a mechanism and shared evidence, such as an operation, a log entry or a process.
+//! Neither a shared node nor a plausible order of events is enough.
 
 use std::collections::BTreeSet;
 
-use elle_rs::history::Key;
-use keyquake_invariants::Anomaly;
-use keyquake_judge::Finding;
-use keyquake_record::node_position;
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::{Finding, Location};
+use keyquake_record::{FaultInterval, StepOutcome, node_position};
+use keyquake_rollout::Outcome;
 
 use super::clients::Symptom;
-use super::disks::PLAINTEXT_ENTRIES;
-use super::{Defect, Kind};
+use super::{Defect, Kind, steps};
 use crate::context::FindingContext;
-use crate::severity::Severity;
 
-/// Evidence that two findings can have in common, in addition to their node.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Link {
-    /// A client's key. The keys of different workloads are disjoint.
-    Key(Key),
-    /// An operation, by its object history and its index.
-    Operation(Option<String>, u64),
-    LogIndex(u64),
-    /// An operator step, by its position in the plan.
-    Step(u32),
-}
-
-/// Disk anomalies, each with the anomalies that it can cause.
-const DISKS: [(Anomaly, &[Anomaly]); 12] = [
-    (
-        Anomaly::Phase1Off,
-        &[
-            Anomaly::ClearValue,
-            Anomaly::CanaryInTheClear,
-            Anomaly::SidecarsDiffer,
-        ],
-    ),
+/// Disk anomalies, each with the anomalies that it causes for the same encryption key or version of a sidecar.
+const DISKS: [(Anomaly, &[Anomaly]); 6] = [
     (
         Anomaly::CutoverOff,
-        &[
-            Anomaly::ClearAboveCutover,
-            Anomaly::SidecarsDiffer,
-            Anomaly::CutoversDiffer,
-        ],
+        &[Anomaly::CutoverRegressed, Anomaly::CutoverMoved],
     ),
-    (
-        Anomaly::CutoverMoved,
-        &[
-            Anomaly::ClearAboveCutover,
-            Anomaly::EnvelopeBelowCutover,
-            Anomaly::CutoversDiffer,
-        ],
-    ),
-    (Anomaly::AppliedIndexRegressed, &[Anomaly::SidecarsDiffer]),
     (
         Anomaly::DroppedKeyInUse,
+        &[Anomaly::KeyUnknown, Anomaly::KeyMissingHere],
+    ),
+    (
+        Anomaly::KeyMissing,
         &[
+            Anomaly::DroppedKeyInUse,
             Anomaly::KeyUnknown,
-            Anomaly::KeyMissing,
-            Anomaly::SidecarsDiffer,
+            Anomaly::KeyMissingHere,
         ],
     ),
-    (Anomaly::EpochUsedAgain, &[Anomaly::NonceReused]),
-    (
-        Anomaly::EpochNotPersisted,
-        &[Anomaly::EpochUsedAgain, Anomaly::NonceReused],
-    ),
-    (
-        Anomaly::NodeIdUnknown,
-        &[
-            Anomaly::EpochNotPersisted,
-            Anomaly::SealedUnregistered,
-            Anomaly::NonceReused,
-        ],
-    ),
+    (Anomaly::KeyDoesNotUnwrap, &[Anomaly::KeyMissingHere]),
+    (Anomaly::EpochNotPersisted, &[Anomaly::EpochUsedAgain]),
     (Anomaly::WriterWithoutRow, &[Anomaly::SealedUnregistered]),
-    (
-        Anomaly::KeysReplaced,
-        &[
-            Anomaly::KeysDiffer,
-            Anomaly::KeyUnknown,
-            Anomaly::KeyMissing,
-            Anomaly::SidecarsDiffer,
-        ],
-    ),
-    (Anomaly::BindingIncomplete, &[Anomaly::Undiagnosed]),
-    (Anomaly::SealedUnderAnotherKey, &[Anomaly::Undiagnosed]),
 ];
-/// Anomalies in which a node changes its sidecar after its last start. They do not depend on the sidecar's earlier
-/// contents, so they are never a consequence of missing keys.
-const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
-const DIFFERENCES: [Anomaly; 3] = [
-    Anomaly::SidecarsDiffer,
-    Anomaly::CutoversDiffer,
-    Anomaly::KeysDiffer,
-];
+/// A snapshot is a copy of the database, so a plaintext value in the database also appears in the snapshot.
 const PLAINTEXT_COPY: (&str, &str) = (
     "disks: values in the clear: database",
     "disks: values in the clear: snapshot",
 );
-/// Stale reads from the same node are attributed to the same cause if they are at most this far apart.
+/// A node that served a stale read is taken to be stale for this long before and after it.
 const SAME_STALENESS_NS: u64 = 1_000_000_000;
 /// An outage may start up to this long before its cause is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
-pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Link> {
-    let mut links = BTreeSet::from_iter(finding.key.map(Link::Key));
-    links.extend(
-        finding
-            .ops
-            .iter()
-            .map(|&index| Link::Operation(finding.history.clone(), index)),
-    );
-    let operations = context
-        .into_iter()
-        .flat_map(|context| context.operations(finding));
-    links.extend(
-        operations
-            .flat_map(|operation| &operation.keys)
-            .copied()
-            .map(Link::Key),
-    );
-    let locations = finding.also.iter().chain([&finding.location]);
-    links.extend(
-        locations
-            .filter_map(|location| location.log_index)
-            .map(Link::LogIndex),
-    );
-    links.extend(
-        finding
-            .said
-            .as_deref()
-            .and_then(halted_at)
-            .map(Link::LogIndex),
-    );
-    let is_step = finding.anomaly == Anomaly::UnexpectedOutcome;
-    if let Some(step) = context
-        .filter(|_| is_step)
-        .and_then(|context| context.violated_step(finding.time_ns?))
-    {
-        links.insert(Link::Step(step.event.fault));
-        links.extend(step.facts.log_index.map(Link::LogIndex));
-    }
-    links
+/// Returns whether `causes`, which are the findings of one defect, explain `one`.
+pub fn follows(one: &Defect<'_>, causes: &[&Defect<'_>], context: &FindingContext) -> bool {
+    causes.iter().any(|cause| explains(cause, one, context))
+        || is_due_to_downtime(one, causes, context)
 }
 
-/// Returns the node that responded to a finding's last read, and the time of the response.
-pub fn reader(finding: &Finding, context: &FindingContext) -> Option<(u16, u64)> {
-    let reads = context
-        .operations(finding)
-        .filter(|operation| !operation.changes);
-    let last = reads.max_by_key(|read| read.invoked_ns)?;
-    Some((last.node?, last.last_ns()))
-}
-
-/// Returns the log index in a store's halt message, such as `entry_index=17`.
-fn halted_at(line: &str) -> Option<u64> {
-    let (_, rest) = line.split_once("entry_index")?;
-    let mut numbers = rest.split(|character: char| !character.is_ascii_digit());
-    numbers.find(|digits| !digits.is_empty())?.parse().ok()
-}
-
-pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
-    let is_later = cause.time_ns() <= one.time_ns().saturating_add(RECORDED_LATE_NS);
-    let is_same_node = cause.node().is_some() && cause.node() == one.node();
-    let is_linked = !one.links.is_disjoint(&cause.links);
-    let is_same_finding = !one.finding.ops.is_empty()
-        && (&one.finding.anomaly, &one.finding.ops) == (&cause.finding.anomaly, &cause.finding.ops);
-    match (cause.kind, one.kind) {
-        _ if is_same_finding => cause.kind < one.kind,
-        (Kind::Step, Kind::Step)
-            if !one.finding.ops.is_empty() && !cause.finding.ops.is_empty() =>
+fn explains(cause: &Defect<'_>, one: &Defect<'_>, context: &FindingContext) -> bool {
+    let (first, second) = (cause.finding, one.finding);
+    let shares_operation = || {
+        first.history == second.history && first.ops.iter().any(|index| second.ops.contains(index))
+    };
+    // A lost or duplicated element makes every later read of its list inconsistent. A register recovers with its next
+    // write, so its key is no evidence.
+    let shares_list = || {
+        first.is_any(&[
+            Anomaly::LostAppend,
+            Anomaly::LostElement,
+            Anomaly::DuplicateElements,
+        ]) && context.keys(second).any(|key| first.key == Some(key))
+    };
+    match (cause.name.kind, one.name.kind) {
+        // The same violation is reported under a rollout invariant and under its own.
+        (Kind::Rollout(_), _)
+            if (&first.anomaly, &first.ops, first.time_ns)
+                == (&second.anomaly, &second.ops, second.time_ns) =>
         {
-            is_linked && Symptom::of(cause.finding) < Symptom::of(one.finding)
+            !Invariant::is_among(one.invariant, &[Invariant::RolBarrier, Invariant::RolHalt])
         }
-        (Kind::Step, Kind::Step) => (is_same_node || is_linked) && cause.time_ns() < one.time_ns(),
-        (Kind::Step, Kind::Keys | Kind::Process | Kind::Disk) => {
-            (is_same_node || is_linked) && is_later
+        // What a step does after its first wrong outcome cannot be predicted. A step may visit several nodes.
+        (Kind::Step, Kind::Step) => {
+            let steps = step(first, context).zip(step(second, context));
+            steps.is_some_and(|(first, second)| {
+                first.event.fault == second.event.fault
+                    && first.event.index < second.event.index
+                    && first.event.node == second.event.node
+            }) && !is_failure(one)
         }
-        // Any node that stops can affect the availability of the whole cluster.
-        (Kind::Step, Kind::Service) => {
-            is_later && (is_same_node || cause.severity() == Severity::Availability)
+        // The log entry of a call that should not have been accepted.
+        (Kind::Step, Kind::Disk) => {
+            let index = step(first, context).and_then(|step| step.facts.log_index);
+            index.is_some() && index == second.location.log_index && second.also.is_empty()
         }
-        (Kind::Process | Kind::Service, Kind::Service) => is_later,
-        (Kind::Keys, Kind::Service) => {
-            is_same_node || is_later && cause.severity() == Severity::Availability
-        }
-        (Kind::Keys, Kind::Disk) => is_same_node && !one.finding.is_any(&LATER),
-        (Kind::Keys, Kind::Keys) => is_same_node && one.finding.anomaly != Anomaly::EpochRegressed,
-        (Kind::Keys, Kind::Process) => is_same_node,
-        // A node that is down misses the key changes that the other nodes apply.
-        (Kind::Process, Kind::Disk) => {
-            is_same_node && one.finding.anomaly == Anomaly::SidecarsDiffer
-        }
-        (Kind::Process, Kind::Process) => is_same_node && cause.time_ns() <= one.time_ns(),
-        // A log entry that should have been encrypted halts the nodes that fail to decode it.
-        (Kind::Disk, Kind::Process) => is_linked && cause.name == PLAINTEXT_ENTRIES,
-        // A snapshot is a copy of the database, so plaintext in the database also appears in the snapshot.
-        (Kind::Disk, Kind::Disk) if (&*cause.name, &*one.name) == PLAINTEXT_COPY => is_same_node,
-        (Kind::Disk, Kind::Disk) => {
-            let effects = DISKS
+        _ if (&*cause.name.signature, &*one.name.signature) == PLAINTEXT_COPY => shares_operation(),
+        (Kind::Keys | Kind::Disk, Kind::Keys | Kind::Disk) => {
+            DISKS
                 .iter()
-                .find(|(known, _)| cause.finding.anomaly == *known);
-            // A difference between nodes is reported on only one of them, so its cause may be on another node.
-            let is_related = is_same_node
-                || is_linked
-                || cause.node().is_none()
-                || one.finding.is_any(&DIFFERENCES);
-            is_related && effects.is_some_and(|(_, all)| one.finding.is_any(all))
+                .any(|(known, effects)| first.anomaly == *known && second.is_any(effects))
+                && is_same_data(&first.location, &second.location)
         }
-        (Kind::PowerLoss | Kind::Replicas, Kind::Responses(symptom) | Kind::Objects(symptom)) => {
-            (is_same_node || is_linked) && symptom >= Symptom::Lost
+        (Kind::PowerLoss, Kind::Responses(Symptom::Order) | Kind::Groups) => {
+            shares_operation() || shares_list()
         }
-        (Kind::Responses(cause), Kind::Responses(symptom))
-        | (Kind::Objects(cause), Kind::Objects(symptom)) => is_linked && cause <= symptom,
         // A node that serves stale reads does so in every workload.
-        (Kind::Responses(Symptom::Order), Kind::Objects(Symptom::Order)) => {
-            let is_near = |((node, time), (other, other_time)): ((u16, u64), (u16, u64))| {
-                node == other && time.abs_diff(other_time) <= SAME_STALENESS_NS
-            };
-            cause.finding.anomaly == Anomaly::StaleRead
-                && one.reader.zip(cause.reader).is_some_and(is_near)
+        (
+            Kind::Responses(Symptom::Order),
+            Kind::Responses(Symptom::Order) | Kind::Objects(Symptom::Order),
+        ) => {
+            cause.role.is_some()
+                && one.role.is_none()
+                && reads_from_stale_node(second, first, context)
         }
-        // A node that returns an incorrect value also returns an incorrect revision with it.
-        (Kind::PowerLoss | Kind::Responses(_) | Kind::Objects(_), Kind::Revisions) => {
-            cause.reader.is_some_and(|(node, time)| {
-                one.node().and_then(node_position) == Some(node)
-                    && time.abs_diff(one.time_ns()) <= SAME_STALENESS_NS
-            })
+        (Kind::Rollout(first), Kind::Rollout(second) | Kind::Responses(second))
+        | (Kind::Responses(first), Kind::Responses(second))
+        | (Kind::Objects(first), Kind::Objects(second)) => {
+            first < second && second == Symptom::Order && (shares_operation() || shares_list())
         }
-        // Watches are checked against the revisions that all nodes report, so a node with wrong revisions also fails
-        // the watch checks.
-        (Kind::Revisions, Kind::Watches) => is_same_node && is_later,
-        (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,
     }
+}
+
+/// Returns whether two locations on one node have the same encryption key, or else the same file.
+fn is_same_data(one: &Location, other: &Location) -> bool {
+    one.node == other.node
+        && match (one.key_id, other.key_id) {
+            (None, None) => one.file.is_some() && one.file == other.file,
+            (first, second) => first == second,
+        }
+}
+
+/// Returns whether a read of `finding` used the node and the protocol of a stale read, at about the same time.
+fn reads_from_stale_node(finding: &Finding, stale: &Finding, context: &FindingContext) -> bool {
+    let reads = |finding| {
+        context
+            .operations(finding)
+            .filter(|one| !one.changes && one.node.is_some())
+    };
+    context.protocol(finding) == context.protocol(stale)
+        && reads(stale)
+            .max_by_key(|read| read.invoked_ns)
+            .is_some_and(|stale| {
+                reads(finding).any(|read| {
+                    read.node == stale.node
+                        && read.last_ns().abs_diff(stale.last_ns()) <= SAME_STALENESS_NS
+                })
+            })
+}
+
+/// Returns whether a node, or the cluster, did not serve because the failures in `causes` had left it down. The cluster
+/// must survive the failure of a minority, so such an outage is a separate bug.
+fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &FindingContext) -> bool {
+    let is_still_down = one.finding.anomaly == Anomaly::MemberDown && one.finding.said.is_none();
+    if one.name.kind != Kind::Service && !is_still_down {
+        return false;
+    }
+    let mut down = BTreeSet::new();
+    for cause in causes.iter().filter(|cause| is_failure(cause)) {
+        // The outcome of a step is recorded only after its timeout.
+        let step = step(cause.finding, context)
+            .and_then(|step| context.timeline.faults.get(&step.event.fault));
+        if step.map_or(cause.time_ns(), FaultInterval::start_ns)
+            > one.time_ns().saturating_add(RECORDED_LATE_NS)
+        {
+            continue;
+        }
+        let nodes = match cause
+            .node()
+            .and_then(node_position)
+            .or_else(|| context.member_at(cause.time_ns()))
+        {
+            Some(node) => node..node + 1,
+            // The log entry of a call halts every replica.
+            None if steps::outcome(cause.finding).is_some() => 0..context.nodes.unwrap_or(1),
+            None => continue,
+        };
+        down.extend(
+            nodes.filter(|node| !context.has_restarted(*node, &(cause.time_ns()..one.time_ns()))),
+        );
+    }
+    let is_node_down = one
+        .node()
+        .and_then(node_position)
+        .is_some_and(|node| down.contains(&node));
+    let has_no_majority = context
+        .nodes
+        .is_some_and(|nodes| 2 * down.len() >= usize::from(nodes));
+    is_node_down || has_no_majority && !is_still_down
+}
+
+/// Returns whether a node exited, halted or failed to start.
+fn is_failure(defect: &Defect<'_>) -> bool {
+    defect.name.kind == Kind::Process
+        || matches!(steps::outcome(defect.finding), Some((_, Outcome::Halts(_))))
+}
+
+fn step<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a StepOutcome> {
+    context
+        .violated_step(finding.time_ns?)
+        .filter(|_| finding.anomaly == Anomaly::UnexpectedOutcome)
 }

@@ -1,8 +1,11 @@
 //! Tests of signatures, using synthetic findings.
 
+mod merging;
+mod naming;
+
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 use keyquake_judge::{Location, Stats, Verdict};
-use keyquake_record::{Facts, Timeline};
+use keyquake_record::{Facts, RecordedRun, Timeline};
 
 use super::*;
 use crate::violation::Circumstance;
@@ -49,6 +52,66 @@ fn judgement(found: &[(&str, Finding)]) -> Judgement {
     }
 }
 
+const SECOND: u64 = 1_000_000_000;
+
+/// Returns the context of a run on three nodes. Each fault has a title, a node and a start in seconds, and lasts 1 s.
+fn with_faults(faults: &[(&str, u16, u64)]) -> FindingContext {
+    let events = (0..)
+        .zip(faults)
+        .flat_map(|(fault, &(title, node, start))| {
+            [
+                (FaultStep::Effective, start),
+                (FaultStep::Healed, start + 1),
+            ]
+            .map(|(step, time)| {
+                Event::Fault(FaultEvent {
+                    index: 0,
+                    time_ns: time * SECOND,
+                    fault,
+                    name: title.to_owned(),
+                    nodes: vec![node],
+                    step,
+                    evidence: String::new(),
+                })
+            })
+        });
+    let run = RecordedRun {
+        timeline: Timeline::of(&Vec::from_iter(events), &Facts::default()),
+        ..RecordedRun::default()
+    };
+    FindingContext::of(&run, []).unwrap().with_plan(3, &[])
+}
+
+fn titles(found: &[(&str, Finding)], context: &FindingContext) -> Vec<String> {
+    defects(&judgement(found), Some(context))
+        .iter()
+        .map(FindingOccurrence::title)
+        .collect()
+}
+
+fn exit(node: &str, time: u64, line: &str) -> (&'static str, Finding) {
+    (
+        "ROL-RESTART",
+        Finding {
+            said: Some(line.to_owned()),
+            ..finding("exit", Some(node), Some(time))
+        },
+    )
+}
+
+fn in_file(anomaly: &str, file: &str) -> Finding {
+    let mut finding = finding(anomaly, Some("n1"), None);
+    finding.location.file = Some(file.to_owned());
+    finding
+}
+
+fn on_key(anomaly: &str, key: u64) -> Finding {
+    Finding {
+        key: Some(key),
+        ..finding(anomaly, None, None)
+    }
+}
+
 fn alone(name: &str) -> (String, Vec<String>) {
     (name.to_owned(), Vec::new())
 }
@@ -76,10 +139,6 @@ fn crash_has_one_signature_however_it_is_detected() {
 
 #[test]
 fn incorrect_response_is_a_consequence_only_on_the_same_key() {
-    let on_key = |anomaly, key| Finding {
-        key: Some(key),
-        ..finding(anomaly, None, None)
-    };
     let with_cycle_on = |key| {
         names(&[
             ("SSER", on_key("G-single", key)),
@@ -184,7 +243,7 @@ fn two_panics_with_one_message_differ_by_their_frame() {
     assert_ne!(panic("kv.Get").signature, panic("kv.Scan").signature);
     assert_eq!(
         panic("kv.Get").title(),
-        "Node exits in kv.Get: panic: nil pointer dereference"
+        "Node fails in kv.Get: panic: nil pointer dereference"
     );
 }
 
@@ -195,7 +254,7 @@ fn title_quotes_the_message_of_a_json_log_line() {
         ..finding("exit", Some("n1"), Some(3))
     };
     let found = occurrences(&[("ROL-RESTART", finding)]).remove(0);
-    assert_eq!(found.title(), "Node exits: txn failed: canceled");
+    assert_eq!(found.title(), "Node fails: txn failed: canceled");
 }
 
 #[test]
@@ -209,10 +268,10 @@ fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
     };
     let (released, current) = (with(None), with(Some("log is corrupt")));
     assert_ne!(current.signature, with(Some("key is missing")).signature);
-    assert!(current.has_id(&released.signature.id()));
+    assert!(current.has_id("F-xfmg") && released.has_id("F-xfmg"));
     assert_eq!(current.former, released.former);
-    assert_eq!(current.title(), "Node fails to restart: log is corrupt");
-    assert_eq!(released.title(), "Node fails to restart");
+    assert_eq!(current.title(), "Node fails: log is corrupt");
+    assert_eq!(released.title(), "Node does not recover after a fault");
 }
 
 #[test]
@@ -229,64 +288,6 @@ fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
         assert_eq!(found.signature.to_string(), "disks: replicas differ");
         assert!(found.has_id(&Signature::new(format!("disks: replicas differ: {mechanism}")).id()));
     }
-}
-
-#[test]
-fn merges_findings_of_a_keyless_joining_node_except_plaintext() {
-    let mut context = FindingContext::default();
-    let member = Event::Fault(FaultEvent {
-        index: 0,
-        time_ns: 1,
-        fault: 0,
-        name: "member".to_owned(),
-        nodes: vec![3],
-        step: FaultStep::Armed,
-        evidence: String::new(),
-    });
-    context.timeline = Timeline::of(&[member], &Facts::default());
-    context.without_keys = vec![3];
-    let canary = Finding {
-        ops: vec![5],
-        ..finding("canary-in-the-clear", Some("n4"), None)
-    };
-    let found = [
-        ("ROL-RESTART", finding("exit", Some("n4"), Some(9))),
-        ("ROL-HALT", step("n4, because of it: serves", Some("n4"), 5)),
-        ("CONV", finding("row-missing", Some("n4"), None)),
-        ("ENC-PLAIN", canary),
-    ];
-    let all = defects(&judgement(&found), Some(&context));
-    let [node, leak] = &all[..] else {
-        panic!("{all:?}")
-    };
-    assert!(node.behind.is_empty());
-    assert_eq!(
-        leak.circumstances().unwrap(),
-        [Circumstance::NodeWithoutKeys].into()
-    );
-    for first in found.chunks(1).take(3) {
-        assert_eq!(
-            defects(&judgement(first), Some(&context))[0].signature,
-            node.signature
-        );
-    }
-}
-
-#[test]
-fn disk_consequence_is_listed_under_its_cause() {
-    let found = names(&[
-        ("ENC-AGREE", finding("sidecars-differ", Some("n1"), None)),
-        ("ENC-PLAIN", finding("clear-value", Some("n2"), None)),
-        ("ENC-ONEWAY", finding("phase-1-off", Some("n1"), None)),
-        ("ENC-NONCE-FORM", finding("count-zero", Some("n1"), None)),
-    ]);
-    let below = ["disks: sidecars-differ"];
-    let phase = (
-        "disks: phase-1-off".to_owned(),
-        below.map(str::to_owned).to_vec(),
-    );
-    let plaintext = alone("disks: values in the clear");
-    assert_eq!(found, [plaintext, phase, alone("disks: count-zero")]);
 }
 
 #[test]
@@ -339,6 +340,6 @@ fn the_title_of_an_exit_quotes_the_error() {
     };
     assert_eq!(
         occurrences(&[("ROL-RESTART", exit)])[0].title(),
-        "Node exits: panic: open <path>: no such file"
+        "Node fails: panic: open <path>: no such file"
     );
 }

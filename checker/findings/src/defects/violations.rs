@@ -3,9 +3,9 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, node_position};
 
-use super::broken_nodes::missed_guard;
 use super::clients::Symptom;
 use super::disks::{PLAINTEXT_ENTRIES, WITHOUT_KEYS};
+use super::steps::missed_guard;
 use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::violation::{Circumstance, Circumstances, Violation};
@@ -14,7 +14,7 @@ use crate::violation::{Circumstance, Circumstances, Violation};
 pub fn circumstances(
     defect: &Defect<'_>,
     all: &[Defect<'_>],
-    context: Option<&FindingContext>,
+    context: &FindingContext,
 ) -> Circumstances {
     if let Some(FindingFacts::StaleRead { during_fault, .. }) = defect.finding.circumstances() {
         return during_fault
@@ -26,27 +26,23 @@ pub fn circumstances(
     let Some(node) = defect.node().filter(|_| !defect.is_of_clients()) else {
         return found;
     };
-    let located = context.zip(node_position(node));
     // For plaintext log entries, the state of every node is relevant, because any node may have proposed them.
-    let is_relevant =
-        |other: Option<u16>| defect.name == PLAINTEXT_ENTRIES || other == node_position(node);
-    let shows_missing_keys = |one: &Defect<'_>| {
-        one.finding.is_any(&WITHOUT_KEYS)
-            || context.is_some_and(|context| missed_guard(one, context))
+    let is_relevant = |other: Option<u16>| {
+        defect.name.signature == PLAINTEXT_ENTRIES || other == node_position(node)
     };
+    let shows_missing_keys =
+        |one: &Defect<'_>| one.finding.is_any(&WITHOUT_KEYS) || missed_guard(one.finding, context);
     let is_without_keys = all
         .iter()
         .any(|one| shows_missing_keys(one) && is_relevant(one.node().and_then(node_position)))
-        || context.is_some_and(|context| {
-            context
-                .without_keys
-                .iter()
-                .any(|&other| is_relevant(Some(other)))
-        });
+        || context
+            .without_keys
+            .iter()
+            .any(|&other| is_relevant(Some(other)));
     if is_without_keys && !shows_missing_keys(defect) {
         found.insert(Circumstance::NodeWithoutKeys);
-    } else if located
-        .and_then(|(context, node)| context.joined_at(node))
+    } else if node_position(node)
+        .and_then(|node| context.joined_at(node))
         .is_some_and(|time| time <= defect.time_ns())
     {
         found.insert(Circumstance::NodeJoined);
@@ -86,12 +82,12 @@ pub fn violations<'a>(defects: impl Iterator<Item = &'a Defect<'a>>) -> Vec<Viol
 /// the same plan: the role of a node, the type of cycle, and which disk copy revealed a difference.
 fn kind(defect: &Defect<'_>) -> String {
     let (invariant, anomaly) = (defect.invariant, &defect.finding.anomaly);
-    match defect.kind {
+    match defect.name.kind {
         Kind::Responses(Symptom::Order) => format!("{invariant} Order"),
         Kind::Responses(symptom) => format!("clients {symptom:?}"),
         Kind::PowerLoss => format!("clients {:?}", Symptom::Lost),
         Kind::Replicas => Invariant::Conv.into(),
         Kind::Service => format!("{invariant} {anomaly}"),
-        _ => defect.name.clone(),
+        _ => defect.name.signature.clone(),
     }
 }

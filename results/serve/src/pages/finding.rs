@@ -1,7 +1,7 @@
 //! The page of a finding: its history, affected releases, smallest plan, commands, bug report and log lines.
 
 use keyquake_campaigns::campaign::bug_report;
-use keyquake_campaigns::findings::evidence::{finding_of, observed, power_loss};
+use keyquake_campaigns::findings::evidence::{Evidence, finding_of};
 use maud::{Markup, html};
 
 use super::super::layout::{Page, command, minute, up};
@@ -39,10 +39,10 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
 fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>) -> Markup {
     let finding = &one.listed.finding;
     let occurrence = &finding.sighting;
-    let explanation = shortest.map_or_else(
-        || occurrence.explanation.clone(),
-        |open| observed(&open.run.dir, occurrence),
-    );
+    let details = shortest.map(|open| Evidence::read(&open.run.dir, occurrence));
+    let explanation = details
+        .as_ref()
+        .map_or(&occurrence.explanation, |details| &details.observed);
     let plan = shortest.and_then(|open| open.run.dir.read_plan().ok());
     html! {
         header {
@@ -63,13 +63,14 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             }
         }
         main {
-            @if let Some(open) = shortest { (evidence(one, open)) }
+            @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.faults)) }
             @else if let Some(excerpt) = &occurrence.said { h2 { "Log" } pre { (excerpt) } }
             (history(overview, one))
             @if !finding.symptoms.is_empty() {
                 h2 { "Consequences" }
                 ul { @for symptom in finding.consequences() { li { (symptom) } } }
             }
+            @if let Some(ids) = finding.earlier_ids() { p.soft { "In earlier versions of keyquake: " (ids) "." } }
             h2 { "Commands" }
             p { "Measure how often this finding reproduces, and search for a smaller plan that reproduces it:" }
             (command(&format!("keyquake replay {}", finding.id)))
@@ -98,7 +99,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
 }
 
 /// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
-fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
+fn evidence(one: &FindingHistory, open: &OpenRun, faults: &[String]) -> Markup {
     let occurrence = &one.listed.finding.sighting;
     let finding = open
         .judgement
@@ -111,7 +112,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
                 // A finding about an operator step has no operations or file to show, so show its explanation.
                 @if finding.ops.is_empty() && finding.location.file.is_none() { p.wrap { (finding.explanation) } }
                 (super::run::evidence_of(open, finding))
-                @if let Some(lost) = power_loss(&open.run.dir) { p { (lost) } }
+                @for fault in faults { p { (fault) } }
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
             }
         }
@@ -127,7 +128,7 @@ fn history(overview: &Overview, one: &FindingHistory) -> Markup {
         .zip(&one.shown)
         .map(|(campaign, shown)| {
             let name = minute(campaign.campaign.started);
-            (name, *shown, campaign.decided)
+            (name, *shown, campaign.counted)
         });
     let releases = one
         .releases
@@ -167,17 +168,10 @@ fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Mark
 /// Renders the log lines around the time at which the finding occurred in the trial with the smallest plan.
 fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let occurrence = &one.listed.finding.sighting;
-    let invariants = open
-        .judgement
-        .iter()
-        .flat_map(|judgement| &judgement.invariants);
-    let mut findings = invariants
-        .filter(|invariant| invariant.id == occurrence.invariant)
-        .flat_map(|invariant| &invariant.findings)
-        .filter(|finding| finding.anomaly == occurrence.anomaly);
-    let time_ns = occurrence
-        .time_ns
-        .or_else(|| findings.find_map(|finding| open.recording.last_operation_ns(finding)));
+    let time_ns = occurrence.time_ns.or_else(|| {
+        open.recording
+            .last_operation_ns(finding_of(open.judgement.as_ref()?, occurrence)?)
+    });
     let nodes = time_ns.map(|time_ns| log_lines::around(&open.run.dir, time_ns));
     html! {
         @if let Some(time_ns) = time_ns {

@@ -42,6 +42,7 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
                 @for line in &campaign.headline {
                     p { (line.strip_prefix(&format!("{verdict}: ")).unwrap_or(line)) }
                 }
+                @if let Some(tested) = &latest.tested { p { (tested) } }
                 @if let Some(before) = before {
                     p.soft { "Compared with the campaign of " (minute(before.campaign.started)) "." }
                 }
@@ -80,7 +81,7 @@ fn findings(
         .collect();
     let trials = |one: &FindingHistory, at: usize| {
         let campaign = overview.campaigns.get(at);
-        campaign.map(|campaign| format!("{} of {}", one.in_campaign(at), campaign.decided))
+        campaign.map(|campaign| format!("{} of {}", one.in_campaign(at), campaign.counted))
     };
     html! {
         h2 { (title) @if !listed.is_empty() { " " span.tag { (listed.len()) } } }

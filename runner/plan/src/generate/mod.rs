@@ -38,6 +38,7 @@ pub use self::events::expected_events;
 pub use self::length::plan;
 use self::maintenance::MaintenanceSteps;
 pub use self::options::{PlanOptions, TrialSchedule};
+pub use self::sustained::sustained_time;
 
 /// The number of candidate schedules from which a run's schedule is chosen.
 const CANDIDATES: u64 = 8;

@@ -21,6 +21,16 @@ fn is_tolerated(kind: &FaultKind, nodes: u16) -> bool {
     kind.needs_clocks || (kind.isolates.is_some() && nodes >= 3)
 }
 
+/// Returns the shortest duration of a trial, in steps of 5 s, that has room for two faults that outlast the bound.
+pub fn sustained_time(recovery_bound: Duration) -> Duration {
+    let needed_ms = 2 * (FAULT_GAP.1 + recovery_bound.as_millis() as u64 + MARGIN.1);
+    let mut time = Duration::ZERO;
+    while last_heal(time) < needed_ms {
+        time += Duration::from_secs(5);
+    }
+    time
+}
+
 /// Generates consecutive faults of the `enabled` kinds. Those that the store must tolerate outlast `recovery_bound`, as
 /// far as time allows. Returns `None` if no fault can last that long.
 pub fn generate(

@@ -1,0 +1,156 @@
+//! Tests of which findings are merged, and which stay apart.
+
+use keyquake_record::{FindingFacts, ReaderRole};
+use keyquake_workloads::Protocol;
+use keyquake_workloads::generator::KEYS_PER_WORKLOAD;
+
+use super::*;
+
+#[test]
+fn a_shared_node_merges_nothing() {
+    let on_node = |anomaly| finding(anomaly, Some("n1"), None);
+    let found = [
+        ("ROL-BARRIER", on_node("proposed-twice")),
+        (
+            "ROL-REFUSE",
+            step("disk of n1, at the refused start: changed", Some("n1"), 2),
+        ),
+        exit("n1", 10, "cannot apply the entry"),
+        exit("n1", 11, "log is corrupt"),
+        ("ENC-SIDECAR-MONO", on_node("epoch-goes-back")),
+        ("ENC-SIDECAR-MONO", on_node("applied-index-goes-back")),
+        ("ENC-ONEWAY", on_node("phase-1-off")),
+        ("ENC-OPEN", on_node("key-missing-here")),
+        ("ENC-AGREE", on_node("sidecars-differ")),
+        ("ENC-PLAIN", on_node("clear-value")),
+        ("CONV", on_node("row-missing")),
+        ("REV", on_node("revision-reused")),
+        ("WATCH", on_node("missed-event")),
+    ];
+    let titles = titles(&found, &with_faults(&[]));
+    assert_eq!(titles.len(), found.len(), "{titles:#?}");
+}
+
+#[test]
+fn a_disk_anomaly_follows_only_in_the_same_version_of_a_sidecar() {
+    let count = |file| {
+        names(&[
+            ("ENC-ONEWAY", in_file("cutover-off", "1.json")),
+            ("ENC-SIDECAR-MONO", in_file("cutover-goes-back", file)),
+        ])
+        .len()
+    };
+    assert_eq!((count("1.json"), count("2.json")), (1, 2));
+}
+
+#[test]
+fn a_cause_must_explain_every_occurrence() {
+    let found = [
+        ("DUR", on_key("lost-append", 1)),
+        ("SSER", on_key("G-single", 1)),
+        ("SSER", on_key("G-single", 2)),
+    ];
+    assert_eq!((names(&found[..2]).len(), names(&found).len()), (1, 2));
+}
+
+#[test]
+fn an_outage_follows_only_from_nodes_that_are_still_down() {
+    let count = |down: &[&str], unserved, faults: &[_]| {
+        let mut found = Vec::from_iter(down.iter().map(|node| exit(node, 3, "log is corrupt")));
+        found.push(("AVAIL", finding("unavailable", unserved, Some(9))));
+        titles(&found, &with_faults(faults)).len()
+    };
+    assert_eq!(count(&["n1"], Some("n1"), &[]), 1);
+    assert_eq!(count(&["n1", "n2"], None, &[]), 1);
+    assert_eq!(count(&["n1"], Some("n2"), &[]), 2);
+    assert_eq!(count(&["n1"], None, &[]), 2);
+    assert_eq!(count(&["n1"], Some("n1"), &[("kill", 0, 5)]), 2);
+}
+
+#[test]
+fn one_outage_does_not_explain_another() {
+    let found = [
+        ("AVAIL", finding("unavailable", Some("n2"), Some(1))),
+        ("AVAIL", finding("majority-unserved", Some("n2"), Some(5))),
+        ("AVAIL", finding("majority-unserved", None, Some(12))),
+    ];
+    assert_eq!(names(&found).len(), 3);
+}
+
+#[test]
+fn protocols_stay_apart_and_keep_their_released_id() {
+    let context = FindingContext {
+        protocols: vec![None, Some(Protocol::Grpc)],
+        ..FindingContext::default()
+    };
+    let found = [
+        ("DUR", on_key("lost-append", 1)),
+        ("DUR", on_key("lost-write", KEYS_PER_WORKLOAD)),
+    ];
+    let all = defects(&judgement(&found), Some(&context));
+    assert!(all[0].has_current_id("F-m7fm"));
+    assert!(all[1].has_id("F-m7fm") && !all[1].has_current_id("F-m7fm"));
+}
+
+#[test]
+fn stale_leaders_stale_followers_and_cycles_stay_apart() {
+    let stale = |role| Finding {
+        facts: Some(FindingFacts::StaleRead {
+            role,
+            during_fault: false,
+        }),
+        ..on_key("stale-read", 1)
+    };
+    let found = [
+        ("LIN", stale(ReaderRole::Leader)),
+        ("LIN", stale(ReaderRole::Follower)),
+        ("SSER", on_key("G0", 2)),
+    ];
+    assert_eq!(
+        titles(&found, &with_faults(&[])),
+        [
+            "Stale read from the leader",
+            "Stale read from a follower",
+            "Responses are inconsistent"
+        ]
+    );
+    assert!(occurrences(&found).iter().all(|one| one.has_id("F-7q44")));
+}
+
+#[test]
+fn a_node_that_joined_without_keys_hides_no_exit() {
+    let context = FindingContext {
+        without_keys: vec![3],
+        ..with_faults(&[("member", 3, 1)])
+    };
+    let found = [
+        exit("n4", 9, "log is corrupt"),
+        ("ENC-OPEN", finding("key-missing-here", Some("n4"), None)),
+        ("ENC-AGREE", finding("sidecars-differ", Some("n4"), None)),
+    ];
+    for found in [&found[..1], &found] {
+        assert_eq!(
+            titles(found, &context),
+            [
+                "A node that joins the cluster gets no keys",
+                "Node fails: log is corrupt"
+            ]
+        );
+    }
+}
+
+#[test]
+fn repeated_watch_events_are_one_finding() {
+    let list = Finding {
+        about: Some("watch".to_owned()),
+        ..on_key("duplicate-elements", 1)
+    };
+    let found = [
+        ("OBJ", list),
+        ("WATCH", finding("repeated-event", Some("n1"), Some(3))),
+    ];
+    assert_eq!(
+        titles(&found, &with_faults(&[])),
+        ["A watch delivers an event twice"]
+    );
+}

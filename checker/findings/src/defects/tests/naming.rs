@@ -1,0 +1,152 @@
+//! Tests that IDs, titles, severities and cited faults are true.
+
+use keyquake_invariants::Anomaly;
+use keyquake_record::RecordedOperation;
+
+use super::*;
+
+#[test]
+fn ids_and_titles_correspond_one_to_one() {
+    let (mut by_id, mut by_title) = (BTreeMap::new(), BTreeMap::new());
+    for invariant in [
+        "LIN",
+        "DUR",
+        "OBJ",
+        "GROUP-ATOMIC",
+        "ROL-BARRIER",
+        "ROL-HALT",
+        "ENC-PLAIN",
+    ] {
+        for anomaly in Anomaly::ALL {
+            for (file, workload) in [("n1/wal/1", "counter"), ("n1/fsm.db", "bank")] {
+                let finding = Finding {
+                    about: Some(workload.to_owned()),
+                    ..in_file(anomaly.as_str(), file)
+                };
+                let one = occurrences(&[(invariant, finding)]).remove(0);
+                let label = (one.title(), one.severity());
+                assert_eq!(
+                    *by_id.entry(one.signature.clone()).or_insert(label.clone()),
+                    label
+                );
+                assert_eq!(
+                    *by_title.entry(one.title()).or_insert(one.signature.clone()),
+                    one.signature
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn an_error_has_one_title_however_it_is_detected() {
+    let (invariant, mut restart) = exit("n2", 3, "n2 cannot read entry 9: bad checksum");
+    restart.anomaly = "failed-restart".to_owned();
+    for found in [
+        exit("n1", 3, "n1 cannot read entry 172: bad checksum"),
+        (invariant, restart),
+    ] {
+        assert_eq!(
+            occurrences(&[found])[0].title(),
+            "Node fails: … cannot read entry …: bad checksum"
+        );
+    }
+}
+
+#[test]
+fn a_write_that_is_logged_twice_is_not_called_lost() {
+    let found = occurrences(&[("ROL-BARRIER", in_file("proposed-twice", "wal"))]).remove(0);
+    assert_eq!(found.title(), "A write is in the Raft log twice");
+    assert!(
+        found.has_id(
+            &Signature::new("clients: acknowledged writes are lost at the raft cutover").id()
+        )
+    );
+}
+
+#[test]
+fn missing_keys_are_data_loss() {
+    for anomaly in [
+        "key-missing-here",
+        "key-unknown",
+        "key-does-not-unwrap",
+        "sidecar-gone",
+    ] {
+        assert_eq!(
+            occurrences(&[("ENC-OPEN", in_file(anomaly, "fsm.db"))])[0].severity(),
+            Severity::DataLoss
+        );
+    }
+}
+
+#[test]
+fn the_name_of_a_disk_copy_does_not_affect_a_leak() {
+    let leak = |step: &str, file: &str| {
+        let path = format!("evidence/000-after-fault-1-{step}/n1/data/n1/fsm.db/{file}");
+        occurrences(&[("ENC-PLAIN", in_file("canary-in-the-clear", &path))]).remove(0)
+    };
+    for step in ["admin-rotate-raft", "bit-flip-in-keys.json", "snapshot"] {
+        assert!(leak(step, "0.jnl").has_current_id("F-r2r9"), "{step}");
+    }
+    assert!(leak("kill", "keyspaces/1").has_current_id("F-r2r9"));
+    assert!(leak("admin-rotate-raft", "0.jnl").has_id("F-2ev2"));
+}
+
+/// Returns the finding of a write at 2 s that was lost. Another write to its key succeeded at `next_write` seconds.
+fn lost(anomaly: &str, fault: &str, next_write: u64) -> FindingOccurrence {
+    let mut context = with_faults(&[(fault, 0, 5)]);
+    let write = RecordedOperation {
+        index: 7,
+        invoked_ns: 2 * SECOND,
+        completed_ns: Some(2 * SECOND),
+        outcome: elle_rs::history::Kind::Ok,
+        node: Some(0),
+        changes: true,
+        keys: vec![1],
+        written: vec![1],
+        error: None,
+    };
+    context.operations.insert((None, 7), write);
+    context
+        .writes
+        .insert(1, vec![(next_write * SECOND, next_write * SECOND)]);
+    let finding = Finding {
+        ops: vec![7],
+        ..on_key(anomaly, 1)
+    };
+    defects(&judgement(&[("DUR", finding)]), Some(&context)).remove(0)
+}
+
+#[test]
+fn options_of_a_power_loss_do_not_affect_the_id() {
+    for (fault, was_general) in [("power-loss", false), ("power-loss like ext4", true)] {
+        let found = lost("lost-append", fault, 9);
+        assert!(found.has_current_id("F-dt5a"), "{fault}");
+        assert_eq!(found.has_id("F-m7fm"), was_general);
+    }
+}
+
+#[test]
+fn a_power_loss_does_not_explain_an_earlier_loss() {
+    for found in [
+        lost("lost-append", "power-loss", 3),
+        lost("lost-update", "power-loss", 9),
+    ] {
+        assert!(found.has_current_id("F-m7fm") && found.has_id("F-dt5a"));
+    }
+}
+
+#[test]
+fn only_earlier_disk_faults_on_the_same_node_are_cited() {
+    let context = with_faults(&[
+        ("bit-flip in keys.json", 2, 1),
+        ("power-loss", 0, 3),
+        ("pause", 2, 5),
+        ("power-loss", 2, 9),
+    ]);
+    let cited = context.disk_faults_before(&finding("phase-1-off", Some("n3"), None), 7 * SECOND);
+    assert_eq!(
+        Vec::from_iter(cited.iter().map(|fault| fault.position)),
+        [0]
+    );
+}
