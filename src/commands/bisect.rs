@@ -63,7 +63,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         };
         let error = anyhow!(
             "{id} reproduced in {tally} on {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
-            hints(&session.subject, session.trials.side_by_side, tally.trials).join("\n  ")
+            hints(&session.subject, session.trials.parallel, tally.trials).join("\n  ")
         );
         session.close(false)?;
         return Err(Failure::Suite(error));

@@ -214,12 +214,12 @@ fn open_setup(
 /// could not be uploaded to the `--share` location.
 fn run_trials(
     mut nightly: CampaignQueue<'_>,
-    side_by_side: Option<u32>,
+    parallel: Option<u32>,
     setup: TrialSetup,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
     nightly.resume_repeats()?;
     nightly.write_page();
-    let width = match side_by_side {
+    let width = match parallel {
         None => Width::measured(),
         given => Width::fixed(given),
     };

@@ -65,13 +65,13 @@ pub fn dry_run(
     let mut missing = missing(&needs, binaries, &network)?;
     missing.extend(MissingNeed::binaries(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
-    let side_by_side = width.unwrap_or_else(|| Width::measured().now);
+    let parallel = width.unwrap_or_else(|| Width::measured().now);
     let dry_run = DryRun {
         trials: plans.collect(),
-        random: fitting(args.time, file.time, side_by_side),
+        random: fitting(args.time, file.time, parallel),
         drawn_from: drawn_from(file),
         unused,
-        side_by_side,
+        parallel,
         takes_s: args.time.as_secs(),
         disk: DiskUse::of(file, &args.results.root)?,
         missing,

@@ -144,7 +144,7 @@ fn stored_findings() -> Vec<CompletionCandidate> {
     let trials = store::read(&cli::results_root()).unwrap_or_default();
     let found = findings(trials.iter()).into_iter();
     let candidate = |one: TrackedFinding| {
-        let what = format!("{} {}", one.sighting.invariant, one.sighting.anomaly);
+        let what = format!("{} {}", one.occurrence.invariant, one.occurrence.anomaly);
         candidate(&one.id, &what)
     };
     found.map(candidate).collect()

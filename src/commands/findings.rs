@@ -122,7 +122,7 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         print!("{}", bug_report::markdown(&finding, &run));
         return Ok(Done::Fine);
     }
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let evidence = Evidence::read(&run, occurrence);
     let mut about = vec![
         ("expected", occurrence.expectation()),
@@ -229,7 +229,7 @@ fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
     } else {
         args.on
     };
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let what = format!("{} {}", occurrence.invariant, occurrence.anomaly);
     let text = format!(
         "{what}: {}\n\n  keyquake replay {}",

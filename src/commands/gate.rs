@@ -407,7 +407,7 @@ fn dry_run(
     missing.extend(MissingNeed::binaries(missing_binaries));
     let times = all().map(|trial| trial.plan.time + TRIAL_OVERHEAD);
     let longest = times.clone().max().unwrap_or_default();
-    let side_by_side = args.side_by_side as usize;
+    let parallel = args.side_by_side as usize;
     let takes = (times.sum::<Duration>() / args.side_by_side).max(longest);
     let planned = all().map(|trial| PlannedTrial::new(&trial.about.name, &trial.plan, None));
     let dry_run = DryRun {
@@ -415,7 +415,7 @@ fn dry_run(
         random: 0,
         drawn_from: drawn_from(file),
         unused,
-        side_by_side,
+        parallel,
         takes_s: takes.as_secs(),
         disk: DiskUse::of(file, &args.results.root)?,
         missing,

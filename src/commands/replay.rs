@@ -75,8 +75,8 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
         session.remember(&plan, tally);
     }
     tally += earlier;
-    let side_by_side = session.trials.side_by_side;
-    let mut result = ReplayResult::new(&session.subject, &plan, tally, side_by_side)?;
+    let parallel = session.trials.parallel;
+    let mut result = ReplayResult::new(&session.subject, &plan, tally, parallel)?;
     result.until_found = args.until_found;
     result.run = session.close(args.until_found)?;
     let (text, verdict) = match job.filter(|job| !job.part.shard.is_unsharded()) {
@@ -107,8 +107,8 @@ fn open_share(
             times,
         },
         subject: subject.name.clone(),
-        subject_side_by_side: subject.side_by_side,
-        side_by_side: session.trials.side_by_side,
+        subject_parallel: subject.parallel,
+        parallel: session.trials.parallel,
         is_unchanged,
         builds: Default::default(),
         done: Default::default(),

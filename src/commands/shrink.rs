@@ -50,7 +50,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let reproduced = shrinking.shrink()?;
     let (mut plan, found) = (shrinking.plan, shrinking.tally);
     if !reproduced {
-        let hints = hints(&session.subject, session.trials.side_by_side, found.trials);
+        let hints = hints(&session.subject, session.trials.parallel, found.trials);
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
             "cannot shrink the plan, because the full plan reproduced {id} in {found}. Try:\n  {}",

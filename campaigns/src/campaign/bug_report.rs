@@ -21,7 +21,7 @@ const LINE: usize = 400;
 
 /// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted.
 pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let Evidence {
         observed,
         node,

@@ -30,7 +30,8 @@ pub struct DryRun {
     /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
     /// key.
     pub unused: BTreeMap<String, Vec<String>>,
-    pub side_by_side: usize,
+    #[serde(rename = "side_by_side")]
+    pub parallel: usize,
     /// The estimated total duration in seconds.
     pub takes_s: u64,
     pub disk: DiskUse,
@@ -107,9 +108,9 @@ pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
 }
 
 /// Returns how many trials of duration `one` fit into `time`.
-pub fn fitting(time: Duration, one: Duration, side_by_side: usize) -> usize {
+pub fn fitting(time: Duration, one: Duration, parallel: usize) -> usize {
     let in_a_row = time.as_secs() / (one + TRIAL_OVERHEAD).as_secs().max(1);
-    in_a_row as usize * side_by_side
+    in_a_row as usize * parallel
 }
 
 impl fmt::Display for DryRun {
@@ -120,7 +121,7 @@ impl fmt::Display for DryRun {
             f,
             "about {}, {} at a time, for a total of {takes}",
             counted(all as u64, "trial"),
-            self.side_by_side
+            self.parallel
         )?;
         let width = self.trials.iter().map(|one| one.name.len()).max();
         for one in &self.trials {

@@ -82,10 +82,10 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
         .filter(|one| one.verdict == Some(Verdict::Violated));
     let (waiting, decided): (Vec<&TrialRecord>, Vec<&TrialRecord>) =
         violated.partition(|trial| is_waiting(trial));
-    let silent = decided.iter().filter(|trial| trial.sightings.is_empty());
-    let spoilt = "host load may have affected the result, and there was no time to repeat the trial in isolation";
+    let silent = decided.iter().filter(|trial| trial.occurrences.is_empty());
+    let overloaded = "host load may have affected the result, and there was no time to repeat the trial in isolation";
     let unexplained = "an invariant was violated, but no finding explains why";
-    for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
+    for (count, why) in [(waiting.len(), overloaded), (silent.count(), unexplained)] {
         if count > 0 {
             gaps.push(format!("{}: {why}", counted(count as u64, "trial")));
         }
@@ -105,7 +105,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
 }
 
 fn undecided(trial: &TrialRecord) -> &str {
-    match (trial.verdict, &trial.lacks) {
+    match (trial.verdict, &trial.inconclusive_reason) {
         (Some(Verdict::Inconclusive), Some(reason)) => reason,
         (Some(Verdict::Inconclusive), None) => "no reason was recorded",
         _ => "the host was busy, and there was no time to repeat the trial in isolation",
@@ -189,7 +189,7 @@ mod tests {
             with(2, Some(Verdict::Violated)),
         );
         let late = TrialRecord {
-            sightings: trial("3", &["unavailable"]).sightings,
+            occurrences: trial("3", &["unavailable"]).occurrences,
             ..with(3, Some(Verdict::Violated))
         };
         let notes = CampaignNotes::default();

@@ -127,7 +127,7 @@ pub fn summaries(
         summary.more_trials = summary.all_trials.len().saturating_sub(LISTED);
         summary.all_trials.truncate(LISTED);
         let summary = CampaignSummary {
-            under_way: shards.iter().any(|shard| shard.state == ShardState::AtWork),
+            in_progress: shards.iter().any(|shard| shard.state == ShardState::AtWork),
             command: job.sessions[0].work.command.clone(),
             ended: job.seen(),
             job: Some(job.name.to_owned()),

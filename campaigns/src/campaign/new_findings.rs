@@ -34,7 +34,7 @@ impl NewFindings {
                 continue;
             }
             is_any = true;
-            let one = &finding.sighting;
+            let one = &finding.occurrence;
             let sentence = format!("{} {}: {}", one.invariant, one.anomaly, one.explanation);
             print_timestamped(format_args!(
                 "new finding {}: {} ({})",

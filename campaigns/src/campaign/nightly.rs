@@ -118,7 +118,7 @@ impl CampaignQueue<'_> {
     /// trial, so that a killed campaign also has a summary.
     pub fn write_page(&mut self) {
         let summary = CampaignSummary {
-            under_way: true,
+            in_progress: true,
             ..self.summary()
         };
         if let Err(error) = page::write(self.results, &summary) {

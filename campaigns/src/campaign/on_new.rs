@@ -45,7 +45,7 @@ pub struct OnNew {
 struct Hook {
     command: String,
     /// The directory of the campaign file.
-    folder: PathBuf,
+    dir: PathBuf,
     /// The directory for temporary files and for the journal that records the command's processes for cleanup.
     work: PathBuf,
 }
@@ -55,7 +55,7 @@ impl OnNew {
     pub fn start(command: &str, dir: &Path, work: &Path) -> OnNew {
         let hook = Hook {
             command: command.to_owned(),
-            folder: dir.to_owned(),
+            dir: dir.to_owned(),
             work: work.to_owned(),
         };
         let (findings, inbox) = mpsc::channel::<NewFinding>();
@@ -113,7 +113,7 @@ impl Hook {
         let mut command = Command::new("sh");
         command
             .args(["-c", &self.command])
-            .current_dir(&self.folder)
+            .current_dir(&self.dir)
             .env(RUN_VARIABLE, journal.marker())
             .env(NODE_VARIABLE, NAME)
             .env("KEYQUAKE_FINDING", &finding.id)

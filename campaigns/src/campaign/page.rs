@@ -27,7 +27,7 @@ pub const SUMMARIES: &str = "campaigns";
 
 /// Returns the tables that describe the campaign as a whole. This excludes the lists of findings and trials.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
-    let gaps = summary.lacks.iter().map(|why| vec![why.clone()]);
+    let gaps = summary.gaps.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
     let unused = summary
         .unused
@@ -184,7 +184,7 @@ fn feature_name(feature: &str) -> String {
 
 fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
     let ListedFinding { finding, .. } = listed;
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let mut id = finding.id.clone();
     if listed.is_new {
         id += " (new)";
@@ -223,7 +223,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
 /// Returns the reason for the verdict.
 fn reason(summary: &CampaignSummary) -> String {
     let new = summary.open.iter().filter(|one| one.is_new).count();
-    match (summary.verdict, summary.lacks.first()) {
+    match (summary.verdict, summary.gaps.first()) {
         (Verdict::Violated, _) => match summary.open.len() {
             1 => format!("1 open finding{}", if new == 1 { " (new)" } else { "" }),
             open => format!("{open} open findings, {new} of them new"),
@@ -236,7 +236,7 @@ fn reason(summary: &CampaignSummary) -> String {
 /// Returns the two lines at the top of a summary: the verdict with its reason, and the trial counts.
 fn headline(summary: &CampaignSummary) -> [String; 2] {
     let what = reason(summary);
-    let so_far = if summary.under_way { " so far" } else { "" };
+    let so_far = if summary.in_progress { " so far" } else { "" };
     let trials = &summary.trials;
     let counts = format!(
         "{} ({} valid, {} violated, {} inconclusive, {} failed), up to {} in parallel, {:.0} per hour",
@@ -245,7 +245,7 @@ fn headline(summary: &CampaignSummary) -> [String; 2] {
         trials.violated,
         trials.inconclusive,
         trials.failed,
-        trials.side_by_side,
+        trials.parallel,
         summary.per_hour()
     );
     [format!("{}{so_far}: {what}", summary.verdict), counts]
@@ -294,7 +294,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
 fn html(summary: &CampaignSummary, results: &Path) -> String {
     let [verdict, counts] = headline(summary);
     let heading = format!("keyquake {}", name(summary));
-    let finished = if summary.under_way {
+    let finished = if summary.in_progress {
         "Still running at"
     } else {
         "Finished at"

@@ -9,7 +9,7 @@ pub fn percent(part: usize, all: usize) -> String {
 
 /// Returns a short description of a trial's result.
 pub fn how(trial: &TrialRecord) -> String {
-    let verdict = match (trial.verdict, trial.sightings.as_slice()) {
+    let verdict = match (trial.verdict, trial.occurrences.as_slice()) {
         (None, _) => format!("failed to run: {}", trial.failure()),
         (Some(verdict), []) => format!("is {verdict}"),
         (Some(_), occurrences) => {

@@ -21,7 +21,7 @@ impl CampaignQueue<'_> {
     pub fn resume_repeats(&mut self) -> anyhow::Result<()> {
         // A run whose directory was deleted cannot be repeated.
         let may_need = |trial: &&TrialRecord| {
-            let is_doubtful = trial.verdict != Some(Verdict::Valid) && trial.note.side_by_side > 1;
+            let is_doubtful = trial.verdict != Some(Verdict::Valid) && trial.note.parallel > 1;
             is_doubtful && self.results.join(&trial.id).is_dir()
         };
         let trials: Vec<TrialRecord> = self.store.trials().filter(may_need).cloned().collect();
@@ -58,15 +58,15 @@ impl CampaignQueue<'_> {
         let certain = ConfirmedFindings::of(self.store.trials());
         let is_doubtful = |one: &FindingOccurrence| !certain.has(trial, one);
         trial.verdict != Some(Verdict::Valid)
-            && trial.note.side_by_side > 1
-            && trial.sightings.iter().all(is_doubtful)
+            && trial.note.parallel > 1
+            && trial.occurrences.iter().all(is_doubtful)
     }
 
     /// Returns whether a trial that ran concurrently with others must be repeated in isolation. This is the case if it
     /// is inconclusive, or if host load could explain one of its findings and fewer than [`REPEATS`] trials with that
     /// finding have been repeated.
     pub(super) fn needs_repeat(&self, trial: &TrialRecord) -> bool {
-        if trial.verdict == Some(Verdict::Valid) || trial.note.side_by_side == 1 {
+        if trial.verdict == Some(Verdict::Valid) || trial.note.parallel == 1 {
             return false;
         }
         let done = self
@@ -84,7 +84,7 @@ impl CampaignQueue<'_> {
             let repeated = shown.filter(|other| repeated.contains(&other.id));
             !certain.has(trial, one) && repeated.count() < REPEATS
         };
-        trial.sightings.is_empty() || trial.sightings.iter().any(is_open)
+        trial.occurrences.is_empty() || trial.occurrences.iter().any(is_open)
     }
 
     /// Returns whether `trial` repeats a trial that is already included in the campaign's results.

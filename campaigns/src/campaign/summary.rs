@@ -19,13 +19,15 @@ const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CampaignSummary {
-    /// The campaign's verdict, which is `Violated` if any finding is not accepted. If it is `Inconclusive`, `lacks`
+    /// The campaign's verdict, which is `Violated` if any finding is not accepted. If it is `Inconclusive`, `gaps`
     /// gives the reasons.
     pub verdict: Verdict,
     /// The reasons why the campaign is inconclusive, most serious first.
-    pub lacks: Vec<String>,
+    #[serde(rename = "lacks")]
+    pub gaps: Vec<String>,
     /// Whether the campaign is still running.
-    pub under_way: bool,
+    #[serde(rename = "under_way")]
+    pub in_progress: bool,
     /// The command line that started the campaign.
     pub command: String,
     /// The store under test, if any trial ran.
@@ -123,7 +125,8 @@ pub struct TrialCounts {
     /// Trials without a verdict, because keyquake itself failed.
     pub failed: usize,
     /// The maximum number of concurrent trials.
-    pub side_by_side: u32,
+    #[serde(rename = "side_by_side")]
+    pub parallel: u32,
 }
 
 /// A finding with its entry in the known-findings file.
@@ -180,8 +183,8 @@ impl CampaignSummary {
                 (true, false) => Verdict::Inconclusive,
                 (true, true) => Verdict::Valid,
             },
-            lacks: gaps,
-            under_way: false,
+            gaps,
+            in_progress: false,
             command: String::new(),
             system: tonight.first().map(|trial| trial.system.clone()),
             builds: tonight
@@ -224,7 +227,7 @@ fn listed(trial: &TrialRecord) -> ListedTrial {
         counts: trial.note.counts,
         what: plan.unwrap_or_else(|| title(&trial.features)),
         release: trial.features.release().unwrap_or_default().to_owned(),
-        found: (trial.sightings.iter())
+        found: (trial.occurrences.iter())
             .map(|one| one.signature.id())
             .collect(),
     }
@@ -245,7 +248,7 @@ fn counts(trials: &[&TrialRecord], failures: &[String]) -> TrialCounts {
             None => &mut counts.failed,
         };
         *count += 1;
-        counts.side_by_side = counts.side_by_side.max(trial.note.side_by_side);
+        counts.parallel = counts.parallel.max(trial.note.parallel);
     }
     counts
 }
@@ -255,7 +258,13 @@ fn reasons(trials: &[&TrialRecord], failures: &[String]) -> BTreeMap<String, usi
     let of_trials = trials
         .iter()
         .filter(|trial| trial.note.counts)
-        .filter_map(|trial| trial.note.failed.clone().or(trial.lacks.clone()));
+        .filter_map(|trial| {
+            trial
+                .note
+                .failed
+                .clone()
+                .or(trial.inconclusive_reason.clone())
+        });
     let mut reasons = BTreeMap::new();
     for reason in of_trials.chain(failures.iter().cloned()) {
         let plain = reason.replace(|ch: char| ch.is_ascii_digit(), "#");
@@ -301,7 +310,7 @@ mod tests {
             let trials: Vec<&TrialRecord> = trials.iter().collect();
             let summary =
                 CampaignSummary::of(&trials, &trials[10..], later, &notes, &known, coverage);
-            (summary.verdict, summary.gone.len(), summary.lacks.len())
+            (summary.verdict, summary.gone.len(), summary.gaps.len())
         };
         assert_eq!(night(Some(Verdict::Valid)), (Verdict::Valid, 1, 0));
         assert_eq!(

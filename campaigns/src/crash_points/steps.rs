@@ -106,7 +106,7 @@ pub fn is_hit(
 
 /// Returns whether a client write was in flight during this interval.
 pub fn was_written(events: &[Event], since_ns: u64, until_ns: u64) -> bool {
-    let mut under_way = std::collections::BTreeSet::new();
+    let mut in_progress = std::collections::BTreeSet::new();
     for event in events {
         let Event::Op(operation) = event else {
             continue;
@@ -115,17 +115,17 @@ pub fn was_written(events: &[Event], since_ns: u64, until_ns: u64) -> bool {
             continue;
         }
         if operation.kind != Kind::Invoke {
-            let was_open = under_way.remove(&operation.process);
+            let was_open = in_progress.remove(&operation.process);
             if was_open && operation.time_ns >= since_ns {
                 return true;
             }
         } else if operation.time_ns > until_ns {
             break;
         } else {
-            under_way.insert(operation.process);
+            in_progress.insert(operation.process);
         }
     }
-    !under_way.is_empty()
+    !in_progress.is_empty()
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ impl TrialQueue for Sweep<'_> {
             ..
         } = &trial.about;
         let mut point = CrashPoint::new(step, *by);
-        let was_alone = finished.side_by_side == 1;
+        let was_alone = finished.parallel == 1;
         let run = match finished.finished()? {
             Err(error) => {
                 point.then = error.to_string();

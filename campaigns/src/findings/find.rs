@@ -56,7 +56,7 @@ pub fn find_among(
 /// Filters the findings of a trial with `is_wanted`. If a matching finding is recorded as a consequence of another
 /// finding, it becomes a finding of its own.
 fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool) {
-    let all = std::mem::take(&mut trial.sightings)
+    let all = std::mem::take(&mut trial.occurrences)
         .into_iter()
         .flat_map(|one| {
             let masked = one.behind.clone();
@@ -64,7 +64,7 @@ fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool
         });
     for one in all.filter(is_wanted) {
         if !trial.shows(&one.signature) {
-            trial.sightings.push(one);
+            trial.occurrences.push(one);
         }
     }
 }
@@ -77,8 +77,8 @@ mod tests {
     #[test]
     fn lookup_by_former_id_keeps_consequences() {
         let mut both = trial("1", &["old answers"]);
-        both.sightings[0].former = Some(vec![signature("clients: out of order")]);
-        both.sightings[0].behind = trial("1", &["wrong counts"]).sightings;
+        both.occurrences[0].former = Some(vec![signature("clients: out of order")]);
+        both.occurrences[0].behind = trial("1", &["wrong counts"]).occurrences;
         let found = find_among(vec![both], Path::new("runs"), "f-taq6").unwrap();
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].signature, signature("old answers"));

@@ -217,14 +217,14 @@ impl KnownFindings {
     ) -> Vec<(TrackedFinding, Option<&KnownFinding>)> {
         let all = by_store(trials.clone());
         let mut parts: BTreeMap<Option<usize>, Vec<TrialRecord>> = BTreeMap::new();
-        for trial in trials.filter(|trial| !trial.sightings.is_empty()) {
+        for trial in trials.filter(|trial| !trial.occurrences.is_empty()) {
             let entries = trial
-                .sightings
+                .occurrences
                 .iter()
-                .map(|one| self.entry(one, &trial.sightings));
+                .map(|one| self.entry(one, &trial.occurrences));
             let entries: BTreeSet<Option<usize>> = entries.chain([None]).collect();
             for entry in entries {
-                let occurrences = self.part(&trial.sightings, entry);
+                let occurrences = self.part(&trial.occurrences, entry);
                 if !occurrences.is_empty() {
                     let part = trial.with_occurrences(occurrences);
                     parts.entry(entry).or_default().push(part);
@@ -360,7 +360,7 @@ mod tests {
         let of = |name: &str| {
             let mut found = found.iter();
             found
-                .find(|(one, _)| one.sighting.anomaly == name)
+                .find(|(one, _)| one.occurrence.anomaly == name)
                 .unwrap()
                 .1
         };
@@ -387,7 +387,7 @@ mod tests {
     fn open(known: &KnownFindings, trial: &TrialRecord) -> Vec<String> {
         let found = known.findings([trial].into_iter()).into_iter();
         let open = found.filter(|(_, entry)| entry.is_none());
-        open.map(|(one, _)| one.sighting.explanation).collect()
+        open.map(|(one, _)| one.occurrence.explanation).collect()
     }
 
     #[test]
@@ -399,7 +399,7 @@ mod tests {
         let with = |name: &str, former: &[&str]| {
             let mut trial = trial("1", &[name]);
             let former = former.iter().map(|name| signature(name));
-            trial.sightings[0].former = Some(former.collect());
+            trial.occurrences[0].former = Some(former.collect());
             trial
         };
         let none = [] as [String; 0];
@@ -415,7 +415,7 @@ mod tests {
     fn accepted_finding_does_not_mask_new_consequences() {
         let with = |masked: &[&str]| {
             let mut trial = trial("1", &["CONV row-missing"]);
-            trial.sightings[0].behind = self::trial("1", masked).sightings;
+            trial.occurrences[0].behind = self::trial("1", masked).occurrences;
             trial
         };
         let known = accepting(&[with(&["ROL-RESTART exit"])]);
@@ -428,7 +428,7 @@ mod tests {
     #[test]
     fn a_consequence_is_accepted_only_together_with_its_cause() {
         let mut both = trial("1", &["cause"]);
-        both.sightings[0].behind = trial("1", &["effect"]).sightings;
+        both.occurrences[0].behind = trial("1", &["effect"]).occurrences;
         let mut known = accepting(std::slice::from_ref(&both));
         assert!(open(&known, &both).is_empty());
         let unrelated = trial("2", &["cause", "effect"]);
@@ -441,7 +441,7 @@ mod tests {
     #[test]
     fn a_finding_that_two_entries_accept_is_listed_once() {
         let mut both = trial("1", &["cause"]);
-        both.sightings[0].behind = trial("1", &["effect"]).sightings;
+        both.occurrences[0].behind = trial("1", &["effect"]).occurrences;
         let trials = [
             both,
             trial("2", &["effect"]),
@@ -455,7 +455,7 @@ mod tests {
         use Circumstance::{NodeJoined, NodeWithoutKeys};
         let leak = |circumstances: &[Circumstance]| {
             let mut trial = trial("1", &["leak"]);
-            trial.sightings[0].violations[0].circumstances =
+            trial.occurrences[0].violations[0].circumstances =
                 circumstances.iter().copied().collect();
             trial
         };
@@ -502,7 +502,7 @@ mod tests {
     #[test]
     fn only_an_earlier_entry_accepts_the_findings_that_were_split_off() {
         let mut both = trial("1", &["lost", "lost over grpc"]);
-        both.sightings[1].renamed = vec![signature("lost")];
+        both.occurrences[1].renamed = vec![signature("lost")];
         let mut known = accepting(&[trial("0", &["lost"])]);
         assert_eq!(open(&known, &both), ["lost over grpc in 1"]);
         known.findings[0].id_version = 0;

@@ -157,7 +157,7 @@ pub fn read_and_upgrade(results: &Path) -> anyhow::Result<(Vec<TrialRecord>, BTr
     let mut earlier = BTreeSet::new();
     for trial in read_new_runs(results, &trials)? {
         if let Some(replaced) = trials.insert(trial.id.clone(), trial) {
-            earlier.extend(replaced.sightings.into_iter().map(|one| one.signature));
+            earlier.extend(replaced.occurrences.into_iter().map(|one| one.signature));
         }
     }
     Ok((trials.into_values().collect(), earlier))

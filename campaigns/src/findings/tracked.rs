@@ -35,7 +35,8 @@ pub struct TrackedFinding {
     #[serde(skip)]
     pub common: Vec<&'static str>,
     /// The finding as it occurred in the trial with the shortest plan.
-    pub sighting: FindingOccurrence,
+    #[serde(rename = "sighting")]
+    pub occurrence: FindingOccurrence,
     /// The IDs of the trials that show the finding, oldest first.
     pub trials: Vec<String>,
     /// The fraction of all trials on the same store that show the finding.
@@ -84,7 +85,7 @@ impl TrackedFinding {
 
     /// Returns the IDs that earlier versions gave to the finding, if there are any.
     pub fn earlier_ids(&self) -> Option<String> {
-        let ids = Vec::from_iter(self.sighting.names().skip(1).map(Signature::id));
+        let ids = Vec::from_iter(self.occurrence.names().skip(1).map(Signature::id));
         (!ids.is_empty()).then(|| ids.join(", "))
     }
 
@@ -100,9 +101,9 @@ pub struct ConfirmedFindings<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
 
 impl<'a> ConfirmedFindings<'a> {
     pub fn of(trials: impl Iterator<Item = &'a TrialRecord>) -> ConfirmedFindings<'a> {
-        let alone = trials.filter(|trial| trial.note.side_by_side == 1);
+        let alone = trials.filter(|trial| trial.note.parallel == 1);
         let shown = alone.flat_map(|trial| {
-            let shown = trial.sightings.iter();
+            let shown = trial.occurrences.iter();
             shown.map(|one| (&one.signature, trial.machine.as_deref()))
         });
         ConfirmedFindings(shown.collect())
@@ -176,13 +177,13 @@ pub fn findings_among<'a>(
     trials: impl Iterator<Item = &'a TrialRecord> + Clone,
     all: &TrialsByStore,
 ) -> Vec<TrackedFinding> {
-    let trials = trials.filter(|trial| !trial.sightings.is_empty());
+    let trials = trials.filter(|trial| !trial.occurrences.is_empty());
     let certain = ConfirmedFindings::of(trials.clone());
     let counting: Vec<&TrialRecord> = trials.filter(|trial| trial.note.counts).collect();
     let mut seen: BTreeMap<&Signature, BTreeSet<usize>> = BTreeMap::new();
     for (at, trial) in counting.iter().enumerate() {
         let counts = |one: &&FindingOccurrence| certain.has(trial, one);
-        for occurrence in trial.sightings.iter().filter(counts) {
+        for occurrence in trial.occurrences.iter().filter(counts) {
             seen.entry(&occurrence.signature).or_default().insert(at);
         }
     }
@@ -202,7 +203,7 @@ fn tracked(
 ) -> Option<TrackedFinding> {
     let trials: Vec<&TrialRecord> = shown.into_iter().map(|at| counting[at]).collect();
     let occurrence = |trial: &&TrialRecord| {
-        let mut occurrences = trial.sightings.iter();
+        let mut occurrences = trial.occurrences.iter();
         occurrences.find(|one| one.signature == *signature).cloned()
     };
     let shortest = trials.iter().min_by(|one, other| {
@@ -237,7 +238,7 @@ fn tracked(
         symptom_titles: symptoms.values().cloned().collect(),
         symptoms: symptoms.into_keys().collect(),
         common: Vec::new(),
-        sighting: first,
+        occurrence: first,
         rate: trials.len() as f64 / of_store.max(1) as f64,
         first: trials.iter().map(|trial| trial.started).min()?,
         last: trials.iter().map(|trial| trial.started).max()?,
@@ -274,7 +275,7 @@ pub mod tests {
             system: "reference".to_owned(),
             builds: vec!["6f sha256:1".to_owned()],
             verdict: Some(Verdict::Violated),
-            sightings: found.iter().map(occurrence).collect(),
+            occurrences: found.iter().map(occurrence).collect(),
             plan_s: 40.0,
             entries: 3,
             data_bytes: Some(1 << 20),
@@ -289,10 +290,10 @@ pub mod tests {
     #[test]
     fn lists_consequences_under_their_cause() {
         let mut both = trial("1", &["lost"]);
-        both.sightings[0].behind = trial("1", &["stale"]).sightings;
+        both.occurrences[0].behind = trial("1", &["stale"]).occurrences;
         let found = findings([both, trial("2", &["lost", "other"])].iter());
         let names: Vec<(&str, usize)> = (found.iter())
-            .map(|one| (&*one.sighting.anomaly, one.trials.len()))
+            .map(|one| (&*one.occurrence.anomaly, one.trials.len()))
             .collect();
         assert_eq!(names, [("lost", 2), ("other", 1)]);
         assert_eq!(found[0].symptoms, [signature("stale")]);
@@ -302,7 +303,7 @@ pub mod tests {
     fn timing_finding_counts_once_seen_in_isolation() {
         let wide = |id: &str| {
             let mut trial = trial(id, &["slower"]);
-            trial.note.side_by_side = 4;
+            trial.note.parallel = 4;
             trial
         };
         assert!(findings([wide("1"), wide("2")].iter()).is_empty());
@@ -312,9 +313,9 @@ pub mod tests {
 
     #[test]
     fn slow_host_does_not_confirm_finding_on_faster_host() {
-        let on = |id: &str, side_by_side: u32, host: &str| {
+        let on = |id: &str, parallel: u32, host: &str| {
             let mut trial = trial(id, &["slower"]);
-            trial.note.side_by_side = side_by_side;
+            trial.note.parallel = parallel;
             trial.machine = Some(host.to_owned());
             trial
         };
@@ -334,7 +335,7 @@ pub mod tests {
     #[test]
     fn two_findings_never_share_a_title() {
         let mut both = trial("1", &["ends: apply failed", "ends: replay failed"]);
-        for one in &mut both.sightings {
+        for one in &mut both.occurrences {
             one.title = "Node fails".to_owned();
         }
         let titles = BTreeSet::from_iter(findings([both].iter()).into_iter().map(|one| one.title));

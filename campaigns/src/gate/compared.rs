@@ -36,13 +36,13 @@ pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFin
     // are not enough evidence. A gate without a previous release ignores such findings too.
     let counts = |one: &Decision<'_>| one.result != ComparisonResult::Undecided || !one.may_be_load;
     let finding = |one: Decision<'_>| ComparedFinding {
-        id: one.sighting.signature.id(),
-        title: one.sighting.title(),
-        severity: one.sighting.severity(),
-        observed: one.sighting.explanation.clone(),
+        id: one.occurrence.signature.id(),
+        title: one.occurrence.title(),
+        severity: one.occurrence.severity(),
+        observed: one.occurrence.explanation.clone(),
         circumstances: one.violation.circumstances.clone(),
         result: one.result,
-        is_accepted: known.accepts(one.sighting, &one.sample.sightings, today),
+        is_accepted: known.accepts(one.occurrence, &one.sample.occurrences, today),
         plan: one.plan.name.clone(),
         run: one.sample.run.clone(),
         candidate: one.candidate,

@@ -147,11 +147,11 @@ impl GateQueue<'_> {
     fn may_be_load_induced(&mut self, trial: &TrialRecord) -> bool {
         let today = clock::local().date();
         let known = self.known.read();
-        let is_open = |one: &&FindingOccurrence| !known.accepts(one, &trial.sightings, today);
-        let open: Vec<&str> = (trial.sightings.iter().filter(is_open))
+        let is_open = |one: &&FindingOccurrence| !known.accepts(one, &trial.occurrences, today);
+        let open: Vec<&str> = (trial.occurrences.iter().filter(is_open))
             .map(|one| one.anomaly.as_str())
             .collect();
-        let is_accepted = open.is_empty() && !trial.sightings.is_empty();
+        let is_accepted = open.is_empty() && !trial.occurrences.is_empty();
         !is_accepted && may_be_load_induced(trial.verdict, open.into_iter())
     }
 }
@@ -226,7 +226,7 @@ impl TrialQueue for GateQueue<'_> {
             speed,
             is_replaced: false,
         };
-        let was_concurrent = result.trial.note.side_by_side > 1;
+        let was_concurrent = result.trial.note.parallel > 1;
         let is_load_induced = was_concurrent && self.may_be_load_induced(&result.trial);
         let verdict = result.trial.verdict;
         let is_slow =
@@ -335,18 +335,18 @@ mod tests {
             panic!("expected a trial");
         };
         queue.done(stopped, (Ok(None), None)).unwrap();
-        let mut spoilt = planned("spoilt");
-        spoilt.about.first = Some(GateResult {
-            name: "spoilt".to_owned(),
+        let mut overloaded = planned("overloaded");
+        overloaded.about.first = Some(GateResult {
+            name: "overloaded".to_owned(),
             plan: String::new(),
             trial: trial("1", &["unavailable"]),
             speed: None,
             is_replaced: false,
         });
-        queue.take_back(spoilt);
+        queue.take_back(overloaded);
         queue.give_up("the gate was stopped");
         let missing = queue.missing.iter().map(|(name, _)| name);
-        assert_eq!(missing.collect::<Vec<_>>(), ["stopped", "spoilt"]);
+        assert_eq!(missing.collect::<Vec<_>>(), ["stopped", "overloaded"]);
         assert!(queue.done.is_empty());
     }
 }

@@ -236,7 +236,7 @@ impl GateReport {
                     .note
                     .failed
                     .clone()
-                    .or(trial.lacks.clone())
+                    .or(trial.inconclusive_reason.clone())
                     .unwrap_or_else(|| "the trial is inconclusive".to_owned());
                 add(ProblemKind::Inconclusive, why);
             }
@@ -388,7 +388,7 @@ impl GateFindings {
             id: finding.id,
             what: format!(
                 "{} {}",
-                finding.sighting.invariant, finding.sighting.anomaly
+                finding.occurrence.invariant, finding.occurrence.anomaly
             ),
             because: known.because.clone(),
             until: known.until,
@@ -411,7 +411,7 @@ fn with_uncompared(plans: &[PlanSamples], done: &[GateResult]) -> Vec<PlanSample
     let mut plans = plans.to_vec();
     for result in done
         .iter()
-        .filter(|result| !result.trial.sightings.is_empty())
+        .filter(|result| !result.trial.occurrences.is_empty())
     {
         let mut samples = plans.iter().flat_map(|plan| &plan.candidate);
         if samples.any(|sample| sample.run == result.trial.id) {
@@ -466,7 +466,7 @@ fn open_finding(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Probl
     let until = entry.and_then(|known| known.until);
     let passed = until.map(|until| format!("this finding was only accepted until {until}"));
     let but = passed.map_or(String::new(), |but| format!("{but}; "));
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let text = format!(
         "{but}{} ({}). {} {}: {}",
         finding.title,

@@ -49,7 +49,7 @@ impl CellRun {
                 let check_result = &run.judgement;
                 let anomalies = check_result.causes.iter().map(|cause| &*cause.anomaly);
                 CellRun {
-                    is_doubtful: finished.side_by_side > 1
+                    is_doubtful: finished.parallel > 1
                         && is_unexpected
                         && may_be_load_induced(Some(check_result.verdict), anomalies),
                     result,

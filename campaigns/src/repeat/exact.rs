@@ -34,7 +34,7 @@ pub fn reproduce_exactly(
     for plan in plans {
         session.trials.left = each;
         let needs_more =
-            |tally: Tally, under_way| tally.shown == 0 && tally.trials + under_way < each;
+            |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < each;
         let plan = std::slice::from_ref(*plan);
         if session.trials.run(plan, &needs_more)?[0].shown > 0 {
             return prove(session, &plan[0]).map(Some);

@@ -7,14 +7,14 @@ use super::rate::MOST;
 use super::subject::Subject;
 
 /// Returns suggestions, most promising first. `trials` is the number of trials that missed the finding, and
-/// `side_by_side` their concurrency.
-pub fn hints(subject: &Subject, side_by_side: u32, trials: u32) -> Vec<String> {
+/// `parallel` their concurrency.
+pub fn hints(subject: &Subject, parallel: u32, trials: u32) -> Vec<String> {
     let mut hints = Vec::new();
-    if subject.side_by_side > 1 && subject.side_by_side != side_by_side {
+    if subject.parallel > 1 && subject.parallel != parallel {
         hints.push(format!(
             "the original run was one of {} concurrent trials; use --parallel {} to recreate that load",
-            subject.side_by_side,
-            subject.side_by_side
+            subject.parallel,
+            subject.parallel
         ));
     }
     if let Some(target) = moving_target(&subject.plan) {

@@ -27,8 +27,8 @@ pub fn merge(share_store: &ShareStore, job: &str, results: &Path) -> anyhow::Res
 
     let plan = Plan::parse(&all.outline.plan)?;
     let mut subject = Subject::of_kept(all.subject.clone(), plan.clone())?;
-    subject.side_by_side = all.subject_side_by_side;
-    let mut result = ReplayResult::new(&subject, &plan, tally, all.side_by_side)?;
+    subject.parallel = all.subject_parallel;
+    let mut result = ReplayResult::new(&subject, &plan, tally, all.parallel)?;
     result.missing = shards.missing;
     for (release, text) in mixed_builds(all.builds.iter()) {
         result.missing.push(format!("release {release}: {text}"));

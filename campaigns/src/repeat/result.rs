@@ -43,16 +43,16 @@ pub fn expected(plan: &Plan) -> anyhow::Result<Expected> {
 }
 
 impl ReplayResult {
-    /// Creates the result for the trials in `tally`, of which `side_by_side` ran concurrently.
+    /// Creates the result for the trials in `tally`, of which `parallel` ran concurrently.
     pub fn new(
         subject: &Subject,
         plan: &Plan,
         tally: Tally,
-        side_by_side: u32,
+        parallel: u32,
     ) -> anyhow::Result<ReplayResult> {
         let expected = expected(plan)?;
         let hints = match tally.shown {
-            0 if expected != Expected::Valid => hints(subject, side_by_side, tally.trials),
+            0 if expected != Expected::Valid => hints(subject, parallel, tally.trials),
             _ => Vec::new(),
         };
         Ok(ReplayResult {

@@ -36,7 +36,7 @@ impl Session {
         subject: Subject,
         results: PathBuf,
         exact: bool,
-        side_by_side: Option<u32>,
+        parallel: Option<u32>,
         trials: u32,
         time: Duration,
     ) -> anyhow::Result<Session> {
@@ -64,7 +64,7 @@ impl Session {
         }
         let trials = Trials {
             wanted: subject.id.clone(),
-            side_by_side: Width::fixed(side_by_side.or(alone)).now as u32,
+            parallel: Width::fixed(parallel.or(alone)).now as u32,
             options: setup.options,
             progress: Arc::new(setup.progress),
             until_found: false,

@@ -15,9 +15,11 @@ pub struct ReplayWork {
     /// The run, finding or plan to replay, as the user specified it on this host.
     pub subject: String,
     /// The number of trials that were running when the finding originally occurred, including the one that found it.
-    pub subject_side_by_side: u32,
+    #[serde(rename = "subject_side_by_side")]
+    pub subject_parallel: u32,
     /// The number of concurrent trials on this host.
-    pub side_by_side: u32,
+    #[serde(rename = "side_by_side")]
+    pub parallel: u32,
     /// Whether the plan and binaries are the same as in the original run.
     pub is_unchanged: bool,
     /// The nodes' binaries, as release and digest.

@@ -100,7 +100,7 @@ impl Shrinking<'_> {
         let short = short.map(|plan| (plan, SEEDS));
         for (plan, most) in short.into_iter().chain([(original, FIRST_SEEDS)]) {
             let needs_more =
-                |tally: Tally, under_way| tally.shown == 0 && tally.trials + under_way < most;
+                |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < most;
             self.tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
             self.plan = plan;
             if self.tally.shown > 0 {
@@ -126,7 +126,7 @@ impl Shrinking<'_> {
             .into_iter()
             .filter_map(|group| without(&original, &group).map(|plan| (group, plan)));
         let (groups, plans): (Vec<_>, Vec<_>) = possible.unzip();
-        let once = |tally: Tally, under_way| tally.trials + under_way == 0;
+        let once = |tally: Tally, in_progress| tally.trials + in_progress == 0;
         let tallies = self.trials.run(&plans, &once)?;
         let likely: Vec<Vec<Cut>> = groups
             .into_iter()
@@ -177,11 +177,11 @@ impl Shrinking<'_> {
 
     /// Adopts `plan` if it shows the finding often enough, and returns whether it did.
     fn take(&mut self, plan: Plan, test: StillShown) -> anyhow::Result<bool> {
-        let needs_more = |tally: Tally, under_way: u32| {
+        let needs_more = |tally: Tally, in_progress: u32| {
             // Do not start another trial if the running trials could already decide the test.
             let projected = Tally {
-                shown: tally.shown + under_way,
-                trials: tally.trials + under_way,
+                shown: tally.shown + in_progress,
+                trials: tally.trials + in_progress,
                 ..tally
             };
             test.decide(tally).is_none() && test.decide(projected) != Some(true)

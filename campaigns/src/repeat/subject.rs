@@ -29,7 +29,7 @@ pub struct Subject {
     /// The nodes' builds, as release and digest.
     pub builds: Vec<String>,
     /// The number of trials that were running during the original run, including that run itself.
-    pub side_by_side: u32,
+    pub parallel: u32,
     /// The run in which the finding occurred, or `None` if the user specified a plan file.
     run: Option<RunInfo>,
 }
@@ -76,7 +76,7 @@ impl Subject {
         let anomaly = must.what.split([' ', ':']).nth(1).unwrap_or_default();
         Ok(Subject {
             name,
-            side_by_side: 1,
+            parallel: 1,
             seen_at: None,
             is_timing_related: is_timing_related(anomaly),
             id: must.show,
@@ -89,12 +89,12 @@ impl Subject {
 
     fn of_run(run: &RunDir, wanted: Option<&str>) -> anyhow::Result<Subject> {
         let record = read_trial(run)?.context("the run has no verdict")?;
-        let shown: Vec<String> = (record.sightings.iter())
+        let shown: Vec<String> = (record.occurrences.iter())
             .map(|one| one.signature.id())
             .collect();
         let occurrence = match wanted {
             Some(wanted) => record.find(wanted),
-            None => record.sightings.first(),
+            None => record.occurrences.first(),
         };
         let occurrence = occurrence.ok_or_else(|| match (wanted, shown.is_empty()) {
             (Some(wanted), false) => anyhow!(
@@ -105,7 +105,7 @@ impl Subject {
         })?;
         Ok(Subject {
             name: wanted.unwrap_or(run.id()).to_owned(),
-            side_by_side: record.note.side_by_side,
+            parallel: record.note.parallel,
             plan: Plan::parse(&run.read_plan()?)?,
             id: occurrence.signature.id(),
             what: format!(

@@ -33,7 +33,7 @@ pub trait PlanRunner {
     fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>>;
 
     fn run_times(&mut self, plan: &Plan, times: u32) -> anyhow::Result<Tally> {
-        let needs_more = |tally: Tally, under_way| tally.trials + under_way < times;
+        let needs_more = |tally: Tally, in_progress| tally.trials + in_progress < times;
         Ok(self.run(std::slice::from_ref(plan), &needs_more)?[0])
     }
 
@@ -45,7 +45,7 @@ pub trait PlanRunner {
 pub struct Trials {
     /// The ID of the finding.
     pub wanted: String,
-    pub side_by_side: u32,
+    pub parallel: u32,
     pub options: RunOptions,
     pub progress: Arc<TrialProgress>,
     /// Whether the first trial that shows the finding stops all others.
@@ -71,7 +71,7 @@ impl PlanRunner for Trials {
 
     fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {
         let (options, progress) = (self.options.clone(), self.progress.clone());
-        let width = Width::fixed(Some(self.side_by_side));
+        let width = Width::fixed(Some(self.parallel));
         let mut round = Round {
             plans,
             tallies: vec![(Tally::default(), 0); plans.len()],
@@ -107,8 +107,8 @@ impl TrialQueue for Round<'_> {
             .tallies
             .iter()
             .enumerate()
-            .filter(|(_, (tally, under_way))| (self.needs_more)(*tally, *under_way));
-        let next = open.min_by_key(|(_, (tally, under_way))| tally.trials + under_way);
+            .filter(|(_, (tally, in_progress))| (self.needs_more)(*tally, *in_progress));
+        let next = open.min_by_key(|(_, (tally, in_progress))| tally.trials + in_progress);
         let Some(at) = next.map(|(at, _)| at) else {
             return Ok(NextTrial::Nothing);
         };
@@ -140,8 +140,8 @@ impl TrialQueue for Round<'_> {
     }
 
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
-        let (tally, under_way) = &mut self.tallies[trial.about];
-        *under_way -= 1;
+        let (tally, in_progress) = &mut self.tallies[trial.about];
+        *in_progress -= 1;
         let (record, run_dir) = match result {
             Ok(None) => return Ok(()),
             Ok(Some(finished)) => finished,

@@ -35,7 +35,7 @@ impl ShareQuota {
         trials: impl Iterator<Item = &'a TrialRecord>,
     ) -> ShareQuota {
         let matters =
-            |trial: &&TrialRecord| !trial.sightings.is_empty() || data.contains_key(&trial.id);
+            |trial: &&TrialRecord| !trial.occurrences.is_empty() || data.contains_key(&trial.id);
         let trials = trials
             .filter(matters)
             .map(|trial| (trial.id.clone(), trial.for_findings()));

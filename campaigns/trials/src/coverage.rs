@@ -45,14 +45,14 @@ struct Tried {
     times: u32,
     last: Option<Timestamp>,
     /// The number of running trials with this pair.
-    under_way: u32,
+    in_progress: u32,
 }
 
 /// How often a triple of features was tested. There are many triples, so the counters are small and saturate.
 #[derive(Clone, Copy, Default)]
 struct TriedTriple {
     is_possible: bool,
-    under_way: u8,
+    in_progress: u8,
     times: u16,
 }
 
@@ -136,7 +136,7 @@ impl Coverage {
         for feature in tried.all() {
             let of_feature = self.yield_of(feature);
             of_feature.trials += 1;
-            of_feature.found += u32::from(!trial.sightings.is_empty());
+            of_feature.found += u32::from(!trial.occurrences.is_empty());
             of_feature.in_vain = 0;
         }
     }
@@ -153,8 +153,8 @@ impl Coverage {
         self.started += 1;
         self.change(
             features,
-            |pair| pair.under_way += 1,
-            |triple| triple.under_way = triple.under_way.saturating_add(1),
+            |pair| pair.in_progress += 1,
+            |triple| triple.in_progress = triple.in_progress.saturating_add(1),
         );
     }
 
@@ -162,8 +162,8 @@ impl Coverage {
     pub fn end(&mut self, features: &Features) {
         self.change(
             features,
-            |pair| pair.under_way = pair.under_way.saturating_sub(1),
-            |triple| triple.under_way = triple.under_way.saturating_sub(1),
+            |pair| pair.in_progress = pair.in_progress.saturating_sub(1),
+            |triple| triple.in_progress = triple.in_progress.saturating_sub(1),
         );
     }
 
@@ -202,11 +202,11 @@ impl Coverage {
         let pairs = pairs(&indexes).map(|pair| {
             let part = if self.is_own(pair) { 1.0 } else { OF_OTHERS };
             let tried = self.pairs[pair_at(pair)];
-            part / f64::from(1 + tried.times + tried.under_way)
+            part / f64::from(1 + tried.times + tried.in_progress)
         });
         let is_new = |triple: &[FeatureIndex; 3]| {
             let tried = self.triples[triple_at(*triple)];
-            (tried.times, tried.under_way) == (0, 0)
+            (tried.times, tried.in_progress) == (0, 0)
         };
         let triples = triples(&indexes).filter(is_new).count() as f64;
         let started_by_others = f64::from(self.started) * f64::from(self.shard.total() - 1);

@@ -41,7 +41,7 @@ pub struct FinishedTrial {
     pub run: Result<JudgedRun, RunError>,
     pub took: Duration,
     /// The number of concurrent trials, including this one.
-    pub side_by_side: usize,
+    pub parallel: usize,
     /// Whether the trial was stopped early.
     pub was_stopped: bool,
 }
@@ -111,7 +111,7 @@ pub fn run_all<Q: TrialQueue>(
                 let receiver = FinishedTrial {
                     run,
                     took: clock::now() - start_time,
-                    side_by_side: at_start.max(running.load(Ordering::SeqCst)),
+                    parallel: at_start.max(running.load(Ordering::SeqCst)),
                     was_stopped: options.stop.is_stopped(),
                 };
                 let result = Q::examine(&trial, receiver);

@@ -16,7 +16,7 @@ pub type ExaminedTrial = Result<Option<(TrialRecord, PathBuf)>, String>;
 /// Stores `note`, which describes why the trial ran, and reads the trial's record. A trial without a verdict keeps
 /// only its logs, because the disk may be full and the next trial needs the space.
 pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
-    let side_by_side = finished.side_by_side as u32;
+    let parallel = finished.parallel as u32;
     let Some(run) = finished.finished() else {
         return Ok(None);
     };
@@ -31,7 +31,7 @@ pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
         },
     };
     let note = TrialNote {
-        side_by_side,
+        parallel,
         failed,
         ..note
     };

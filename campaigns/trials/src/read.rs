@@ -49,14 +49,14 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         system: run.system,
         builds: binaries.chain(images).collect(),
         verdict: check_ref.map(|check_result| check_result.verdict),
-        lacks: check_ref.and_then(inconclusive_reason),
+        inconclusive_reason: check_ref.and_then(inconclusive_reason),
         is_incomplete: run.ended_early.is_some()
             || check_ref
                 .and_then(|check_result| check_result.invariant(Invariant::SelfNonempty))
                 .is_some_and(|one| one.verdict == Verdict::Inconclusive),
         features: features(&plan),
         tried: context.map(|context| tried(&plan, &context.timeline.effective())),
-        sightings: check_ref.map_or(Vec::new(), |check_result| {
+        occurrences: check_ref.map_or(Vec::new(), |check_result| {
             of_store(plan.cluster.system, defects(check_result, context))
         }),
         id_version: ID_VERSION,

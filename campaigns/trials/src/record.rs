@@ -21,7 +21,8 @@ const NOTE_FORMAT: u32 = 1;
 pub struct TrialNote {
     pub format: u32,
     /// The number of concurrent trials, including this one.
-    pub side_by_side: u32,
+    #[serde(rename = "side_by_side")]
+    pub parallel: u32,
     /// Whether the verdict is included in the campaign's results. It is excluded if host load could explain it, and the
     /// trial is then repeated in isolation.
     pub counts: bool,
@@ -51,7 +52,7 @@ impl Default for TrialNote {
     fn default() -> Self {
         TrialNote {
             format: NOTE_FORMAT,
-            side_by_side: 1,
+            parallel: 1,
             counts: true,
             repeats: None,
             plan: None,
@@ -86,7 +87,8 @@ pub struct TrialRecord {
     /// The verdict. If there is none, the `note` field contains the reason.
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
-    pub lacks: Option<String>,
+    #[serde(rename = "lacks")]
+    pub inconclusive_reason: Option<String>,
     /// Whether the trial ended early, completed too few operations, or injected a fault that had no effect. The
     /// findings of such a trial are still reported, but the absence of other findings proves nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -96,7 +98,8 @@ pub struct TrialRecord {
     /// The features that took effect, or `None` if they are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<Features>,
-    pub sightings: Vec<FindingOccurrence>,
+    #[serde(rename = "sightings")]
+    pub occurrences: Vec<FindingOccurrence>,
     /// The [`ID_VERSION`] with which the findings were grouped and named.
     #[serde(default)]
     pub id_version: u32,
@@ -135,21 +138,21 @@ impl TrialRecord {
     }
 
     pub fn shows(&self, signature: &Signature) -> bool {
-        has(&self.sightings, signature)
+        has(&self.occurrences, signature)
     }
 
     /// Returns the finding with this ID. This also matches IDs from earlier versions, and consequences of other
     /// findings.
     pub fn find(&self, id: &str) -> Option<&FindingOccurrence> {
-        let masked = self.sightings.iter().flat_map(|one| &one.behind);
-        let mut all = self.sightings.iter().chain(masked);
+        let masked = self.occurrences.iter().flat_map(|one| &one.behind);
+        let mut all = self.occurrences.iter().chain(masked);
         let current = all.clone().find(|one| one.has_current_id(id));
         current.or_else(|| all.find(|one| one.has_id(id)))
     }
 
     /// Returns a copy with only the fields needed to aggregate findings. The other fields are expensive to copy.
     pub fn for_findings(&self) -> TrialRecord {
-        self.with_occurrences(self.sightings.clone())
+        self.with_occurrences(self.occurrences.clone())
     }
 
     /// Like [`TrialRecord::for_findings`], but with different occurrences.
@@ -160,7 +163,7 @@ impl TrialRecord {
             system: self.system.clone(),
             builds: self.builds.clone(),
             verdict: self.verdict,
-            sightings: occurrences,
+            occurrences,
             plan_s: self.plan_s,
             entries: self.entries,
             machine: self.machine.clone(),
@@ -189,7 +192,7 @@ impl TrialRecord {
 
     /// Returns whether the findings are grouped and named by the rules of this version.
     pub fn has_current_ids(&self) -> bool {
-        self.sightings.is_empty() || self.id_version >= ID_VERSION
+        self.occurrences.is_empty() || self.id_version >= ID_VERSION
     }
 }
 

@@ -46,7 +46,7 @@ pub struct Decision<'a> {
     pub plan: &'a PlanSamples,
     /// The candidate's first trial that showed the violation.
     pub sample: &'a BuildSample,
-    pub sighting: &'a FindingOccurrence,
+    pub occurrence: &'a FindingOccurrence,
     pub violation: &'a Violation,
     pub result: ComparisonResult,
     /// Whether more trials are needed. If there is no time to run them, `result` is final.
@@ -152,7 +152,7 @@ fn decide<'a>(
     Decision {
         plan,
         sample,
-        sighting: occurrence,
+        occurrence,
         violation,
         result,
         is_open,
@@ -186,7 +186,7 @@ mod tests {
             ..FindingOccurrence::default()
         };
         BuildSample {
-            sightings: Vec::from_iter((extent > 0).then_some(occurrence)),
+            occurrences: Vec::from_iter((extent > 0).then_some(occurrence)),
             ..BuildSample::default()
         }
     }

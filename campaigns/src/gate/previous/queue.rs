@@ -142,7 +142,9 @@ impl<'a> ComparisonQueue<'a> {
                     candidate.push(sample);
                 }
             }
-            let is_violated = candidate.iter().any(|sample| !sample.sightings.is_empty());
+            let is_violated = candidate
+                .iter()
+                .any(|sample| !sample.occurrences.is_empty());
             if !is_violated || queue.samples.iter().any(|known| known.plan == key) {
                 continue;
             }
@@ -277,14 +279,14 @@ impl TrialQueue for ComparisonQueue<'_> {
             Err(reason) => Err(reason),
             Ok(Some((record, directory))) => {
                 // Don't keep runs of the previous release, because they would appear among the candidate's findings.
-                if side == Side::Candidate && !record.sightings.is_empty() {
+                if side == Side::Candidate && !record.occurrences.is_empty() {
                     keep(&directory, self.results)?;
                 } else {
                     remove(&directory)?;
                 }
                 BuildSample::of(&record).ok_or_else(|| {
                     record
-                        .lacks
+                        .inconclusive_reason
                         .clone()
                         .unwrap_or_else(|| record.failure().to_owned())
                 })
@@ -294,7 +296,7 @@ impl TrialQueue for ComparisonQueue<'_> {
         match sample {
             Ok(sample) => {
                 *failures = 0;
-                let verdict = if sample.sightings.is_empty() {
+                let verdict = if sample.occurrences.is_empty() {
                     "valid"
                 } else {
                     "violated"

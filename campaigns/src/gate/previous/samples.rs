@@ -10,7 +10,8 @@ pub struct BuildSample {
     pub run: String,
     /// Whether other trials ran concurrently, which may explain timing-related findings.
     pub was_concurrent: bool,
-    pub sightings: Vec<FindingOccurrence>,
+    #[serde(rename = "sightings")]
+    pub occurrences: Vec<FindingOccurrence>,
 }
 
 impl BuildSample {
@@ -18,8 +19,8 @@ impl BuildSample {
     pub fn of(trial: &TrialRecord) -> Option<BuildSample> {
         trial.is_decided().then(|| BuildSample {
             run: trial.id.clone(),
-            was_concurrent: trial.note.side_by_side > 1,
-            sightings: trial.sightings.clone(),
+            was_concurrent: trial.note.parallel > 1,
+            occurrences: trial.occurrences.clone(),
         })
     }
 
@@ -27,7 +28,7 @@ impl BuildSample {
     /// of an accepted or pre-existing finding would go unnoticed.
     pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &Violation)> {
         let all = self
-            .sightings
+            .occurrences
             .iter()
             .flat_map(FindingOccurrence::with_consequences);
         all.flat_map(|occurrence| {

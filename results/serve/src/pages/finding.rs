@@ -38,7 +38,7 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
 
 fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>) -> Markup {
     let finding = &one.listed.finding;
-    let occurrence = &finding.sighting;
+    let occurrence = &finding.occurrence;
     let details = shortest.map(|open| Evidence::read(&open.run.dir, occurrence));
     let explanation = details
         .as_ref()
@@ -100,7 +100,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
 
 /// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
 fn evidence(one: &FindingHistory, open: &OpenRun, faults: &[String]) -> Markup {
-    let occurrence = &one.listed.finding.sighting;
+    let occurrence = &one.listed.finding.occurrence;
     let finding = open
         .judgement
         .as_ref()
@@ -167,7 +167,7 @@ fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Mark
 
 /// Renders the log lines around the time at which the finding occurred in the trial with the smallest plan.
 fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
-    let occurrence = &one.listed.finding.sighting;
+    let occurrence = &one.listed.finding.occurrence;
     let time_ns = occurrence.time_ns.or_else(|| {
         open.recording
             .last_operation_ns(finding_of(open.judgement.as_ref()?, occurrence)?)

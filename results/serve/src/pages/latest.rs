@@ -96,7 +96,7 @@ fn findings(
                 } }
                 tbody {
                     @for one in listed {
-                        @let occurrence = &one.listed.finding.sighting;
+                        @let occurrence = &one.listed.finding.occurrence;
                         tr {
                             th scope="row" { (finding_link(one.id(), 0)) }
                             td { (one.listed.finding.severity) }
