@@ -41,6 +41,8 @@ enum Kind {
     Disk,
     /// Acknowledged writes are missing after a power loss.
     PowerLoss,
+    /// Reads of acknowledged data fail.
+    Unreadable,
     /// Replicas differ.
     Replicas,
     /// Clients received incorrect responses.
@@ -118,6 +120,7 @@ impl<'a> Defect<'a> {
                 | Kind::Revisions
                 | Kind::Watches
                 | Kind::PowerLoss
+                | Kind::Unreadable
         )
     }
 

@@ -2,7 +2,7 @@
 
 use elle_rs::history::FaultStep;
 use keyquake_nemesis::FAULTS;
-use keyquake_record::FaultInterval;
+use keyquake_record::{FaultInterval, RecordedOperation};
 
 /// The faults that lose unsynced data.
 const POWER: [&str; 2] = ["power-loss", "disk-error"];
@@ -45,5 +45,17 @@ impl Faults {
     /// Returns the first fault that started after `after_ns`.
     pub fn next(&self, after_ns: u64) -> Option<&ActiveFault> {
         self.0.iter().find(|fault| fault.from_ns > after_ns)
+    }
+
+    /// Returns the fault that loses unsynced data during an operation, or as the next fault after it.
+    pub fn power_loss_after(&self, operation: &RecordedOperation) -> Option<&ActiveFault> {
+        let next_ns = self
+            .next(operation.last_ns())
+            .map_or(u64::MAX, |next| next.from_ns);
+        self.0.iter().find(|fault| {
+            fault.loses_unsynced_data
+                && operation.invoked_ns <= fault.until_ns
+                && fault.from_ns <= next_ns
+        })
     }
 }

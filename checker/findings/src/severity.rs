@@ -22,6 +22,7 @@ pub enum Severity {
 }
 
 const DATA_LOSS: &[Anomaly] = &[
+    Anomaly::Unreadable,
     Anomaly::KeyMissingHere,
     Anomaly::KeyUnknown,
     Anomaly::KeyDoesNotUnwrap,

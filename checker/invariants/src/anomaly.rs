@@ -33,6 +33,7 @@ named_enum! {
         RevisionsDiffer = "revisions-differ",
         StaleRead = "stale-read",
         ThinAir = "thin-air",
+        Unreadable = "unreadable",
         UnsentMessage = "unsent-message",
         WrongSize = "wrong-size",
         WrongTotal = "wrong-total",
@@ -42,6 +43,7 @@ named_enum! {
         FalseCompaction = "false-compaction",
         MissedEvent = "missed-event",
         RepeatedEvent = "repeated-event",
+        StaleProgress = "stale-progress",
         UnwrittenEvent = "unwritten-event",
         // Availability
         LeadersApart = "leaders-apart",

@@ -6,6 +6,7 @@ use keyquake_record::{FaultInterval, RecordedOperation};
 
 use super::{Defect, Kind, Name, disks, titles};
 use crate::context::FindingContext;
+use crate::faults::ActiveFault;
 use crate::occurrence::is_timing_related;
 use crate::roles::{Role, role};
 use crate::severity::Severity;
@@ -89,6 +90,12 @@ pub fn name(
     context: &FindingContext,
 ) -> Option<(Name, String)> {
     let (mut name, released) = match Invariant::parse(invariant)? {
+        _ if finding.anomaly == Anomaly::Unreadable => unchanged(Name {
+            kind: Kind::Unreadable,
+            signature: "clients: acknowledged data is unreadable".to_owned(),
+            title: "Acknowledged data can no longer be read".to_owned(),
+            severity: Severity::DataLoss,
+        }),
         id @ (Invariant::RolBarrier | Invariant::RolHalt) => return Some(of_rollout(id, finding)),
         _ if finding.anomaly == Anomaly::MalformedResponse => unchanged(inconsistency(
             Kind::Responses(Symptom::Corrupt),
@@ -253,33 +260,33 @@ fn last_write<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a 
 
 /// If a finding reports lost writes, returns the power loss or disk error that explains them.
 pub fn power_loss<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a FaultInterval> {
-    let write = last_write(finding, context).filter(|_| Symptom::of(finding) == Symptom::Lost)?;
-    let fault = context
-        .faults
-        .0
-        .iter()
-        .find(|fault| fault.loses_unsynced_data && write.invoked_ns <= fault.until_ns)?;
-    // Such a fault discards the end of the log. It cannot have lost a write if a later one survived it, or if a client
-    // missed the write before the fault.
-    let writes = finding.key.and_then(|key| context.writes.get(&key));
-    let has_survivor = writes
-        .into_iter()
-        .flatten()
-        .any(|&(start_ns, end_ns)| write.last_ns() < start_ns && end_ns < fault.from_ns);
-    let is_seen_at_end = finding.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]);
-    let was_missed_before = !is_seen_at_end
-        && context
-            .operations(finding)
-            .all(|one| one.last_ns() < fault.from_ns);
-    let is_next = context
-        .faults
-        .next(write.last_ns())
-        .is_none_or(|next| fault.from_ns <= next.from_ns);
-    context
-        .timeline
-        .faults
-        .get(&fault.position)
-        .filter(|_| is_next && !has_survivor && !was_missed_before)
+    let fault = if finding.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]) {
+        // These losses are noticed only at the end of the run. A power loss discards the end of the log, so it cannot
+        // have lost a write if a later one survived it.
+        let write = last_write(finding, context)?;
+        let fault = context.faults.power_loss_after(write)?;
+        let writes = finding.key.and_then(|key| context.writes.get(&key));
+        let survived =
+            |&(start_ns, end_ns): &(u64, u64)| write.last_ns() < start_ns && end_ns < fault.from_ns;
+        (!writes.into_iter().flatten().any(survived)).then_some(fault)
+    } else {
+        intervening_power_loss(finding, context).filter(|_| Symptom::of(finding) == Symptom::Lost)
+    };
+    context.timeline.faults.get(&fault?.position)
+}
+
+/// Returns the power loss or disk error between the last operation of a finding and the one before it.
+pub fn intervening_power_loss<'a>(
+    finding: &Finding,
+    context: &'a FindingContext,
+) -> Option<&'a ActiveFault> {
+    let mut operations = Vec::from_iter(context.operations(finding));
+    operations.sort_by_key(|one| one.invoked_ns);
+    let [.., before, last] = operations[..] else {
+        return None;
+    };
+    let fault = context.faults.power_loss_after(before)?;
+    (before.last_ns().max(fault.from_ns) < last.invoked_ns).then_some(fault)
 }
 
 /// Returns the role of the node that served a stale read. Other anomalies, such as cycles, do not show which of their

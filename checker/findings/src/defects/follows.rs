@@ -11,7 +11,7 @@ use keyquake_judge::{Finding, Location};
 use keyquake_record::{FaultInterval, StepOutcome, node_position};
 use keyquake_rollout::Outcome;
 
-use super::clients::Symptom;
+use super::clients::{Symptom, intervening_power_loss, power_loss};
 use super::{Defect, Kind, steps};
 use crate::context::FindingContext;
 
@@ -97,7 +97,15 @@ fn explains(cause: &Defect<'_>, one: &Defect<'_>, context: &FindingContext) -> b
                 && is_same_data(&first.location, &second.location)
         }
         (Kind::PowerLoss, Kind::Responses(Symptom::Order) | Kind::Groups) => {
-            shares_operation() || shares_list()
+            // A read of a register misses a write that was acknowledged just before the same power loss.
+            let faults = power_loss(first, context).zip(intervening_power_loss(second, context));
+            let spans_it = faults.is_some_and(|(lost, spanned)| {
+                lost.position == spanned.position
+                    && context
+                        .operations(second)
+                        .any(|one| one.invoked_ns < spanned.from_ns)
+            });
+            shares_operation() || shares_list() || spans_it
         }
         // A node that serves stale reads does so in every workload.
         (

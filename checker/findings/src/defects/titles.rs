@@ -65,6 +65,7 @@ pub fn of_anomaly(invariant: &str, anomaly: &str) -> String {
         Some(A::EventOutOfOrder) => "A watch delivers events out of order",
         Some(A::UnwrittenEvent) => "A watch delivers a change that no client requested",
         Some(A::EarlyProgress) => "A watch reports progress past undelivered events",
+        Some(A::StaleProgress) => "A watch reports progress behind its position",
         Some(A::FalseCompaction) => "A watch is canceled although its revision is not compacted",
         Some(A::Stalls) => "The cluster stalls repeatedly",
         Some(A::Slower) => "The cluster becomes persistently slower",

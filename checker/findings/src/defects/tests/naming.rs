@@ -65,8 +65,9 @@ fn a_write_that_is_logged_twice_is_not_called_lost() {
 }
 
 #[test]
-fn missing_keys_are_data_loss() {
+fn missing_keys_and_unreadable_data_are_data_loss() {
     for anomaly in [
+        "unreadable",
         "key-missing-here",
         "key-unknown",
         "key-does-not-unwrap",
