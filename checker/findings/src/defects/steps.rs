@@ -114,7 +114,9 @@ pub fn missed_guard(finding: &Finding, context: &FindingContext) -> bool {
 fn predicate(observed: &Outcome) -> String {
     match observed {
         Outcome::Refused(error) => with("is wrongly rejected", " with ", error.as_deref()),
-        Outcome::Halts(error) => with("ends in a halt", " with ", error.as_deref()),
+        // Without an error, it is only known that the node does not serve.
+        Outcome::Halts(None) => "ends in a halt or a hang".to_owned(),
+        Outcome::Halts(Some(error)) => format!("ends in a halt with {error}"),
         Outcome::Serves => "serves although it must not".to_owned(),
         other => format!("is wrongly {other}"),
     }
