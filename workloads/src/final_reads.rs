@@ -19,6 +19,9 @@ use crate::workload::WorkloadOptions;
 /// The delay before retrying a key that has not yet been read successfully.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// Keys that differ by a multiple of this number are in the same Raft group.
+const KEY_SLOTS: u64 = 4;
+
 /// Statistics of the final reads.
 #[derive(Clone, Debug, Default)]
 pub struct FinalSummary {
@@ -35,6 +38,9 @@ pub struct FinalSummary {
 /// Each key is read through one node first, and then through the others. Keys without a successful read are then
 /// retried as new operations, until each has been read once or the time limit is reached. Queues are drained. If
 /// followers may be stale by design, all reads go to the leader.
+///
+/// Each failed retry is followed by a read of another key through the same node, so that the checker can distinguish
+/// unreadable data from an outage.
 ///
 /// This function records only operations. The caller must record the phase change first.
 pub async fn final_reads(
@@ -102,10 +108,15 @@ async fn read(
                     tokio::time::sleep_until(deadline.min(Instant::now() + PAUSE)).await;
                 }
                 let operation = (options.name.read)(&options, key, turn);
-                let ok = match leader.as_ref().map_or(Some(node), |hint| hint.leader()) {
-                    Some(node) => client.perform(operation, node).await?,
-                    None => false,
-                };
+                let target = leader.as_ref().map_or(Some(node), |hint| hint.leader());
+                let mut ok = false;
+                if let Some(target) = target {
+                    ok = client.perform(operation, target).await?;
+                    if again && !ok && Instant::now() < deadline {
+                        let control = (options.name.read)(&options, queue.take_control(key), turn);
+                        client.perform(control, target).await?;
+                    }
+                }
                 queue.done(key, node, ok);
             }
             Next::Wait => tokio::time::sleep_until(deadline.min(Instant::now() + PAUSE)).await,
@@ -194,6 +205,18 @@ impl ReadQueue {
         }
     }
 
+    /// Returns a key in the same Raft group that a serving node can read. If no such key has been read, this is one that
+    /// was never written, because a lost encryption key can make all written keys unreadable.
+    fn take_control(&self, failed: Key) -> Key {
+        let mut state = self.lock();
+        state.reads += 1;
+        let mut key = self.keys.start + (failed - self.keys.start) % KEY_SLOTS;
+        while state.read.get(self.index(key)) == Some(&false) {
+            key += KEY_SLOTS;
+        }
+        key
+    }
+
     fn done(&self, key: Key, node: u16, ok: bool) {
         let mut state = self.lock();
         state.under_way -= 1;
@@ -206,5 +229,18 @@ impl ReadQueue {
 
     fn index(&self, key: Key) -> usize {
         (key - self.keys.start) as usize
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_key_is_readable_or_unused_and_in_the_same_group() {
+        let queue = ReadQueue::new(100..110, 3);
+        queue.lock().read[5] = true;
+        assert_eq!(queue.take_control(109), 105);
+        assert_eq!(queue.take_control(103), 111);
     }
 }

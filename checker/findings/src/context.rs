@@ -191,15 +191,12 @@ impl FindingContext {
 
     /// Describes the allowed outcomes of the step that a finding refers to.
     pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
-        let step = &self.violated_step(finding.time_ns?)?.event;
-        // Shorten a long list to its first outcomes, which are the intended ones. The others depend on timing.
-        let outcomes = match &step.expected[..] {
-            [first, second, others @ ..] if others.len() > 1 => {
-                format!("{first}, {second} or one of {} others", others.len())
-            }
-            few => few.join(" or "),
-        };
-        Some(format!("{}: {outcomes} ({})", step.subject, step.because))
+        let step = self.violated_step(finding.time_ns?)?;
+        let (event, intended) = (&step.event, keyquake_judge::intended_outcome(step));
+        Some(format!(
+            "{} should {intended} ({})",
+            event.subject, event.because
+        ))
     }
 
     pub(crate) fn violated_step(&self, time_ns: u64) -> Option<&StepOutcome> {

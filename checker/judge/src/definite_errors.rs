@@ -233,7 +233,7 @@ fn finding(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> F
         key: Some(key),
         ops,
         explanation: format!(
-            "{} failed at {} ({}), but its value {value} was observed by {}, which started at {}",
+            "key {key} held {value}, although the {} failed at {} ({}). The value was observed by {}, which started at {}",
             run.describe(&failed),
             seconds(failed.complete.map_or(0, |at| run.time_at(at))),
             error.unwrap_or("no error message"),

@@ -193,18 +193,17 @@ impl DeletedKey {
             }
         }
         let added: BTreeSet<u64> = self.operations.iter().filter_map(Operation::adds).collect();
+        let mut never_added = BTreeSet::<u64>::new();
         for operation in &self.operations {
             let at = operation.span.start;
-            let thin_air = match &operation.observation {
-                KeyObservation::Elements(elements) => {
-                    elements.iter().find(|one| !added.contains(one))
-                }
-                KeyObservation::Contains(element, true) => {
-                    Some(element).filter(|one| !added.contains(one))
-                }
-                _ => None,
+            let found = match &operation.observation {
+                KeyObservation::Elements(elements) => &elements[..],
+                KeyObservation::Contains(element, true) => std::slice::from_ref(element),
+                _ => &[],
             };
-            if let Some(element) = thin_air {
+            let mut thin_air = found.iter().filter(|one| !added.contains(one));
+            never_added.extend(thin_air.clone());
+            if let Some(element) = thin_air.next() {
                 let text = format!(
                     "the operation in line {} read element {element}, which was never added",
                     at + 1
@@ -212,12 +211,10 @@ impl DeletedKey {
                 wrong.push((Anomaly::ThinAir, vec![at], text));
             }
         }
-        // A lost or unexpected element would also make the reported collection sizes wrong, so check sizes only if no
-        // such element was found.
-        if wrong.is_empty() {
-            wrong.extend(self.wrong_sizes(&presences));
-        }
-        if wrong.is_empty() && self.is_single {
+        // An element that is already reported may or may not be included in a size.
+        let doubtful = added.len() - presences.len() + never_added.len();
+        wrong.extend(self.wrong_sizes(&presences, doubtful as u64));
+        if self.is_single {
             wrong.extend(overlapping_values(&presences));
         }
         wrong
@@ -226,6 +223,7 @@ impl DeletedKey {
     fn wrong_sizes(
         &self,
         elements: &[(u64, Lifetime, Option<Presence>)],
+        doubtful: u64,
     ) -> Option<(Anomaly, Vec<u64>, String)> {
         self.operations.iter().find_map(|operation| {
             let (least, most) = match operation.observation {
@@ -238,7 +236,7 @@ impl DeletedKey {
             let surely = others()
                 .filter(|(.., time)| time.is_some_and(|time| time.covers(span)))
                 .count() as u64;
-            let possibly = others()
+            let possibly = doubtful + others()
                 .filter(|(_, one, _)| one.may_be_there(span))
                 .count() as u64;
             let line = span.start + 1;
@@ -345,7 +343,7 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
                 anomaly: anomaly.into(),
                 key: Some(*key),
                 ops,
-                explanation,
+                explanation: format!("key {key}: {explanation}"),
                 places: Some(0),
                 ..Finding::default()
             });

@@ -5,21 +5,20 @@
 //! Value A is older than value B if the write of A completed before the write of B started.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use elle_rs::Finding;
 use elle_rs::history::pairs::{Outcome, Pair};
-use elle_rs::history::{Action, Key, Step, Value, words};
+use elle_rs::history::{Action, Event, Key, Step, Value, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{changes, counted, grouped};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::InvariantVerdict;
-use crate::run::{
-    Checker, Operation, Run, anomalies, first_few, inconclusive, seconds, valid, violated,
-};
+use crate::run::{Checker, Operation, Run, anomalies, inconclusive, seconds, valid, violated};
+use crate::survey::keys;
+use crate::unreadable::{FinalRead, FinalReads, Object};
 
 const ID: Invariant = Invariant::Dur;
 
@@ -31,22 +30,7 @@ pub(crate) struct DurabilityCheck {
     keys: usize,
     /// The keys without a successful final read.
     unread: Vec<Object>,
-}
-
-/// A list or register, identified by its key. Findings are sorted in this order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Object {
-    List(Key),
-    Register(Key),
-}
-
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Object::List(key) => write!(f, "list {key}"),
-            Object::Register(key) => write!(f, "register {key}"),
-        }
-    }
+    final_reads: FinalReads,
 }
 
 impl Checker for DurabilityCheck {
@@ -54,13 +38,14 @@ impl Checker for DurabilityCheck {
         if let Some(since) = run.final_phase {
             lists(run, since, self);
             registers(run, since, self);
+            self.add_final_reads(run, since);
         }
     }
 
     fn verdict(
         self: Box<Self>,
         run: &Run<'_>,
-        _: &Expectations,
+        expectations: &Expectations,
         _: &mut Vec<Certified>,
     ) -> Option<InvariantVerdict> {
         if run.stats.workloads.is_empty() {
@@ -69,7 +54,7 @@ impl Checker for DurabilityCheck {
         let malformed = run.malformed(ID);
         if malformed.is_some() || run.final_phase.is_some() {
             let writes = self.acknowledged as u64;
-            return malformed.or_else(|| Some(self.conclude().exercised_by(writes)));
+            return malformed.or_else(|| Some(self.conclude(expectations).exercised_by(writes)));
         }
         let reason = "The history has no final phase, so nothing was read back after the faults";
         Some(inconclusive(ID, reason.to_owned()))
@@ -77,7 +62,39 @@ impl Checker for DurabilityCheck {
 }
 
 impl DurabilityCheck {
-    fn conclude(mut self) -> InvariantVerdict {
+    fn add_final_reads(&mut self, run: &Run<'_>, since: u32) {
+        for Operation {
+            pair,
+            invocation,
+            response,
+        } in run
+            .operations()
+            .filter(|one| one.pair.invoke > since && !changes(one.action()))
+        {
+            let completion = pair.complete.and_then(|at| run.events.get(at as usize));
+            let (Some(Event::Op(completion)), Some(node)) = (completion, invocation.node) else {
+                continue;
+            };
+            let read = FinalRead {
+                index: invocation.index,
+                node,
+                started_ns: invocation.time_ns,
+                completed_ns: completion.time_ns,
+                error: response
+                    .is_none()
+                    .then(|| completion.error.clone().unwrap_or_default()),
+            };
+            for key in keys(&invocation.action).filter(|key| run.covers(*key)) {
+                let object = invocation
+                    .action
+                    .key()
+                    .map_or(Object::List(key), Object::Register);
+                self.final_reads.add(object, read.clone());
+            }
+        }
+    }
+
+    fn conclude(mut self, expectations: &Expectations) -> InvariantVerdict {
         self.findings.sort_by_key(|&(object, _)| object);
         self.unread.sort();
         let findings: Vec<Finding> = self.findings.into_iter().map(|(_, found)| found).collect();
@@ -86,16 +103,19 @@ impl DurabilityCheck {
             counted(self.acknowledged, "acknowledged write"),
             counted(self.keys, "key")
         );
+        let unread = self.final_reads.verdict(&self.unread, expectations);
         if !findings.is_empty() {
             let reason = format!("Lost writes ({}); checked {summary}", anomalies(&findings));
-            return violated(ID, reason, findings);
+            let mut lost = violated(ID, reason, findings);
+            if let Some(unread) = unread {
+                lost.reason += &format!(". {}", unread.reason);
+                lost.findings.extend(unread.findings);
+            }
+            return lost;
         }
-        if !self.unread.is_empty() {
-            let reason = format!(
-                "No final read succeeded for {}; no writes to the other keys were lost ({summary})",
-                first_few(&self.unread)
-            );
-            return inconclusive(ID, reason);
+        if let Some(mut unread) = unread {
+            unread.reason += &format!("; no writes to the other keys were lost ({summary})");
+            return unread;
         }
         if self.keys == 0 {
             return inconclusive(
@@ -169,9 +189,14 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
         .take(SHOWN)
         .map(|(value, pair)| {
             let when = pair.complete.map_or(0, |at| run.time_at(at));
-            let what = run.describe(pair);
+            // The transaction's other steps are irrelevant, and its reads can be long.
+            let node = match run.events.get(pair.invoke as usize) {
+                Some(Event::Op(op)) => op.node.map(|node| format!(" by {}", words::node(node))),
+                _ => None,
+            };
             format!(
-                "{value}, written by {what}, acknowledged at {}",
+                "{value} was acknowledged{} at {}",
+                node.unwrap_or_default(),
                 seconds(when)
             )
         })
@@ -187,9 +212,9 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
         key: Some(key),
         ops: indices(run, lost.iter().map(|(_, pair)| pair)),
         explanation: format!(
-            "{} to key {key} {} missing from its {}: {}{more}",
+            "key {key} lost {}, {}, according to its {}: {}{more}",
             counted(lost.len(), "acknowledged append"),
-            if lost.len() == 1 { "is" } else { "are" },
+            words::list(&Vec::from_iter(lost.iter().map(|(value, _)| *value))),
             counted(reads, "final read"),
             listed.join("; "),
         ),
@@ -199,7 +224,7 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
 fn indices<'p>(run: &Run<'_>, pairs: impl Iterator<Item = &'p Pair>) -> Vec<u64> {
     let mut ops: Vec<u64> = pairs
         .filter_map(|pair| run.events.get(pair.invoke as usize))
-        .map(elle_rs::history::Event::index)
+        .map(Event::index)
         .collect();
     ops.sort_unstable();
     ops.dedup();
@@ -293,7 +318,7 @@ fn lost_write(run: &Run<'_>, key: Key, register: &Register, last: Pair) -> Findi
         key: Some(key),
         ops: indices(run, read.into_iter().chain([&last])),
         explanation: format!(
-            "{} is lost: it started at {} and was acknowledged at {}, but the {} of key {key} returned only older \
+            "key {key} lost the {}: it started at {} and was acknowledged at {}, but the {} returned only older \
              values ({})",
             run.describe(&last),
             seconds(run.time_at(last.invoke)),

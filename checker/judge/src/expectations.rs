@@ -80,7 +80,8 @@ pub struct KeyGroups(pub Vec<u16>);
 
 impl KeyGroups {
     pub(crate) fn of(&self, key: Key) -> u16 {
-        self.0[(key % self.0.len() as Key) as usize]
+        key.checked_rem(self.0.len() as Key)
+            .map_or(0, |slot| self.0[slot as usize])
     }
 
     /// Returns the groups that own keys, or `None` if there are fewer than two.

@@ -149,6 +149,11 @@ impl Finding {
         Anomaly::is_among(&self.anomaly, anomalies)
     }
 
+    /// Returns whether two findings of the same history name a common operation.
+    pub(crate) fn shares_operation(&self, other: &Finding) -> bool {
+        self.ops.iter().any(|op| other.ops.contains(op))
+    }
+
     /// Describes where on disk the anomaly occurs, by listing the first two locations and the total count.
     pub fn whereabouts(&self) -> String {
         let first = &self.location;

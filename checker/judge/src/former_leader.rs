@@ -14,6 +14,7 @@ use crate::certified::Judged;
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
+use crate::stale_read::LOST_UPDATE;
 
 /// The note added to a verdict when reads during faults were excluded from the check.
 const EXCLUDED_NOTE: &str =
@@ -89,23 +90,39 @@ fn reads(action: &Action) -> bool {
     }
 }
 
-/// Returns whether stale reads alone could explain a violation.
-pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
-    let is_order = |one: &Finding| {
-        let name = one.anomaly.as_str();
-        one.is_any(&[Anomaly::StaleRead, Anomaly::Nonlinearizable])
-            || name.ends_with("-realtime")
-            || name.ends_with("-process")
-    };
-    verdict.verdict == Verdict::Violated && verdict.findings.iter().all(is_order)
+/// Returns whether a finding is about the order of operations, which a stale read can violate.
+fn is_about_order(finding: &Finding) -> bool {
+    let name = finding.anomaly.as_str();
+    finding.is_any(&[Anomaly::StaleRead, Anomaly::Nonlinearizable])
+        || name.ends_with("-realtime")
+        || name.ends_with("-process")
 }
 
-/// Appends a note to the verdict's reason, stating that reads during faults were excluded from the check.
-pub(crate) fn without_late_reads(again: InvariantVerdict) -> InvariantVerdict {
-    InvariantVerdict {
-        reason: format!("{}; {EXCLUDED_NOTE}", again.reason),
-        ..again
+/// Returns whether stale reads could explain any finding of a verdict.
+pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
+    verdict.findings.iter().any(is_about_order)
+}
+
+/// Combines the verdicts with and without the reads during faults. Those reads may be stale, but their other anomalies
+/// remain violations.
+pub(crate) fn without_late_reads(
+    first: &InvariantVerdict,
+    mut again: InvariantVerdict,
+) -> InvariantVerdict {
+    for finding in &first.findings {
+        // The second check finds these too, unless they rest on a stale response.
+        let is_rechecked =
+            is_about_order(finding) || ["false-refusal", LOST_UPDATE].contains(&&*finding.anomaly);
+        let is_same =
+            |other: &Finding| (&other.anomaly, other.key) == (&finding.anomaly, finding.key);
+        if !is_rechecked && !again.findings.iter().any(is_same) {
+            again.findings.push(finding.clone());
+            (again.verdict, again.exercised) = (Verdict::Violated, first.exercised);
+            again.reason.clone_from(&first.reason);
+        }
     }
+    again.reason += &format!("; {EXCLUDED_NOTE}");
+    again
 }
 
 /// A view of a history in which the reads during faults are marked as failed.
@@ -131,7 +148,7 @@ impl<H: Recorded + ?Sized> Recorded for WithoutLateReads<'_, H> {
     }
 }
 
-/// Checks registers and transactions again if stale reads could explain all of their findings.
+/// Checks registers and transactions again if stale reads could explain any of their findings.
 pub(crate) fn check_again<E>(
     checked: &mut Judged,
     again: impl FnOnce() -> Result<Judged, E>,
@@ -144,7 +161,7 @@ pub(crate) fn check_again<E>(
     let again = again()?.judgement;
     for one in &mut checked.judgement.invariants {
         if let Some(second) = again.invariant(&one.id).filter(|_| is_about(one)) {
-            *one = without_late_reads(second.clone());
+            *one = without_late_reads(one, second.clone());
             let mut certified = checked.certified.iter_mut();
             if let Some(certified) = certified.find(|certified| certified.invariant == one.id) {
                 certified.certificate = Err(EXCLUDED_NOTE.to_owned());

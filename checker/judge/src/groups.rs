@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use elle_rs::history::Kind;
 use keyquake_invariants::{Anomaly, Invariant};
 
+use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, unexercised, valid};
 
@@ -129,7 +130,7 @@ fn attribute<E>(
         Verdict::Inconclusive => return both(inconclusive, &combined.reason),
         Verdict::Violated => {}
     }
-    let across = combined.clone();
+    let mut across = combined.clone();
     let mut parts = Vec::new();
     for &group in groups {
         parts.extend(recheck(Recheck::Group(group))?.map(|part| (group, part)));
@@ -156,12 +157,25 @@ fn attribute<E>(
     };
     let mut atomic = recheck(Recheck::Snapshots)?.unwrap_or_else(|| across.clone());
     atomic.findings.retain(|one| !one.is_any(&FORKS));
-    if !atomic.findings.is_empty() {
-        return Ok(vec![as_of(Invariant::GroupAtomic, atomic)]);
+    let is_open = |one: &Finding| one.ops.iter().any(|op| open.contains(op));
+    if atomic.findings.is_empty() && across.findings.iter().any(is_open) {
+        atomic = across.clone();
+        atomic.findings.retain(is_open);
     }
-    let mut findings = across.findings.iter();
-    if findings.any(|one| one.ops.iter().any(|op| open.contains(op))) {
-        return Ok(vec![as_of(Invariant::GroupAtomic, across)]);
+    if !atomic.findings.is_empty() {
+        // A partial transaction also has no place in any order, so report only the unrelated anomalies a second time.
+        across.findings.retain(|one| {
+            !is_open(one)
+                && !atomic
+                    .findings
+                    .iter()
+                    .any(|other| other.anomaly == one.anomaly || other.shares_operation(one))
+        });
+        let mut verdicts = vec![as_of(Invariant::GroupAtomic, atomic)];
+        if !across.findings.is_empty() {
+            verdicts.push(as_of(Invariant::GroupOrder, across));
+        }
+        return Ok(verdicts);
     }
     if atomic.verdict != Verdict::Inconclusive {
         atomic = valid(

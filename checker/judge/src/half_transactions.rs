@@ -10,9 +10,6 @@ use crate::finding::Finding;
 use crate::recorded::Recorded;
 use crate::run::seconds;
 
-/// The maximum number of partially applied transactions that are reported.
-const FINDINGS_MAX: usize = 10;
-
 /// The results of the acknowledged reads in a history.
 #[derive(Default)]
 struct Reads {
@@ -86,12 +83,13 @@ impl Reads {
     }
 }
 
+/// Returns the first partially applied transaction for each key that is missing an append.
 pub(crate) fn find<H: Recorded + ?Sized>(
     history: &H,
     groups: &KeyGroups,
 ) -> Result<Vec<Finding>, H::Error> {
     let reads = Reads::of(history)?;
-    let mut findings = Vec::new();
+    let (mut findings, mut reported) = (Vec::new(), FxHashSet::default());
     history.each(|event| {
         let Some((op, steps)) = transaction(event).filter(|(op, _)| op.kind == Kind::Invoke) else {
             return;
@@ -101,7 +99,9 @@ pub(crate) fn find<H: Recorded + ?Sized>(
             Step::Read { .. } => None,
         });
         let halves = reads.halves(&Vec::from_iter(appends), groups);
-        if let Some([(key, kept), (other, lost)]) = halves.filter(|_| findings.len() < FINDINGS_MAX) {
+        if let Some([(key, kept), (other, lost)]) = halves
+            && reported.insert(other)
+        {
             findings.push(Finding {
                 anomaly: Anomaly::HalfTransaction.into(),
                 ops: vec![op.index],

@@ -138,7 +138,17 @@ pub(crate) fn split_by_group<H: Recorded + ?Sized>(
         let halves = half_transactions::find(history, key_groups)?;
         if !halves.is_empty() {
             let reason = "append: Some transactions were only partially applied".to_owned();
-            across = vec![violated(Invariant::GroupAtomic, reason, halves)];
+            for one in &mut across {
+                one.findings
+                    .retain(|found| !halves.iter().any(|half| half.shares_operation(found)));
+            }
+            let mut atomic = violated(Invariant::GroupAtomic, reason, halves);
+            if let Some(other) = across.iter_mut().find(|one| one.id == atomic.id) {
+                atomic.findings.append(&mut other.findings);
+                atomic.exercised = atomic.exercised.max(other.exercised);
+            }
+            across.retain(|one| !one.findings.is_empty());
+            across.insert(0, atomic);
         }
     }
     if was_violated && combined.verdict != Verdict::Violated {

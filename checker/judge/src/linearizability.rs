@@ -1,24 +1,60 @@
 //! LIN: every register's history is linearizable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::Finding;
 use elle_rs::certificate::{Certificate, CertifiedPart};
-use elle_rs::history::{Action, Key};
+use elle_rs::history::{Action, Event, Key};
 use elle_rs::linear::{ModelName, Options, Outcome, certificate, check_run};
 use keyquake_invariants::Invariant;
-use keyquake_record::{Leadership, counted, grouped};
+use keyquake_record::{Leadership, changes, counted, grouped};
 
 use crate::certified::{Certified, OPERATIONS_MAX};
 use crate::expectations::Expectations;
-use crate::invalid_values;
 use crate::judgement::{InvariantVerdict, Stats};
 use crate::run::{
     Checker, Run, Workload, anomalies, first_few, inconclusive, unexercised, valid, violated,
+    workload_of,
 };
 use crate::stale_read::{self, StaleRead};
+use crate::{invalid_values, register_views};
 
 const ID: Invariant = Invariant::Lin;
+
+/// The search budget for a view of a register. It is small, because the verdict is already known.
+const VIEW_BUDGET: u64 = 100_000;
+
+struct Violation {
+    key: Key,
+    finding: Finding,
+    /// The node that served the finding's last operation, if that is a read.
+    reader: Option<u16>,
+    stale_read: Option<StaleRead>,
+}
+
+/// Adds the details from the history to findings, of which there is at most one per key.
+fn with_details(run: &Run<'_>, mut findings: Vec<(Key, Finding)>) -> Vec<Violation> {
+    let mut stale_reads = stale_read::find(run, &mut findings);
+    let reader = |finding: &Finding| {
+        let position = run
+            .events
+            .binary_search_by_key(finding.ops.last()?, Event::index);
+        match &run.events[position.ok()?] {
+            Event::Op(op) if !changes(&op.action) => op.node,
+            _ => None,
+        }
+    };
+    let violations = findings.into_iter().map(|(key, mut finding)| {
+        finding.explanation.insert_str(0, &format!("key {key}: "));
+        Violation {
+            key,
+            reader: reader(&finding),
+            finding: invalid_values::name(run, finding),
+            stale_read: stale_reads.remove(&key),
+        }
+    });
+    violations.collect()
+}
 
 /// The results of all registers that have been checked so far.
 #[derive(Default)]
@@ -29,9 +65,10 @@ pub(crate) struct Registers {
     refused: u64,
     /// Whether any response revealed the value of a register. Writes alone are linearizable in any order.
     is_observed: bool,
-    violations: Vec<(Key, Finding)>,
-    /// The stale reads among the violations, by key.
-    stale_reads: BTreeMap<Key, StaleRead>,
+    /// The first violation of each register.
+    violations: Vec<Violation>,
+    /// The violations in the [views](register_views) of the violated registers.
+    in_views: Vec<Violation>,
     undecided: Vec<(Key, String)>,
     /// Each register's contribution to the certificate.
     certified: BTreeMap<Key, CertifiedPart>,
@@ -43,7 +80,7 @@ impl Checker for Registers {
             one.response.is_some()
                 && !matches!(one.action(), Action::Write { .. } | Action::Txn { .. })
         });
-        let known = self.violations.len();
+        let mut findings = Vec::new();
         // Ignore the error if invocations and completions can't be paired, because SELF-HISTORY reports it.
         for register in check_run(run.events, Options::BUDGET).unwrap_or_default() {
             let (key, part) = (register.key, register.part);
@@ -57,15 +94,24 @@ impl Checker for Registers {
             }
             match part.outcome {
                 Outcome::Valid { .. } => {}
-                Outcome::Violated { finding, .. } => {
-                    self.violations
-                        .push((key, invalid_values::name(run, finding)));
-                }
+                Outcome::Violated { finding, .. } => findings.push((key, finding)),
                 Outcome::Undecided { reason } => self.undecided.push((key, reason)),
             }
         }
-        self.stale_reads
-            .extend(stale_read::find(run, &mut self.violations[known..]));
+        if !findings.is_empty() {
+            let keys = findings.iter().map(|(key, _)| *key).collect();
+            self.violations.extend(with_details(run, findings));
+            register_views::each(run, &keys, |events| {
+                let registers = check_run(events, VIEW_BUDGET).unwrap_or_default();
+                let findings = registers
+                    .into_iter()
+                    .filter_map(|one| match one.part.outcome {
+                        Outcome::Violated { finding, .. } => Some((one.key, finding)),
+                        _ => None,
+                    });
+                self.in_views.extend(with_details(run, findings.collect()));
+            });
+        }
         if self.operations > OPERATIONS_MAX {
             self.certified.retain(|_, part| part.proof.is_some());
         }
@@ -95,6 +141,21 @@ impl Checker for Registers {
 }
 
 impl Registers {
+    /// Returns the first violation of each anomaly per key, and per node and workload.
+    fn distinct_violations(mut self) -> Vec<Violation> {
+        self.in_views.sort_by_key(|one| one.key);
+        self.violations.append(&mut self.in_views);
+        let (mut of_keys, mut of_nodes) = (BTreeSet::new(), BTreeSet::new());
+        self.violations.retain(|one| {
+            let anomaly = &one.finding.anomaly;
+            let is_new_on_node = one
+                .reader
+                .is_some_and(|node| of_nodes.insert((anomaly.clone(), node, workload_of(one.key))));
+            of_keys.insert((anomaly.clone(), one.key)) || is_new_on_node
+        });
+        self.violations
+    }
+
     fn conclude(mut self, leaders: &[Leadership]) -> InvariantVerdict {
         if self.operations == self.pending {
             return inconclusive(ID, "No register operation was acknowledged".to_owned());
@@ -110,22 +171,22 @@ impl Registers {
             grouped(self.pending),
             counted(self.refused, "compare-and-set mismatch"),
         );
-        self.violations.sort_by_key(|&(key, _)| key);
+        self.violations.sort_by_key(|one| one.key);
         self.undecided.sort_by_key(|&(key, _)| key);
-        let (violations, findings): (Vec<Key>, Vec<Finding>) = self.violations.into_iter().unzip();
-        if !findings.is_empty() {
+        let keys = Vec::from_iter(self.violations.iter().map(|one| one.key));
+        if !keys.is_empty() {
+            let violations = self.distinct_violations();
             let reason = format!(
                 "Not linearizable on {} {} ({}); checked {summary}",
-                if violations.len() == 1 { "key" } else { "keys" },
-                first_few(&violations),
-                anomalies(&findings)
+                if keys.len() == 1 { "key" } else { "keys" },
+                first_few(&keys),
+                anomalies(violations.iter().map(|one| &one.finding))
             );
-            let with_details = |(key, finding): (&Key, Finding)| match self.stale_reads.get(key) {
-                Some(read) if !leaders.is_empty() => read.add_to(finding.into(), leaders),
-                _ => finding.into(),
+            let finding = |one: Violation| match one.stale_read {
+                Some(read) if !leaders.is_empty() => read.add_to(one.finding.into(), leaders),
+                _ => one.finding.into(),
             };
-            let findings: Vec<crate::Finding> =
-                violations.iter().zip(findings).map(with_details).collect();
+            let findings: Vec<crate::Finding> = violations.into_iter().map(finding).collect();
             return violated(ID, reason, findings).exercised_by(acknowledged);
         }
         if !self.undecided.is_empty() {

@@ -3,54 +3,70 @@
 //! A response of the wrong type or length usually belongs to another request, or to another client. A misdirected
 //! response that happens to have the right type can't be detected.
 
-use elle_rs::history::words;
+use std::collections::BTreeMap;
+
+use elle_rs::history::{Key, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{MALFORMED_RESPONSE_CLASS, counted};
 
 use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
-use crate::run::violated;
+use crate::run::{violated, workload_of};
 
-/// Counts the malformed responses of one history, and keeps the first.
+/// Counts the malformed responses of one history, and keeps the first of each node and workload.
 #[derive(Default)]
 pub(crate) struct MalformedResponses {
-    first: Option<Finding>,
+    first: BTreeMap<(Option<u16>, Option<u64>), Finding>,
     count: usize,
 }
 
 impl MalformedResponses {
     /// Counts an operation's error if it reports a malformed response. Takes the operation's completion time and the
     /// index of its invocation.
-    pub fn add(&mut self, error: &str, invocation: u64, node: Option<u16>, time_ns: u64) {
+    pub fn add(
+        &mut self,
+        error: &str,
+        invocation: u64,
+        node: Option<u16>,
+        key: Option<Key>,
+        time_ns: u64,
+    ) {
         let Some((MALFORMED_RESPONSE_CLASS, detail)) = error.split_once(": ") else {
             return;
         };
         self.count += 1;
-        self.first.get_or_insert_with(|| {
-            let subject = node.map_or("a node".to_owned(), |node| words::node(node).to_string());
-            Finding {
-                anomaly: Anomaly::MalformedResponse.into(),
-                ops: vec![invocation],
-                explanation: format!(
-                    "{subject} sent a response that does not match its request: {detail}"
-                ),
-                time_ns: Some(time_ns),
-                location: node.map(Location::of_node).unwrap_or_default(),
-                ..Finding::default()
-            }
-        });
+        self.first
+            .entry((node, key.map(workload_of)))
+            .or_insert_with(|| {
+                let subject =
+                    node.map_or("a node".to_owned(), |node| words::node(node).to_string());
+                Finding {
+                    anomaly: Anomaly::MalformedResponse.into(),
+                    ops: vec![invocation],
+                    explanation: format!(
+                        "{subject} sent a response that does not match its request: {detail}"
+                    ),
+                    time_ns: Some(time_ns),
+                    location: node.map(Location::of_node).unwrap_or_default(),
+                    ..Finding::default()
+                }
+            });
     }
 
     /// Returns a violation if any response was malformed. `history` is `None` for `history.kqh`.
     pub fn verdict(&self, history: Option<&str>) -> Option<InvariantVerdict> {
-        let finding = Finding {
+        if self.first.is_empty() {
+            return None;
+        }
+        let mut findings = Vec::from_iter(self.first.values().map(|first| Finding {
             history: history.map(str::to_owned),
-            ..self.first.clone()?
-        };
+            ..first.clone()
+        }));
+        findings.sort_by_key(|finding| finding.time_ns);
         let reason = format!(
             "{} did not match the request",
             counted(self.count, "response")
         );
-        Some(violated(Invariant::Err, reason, vec![finding]))
+        Some(violated(Invariant::Err, reason, findings).exercised_by(self.count as u64))
     }
 }

@@ -29,7 +29,7 @@ use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::{Run, inconclusive};
 use crate::stats::Counting;
-use crate::{by_model, deletions, late_reads, nonempty, queues, register_steps};
+use crate::{by_model, deletions, late_reads, nonempty, queues, register_steps, unreadable};
 
 const ID: Invariant = Invariant::Obj;
 
@@ -85,6 +85,10 @@ enum ObjectError {
     Io(#[from] std::io::Error),
 }
 
+fn not_checked(error: ObjectError) -> InvariantVerdict {
+    inconclusive(ID, format!("Not checked: {error}"))
+}
+
 /// Checks the object histories of a run.
 pub(crate) fn check(
     histories: &[ObjectHistory],
@@ -97,7 +101,7 @@ pub(crate) fn check(
     for history in histories {
         let verdict = history
             .check(&run, &context.requirements, expectations, &mut verdicts)
-            .unwrap_or_else(|error| inconclusive(ID, format!("Not checked: {error}")));
+            .unwrap_or_else(not_checked);
         all.push((history, verdict));
     }
     let Some(verdict) = all.iter().map(|(_, one)| one.verdict).max() else {
@@ -126,7 +130,10 @@ impl ObjectHistory {
     /// Adds this history's file and workload to the findings of a verdict.
     fn locate(&self, verdict: InvariantVerdict) -> InvariantVerdict {
         let findings = verdict.findings.into_iter().map(|finding| Finding {
-            explanation: self.explain(&finding.explanation),
+            explanation: format!(
+                "{}: {}; see {}",
+                self.workload, finding.explanation, self.name
+            ),
             history: Some(self.name.clone()),
             about: Some(self.workload.to_owned()),
             location: Location {
@@ -138,24 +145,6 @@ impl ObjectHistory {
         InvariantVerdict {
             findings: findings.collect(),
             ..verdict
-        }
-    }
-
-    /// Prefixes an explanation with the workload's name, and inserts the history's file name after the first line
-    /// number that the explanation mentions.
-    fn explain(&self, explanation: &str) -> String {
-        let (workload, file) = (self.workload, &self.name);
-        let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-        let mut references = explanation.match_indices("line ").map(|(at, prefix)| {
-            let number = at + prefix.len();
-            (number, digits(&explanation[number..]))
-        });
-        match references.find(|(_, digits)| *digits > 0) {
-            Some((number, digits)) => {
-                let (before, after) = explanation.split_at(number + digits);
-                format!("{workload}: {before} of {file}{after}")
-            }
-            None => format!("{workload}: {explanation}"),
         }
     }
 
@@ -177,6 +166,10 @@ impl ObjectHistory {
             .invariants
             .extend(nonempty::too_few(&stats, expectations));
         verdicts.stats.extend(stats);
+        let unreadable = unreadable::of_objects(&self.path, run.timeline, expectations)?;
+        verdicts
+            .invariants
+            .extend(unreadable.map(|one| self.locate(one)));
         let (mut verdict, is_own) = match &*self.model {
             late_reads::MODEL => (late_reads::check(ID, &self.path, required)?, true),
             queues::MODEL => {
@@ -188,14 +181,15 @@ impl ObjectHistory {
                 let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
                     Some((rest, excluded)) => {
                         let rest = Reader::from_read(Cursor::new(rest), &self.path, None)?;
-                        let mut verdict = self.by_model(rest)?;
+                        let mut verdict = self.by_model(rest).unwrap_or_else(not_checked);
                         let excluded = counted(excluded, "operation");
                         verdict.reason += &format!(
                             " ({excluded} not checked, because clock skew makes the time of expiry uncertain)"
                         );
                         verdict
                     }
-                    None => self.by_model(reader)?,
+                    // Corrupt values are reported below even if the model rejects the history.
+                    None => self.by_model(reader).unwrap_or_else(not_checked),
                 };
                 (verdict, false)
             }
@@ -215,7 +209,7 @@ impl ObjectHistory {
             };
             let lines = Cursor::new(discard_responses(&self.path, is_late)?);
             let again = self.by_model(Reader::from_read(lines, &self.path, None)?)?;
-            verdict = without_late_reads(again);
+            verdict = without_late_reads(&verdict, again);
         }
         if let Some(groups) = expectations.key_groups.several()
             && let Ok(model) = self.model.parse()
@@ -350,7 +344,9 @@ impl Survey {
             }
             let operation = open.remove(&line.process).unwrap_or(line.index);
             if let Some(error) = &line.error {
-                survey.malformed.add(error, operation, node, line.time_ns);
+                survey
+                    .malformed
+                    .add(error, operation, node, line.key, line.time_ns);
             }
             if let Some(error) = line.error.filter(|_| line.kind == Kind::Ok)
                 && !survey.duplicates.take(line.key, &error, operation)

@@ -1,6 +1,7 @@
 //! Checks the registers, lists, faults and steps of `history.kqh`.
 
 use elle_rs::history::Kind;
+use keyquake_invariants::Invariant;
 use rustc_hash::FxHashSet;
 
 use crate::availability::{Availability, Service};
@@ -13,8 +14,8 @@ use crate::recorded::Recorded;
 use crate::run::{Checker, Run};
 use crate::survey::keys;
 use crate::{
-    consequences, definite_errors, durability, isolation, linearizability, nonempty, restart,
-    rollout,
+    consequences, definite_errors, durability, hidden_anomalies, isolation, linearizability,
+    nonempty, restart, rollout,
 };
 
 /// Returns the checkers of the invariants on operations, in the order in which they are reported.
@@ -76,6 +77,11 @@ pub(crate) fn check<H: Recorded + ?Sized>(
         .filter_map(|one| one.verdict(&frame, expectations, &mut certified));
     let mut invariants = Vec::from_iter(verdicts);
     isolation::split_by_group(history, expectations, &mut invariants, &mut certified)?;
+    if let Some(sser) = invariants.iter_mut().find(|one| one.id == Invariant::Sser)
+        && sser.verdict == Verdict::Violated
+    {
+        hidden_anomalies::add(history, &expectations.key_groups, &mut sser.findings)?;
+    }
     invariants.extend(restart::check(&frame, expectations));
     invariants.extend(rollout::check(&frame, &frame.observed.starved));
     invariants.push(

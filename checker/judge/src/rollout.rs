@@ -4,7 +4,7 @@
 //! outcome is among the allowed ones.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{FindingFacts, StarvedTime, StepOutcome, counted, fault_number};
+use keyquake_record::{FindingFacts, StarvedTime, StepOutcome, SubjectKind, counted, fault_number};
 use keyquake_rollout::Outcome;
 
 use crate::finding::Finding;
@@ -137,11 +137,11 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
         observed,
     });
     let explanation = format!(
-        "{} (step {} of the plan, at {}): expected {} ({}), but observed {}; {}",
+        "{} (step {} of the plan, at {}): it should {} ({}), but the outcome was `{}`; {}",
         event.subject,
         fault_number(event.fault),
         seconds(event.time_ns),
-        alternatives(&event.expected),
+        intended_outcome(outcome),
         event.because,
         event.observed,
         event.evidence
@@ -155,13 +155,23 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
     }
 }
 
-/// Formats the allowed outcomes of a step, starting with the intended one. The others are allowed only in special
-/// circumstances, so a long list is shortened to its first two outcomes and a count.
-fn alternatives(expected: &[String]) -> String {
-    match expected {
-        [first, second, others @ ..] if others.len() > 1 => {
-            format!("{first}, {second} or one of {} others", others.len())
-        }
-        few => few.join(" or "),
+/// Describes what a step should have done, in a phrase that follows "should", such as "be rejected with key-active".
+///
+/// Of a long list of allowed outcomes, only the first is intended. The others merely tolerate faults and leader changes.
+pub fn intended_outcome(step: &StepOutcome) -> String {
+    let phrase = |outcome: &Outcome| match outcome {
+        Outcome::Refused(Some(error)) => format!("be rejected with {error}"),
+        Outcome::Refused(None) => "be rejected".to_owned(),
+        Outcome::Halts(Some(error)) => format!("halt with {error}"),
+        Outcome::Halts(None) => "halt".to_owned(),
+        Outcome::Serves if step.facts.subject.kind == SubjectKind::Start => "succeed".to_owned(),
+        Outcome::Serves => "serve requests".to_owned(),
+        Outcome::Failed => "fail".to_owned(),
+        other => format!("be {other}"),
+    };
+    match step.expected.as_deref().unwrap_or_default() {
+        [] => "have a different outcome".to_owned(),
+        [first, second] => format!("{} or {}", phrase(first), phrase(second)),
+        [first, ..] => phrase(first),
     }
 }

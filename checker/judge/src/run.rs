@@ -4,7 +4,7 @@ use elle_rs::Finding;
 use elle_rs::history::pairs::{Malformed, Outcome, Pair, pair};
 use elle_rs::history::{Action, Event, Key, Op, Phase, words};
 use keyquake_invariants::Invariant;
-use keyquake_record::{Observations, Timeline};
+use keyquake_record::{KEYS_PER_WORKLOAD, Observations, Timeline};
 use rustc_hash::FxHashSet;
 
 use crate::certified::Certified;
@@ -37,6 +37,11 @@ impl Workload {
             Workload::Append => "append",
         }
     }
+}
+
+/// Identifies the plan's workload, and thereby the protocol, that a key belongs to.
+pub(crate) fn workload_of(key: Key) -> u64 {
+    key / KEYS_PER_WORKLOAD
 }
 
 /// The part of a history that is being checked.
@@ -195,7 +200,7 @@ fn verdict(
 }
 
 /// Lists the distinct anomalies of some findings, in order of first appearance.
-pub(crate) fn anomalies(findings: &[Finding]) -> String {
+pub(crate) fn anomalies<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
     let mut names: Vec<&str> = Vec::new();
     for finding in findings {
         if !names.contains(&finding.anomaly.as_str()) {

@@ -15,7 +15,7 @@ const NEW_NS: u64 = 2_000_000_000;
 const LAG_NS: u64 = 50_000_000;
 const LAG_WRITES: usize = 2;
 /// The name that `elle-rs` gives to two updates that replace the same value.
-const LOST_UPDATE: &str = "lost-update";
+pub(crate) const LOST_UPDATE: &str = "lost-update";
 /// The mechanism reported for a stale read that is within the lag of a healthy follower.
 pub const REPLICA_LAG: &str = "replica lag";
 

@@ -69,8 +69,13 @@ impl Survey {
         } else if let (Some(invocation), Some(error)) =
             (self.invocations.remove(&op.process), &op.error)
         {
-            self.malformed_responses
-                .add(error, invocation, op.node, op.time_ns);
+            self.malformed_responses.add(
+                error,
+                invocation,
+                op.node,
+                keys(&op.action).next(),
+                op.time_ns,
+            );
         }
         match op.kind {
             Kind::Invoke if changes(&op.action) => {

@@ -15,7 +15,7 @@ use crate::run::{Run, anomalies, inconclusive, seconds, valid, violated};
 
 const ID: Invariant = Invariant::SelfHistory;
 
-/// The maximum number of findings, because a bug in the recorder tends to repeat thousands of times.
+/// The maximum number of findings per anomaly, because a bug in the recorder tends to repeat thousands of times.
 const FINDINGS_MAX: usize = 10;
 
 impl Checks {
@@ -78,7 +78,8 @@ enum Process {
 impl Checks {
     fn add(&mut self, anomaly: Anomaly, ops: Vec<u64>, explanation: String) {
         self.found += 1;
-        if self.findings.len() < FINDINGS_MAX {
+        let same = self.findings.iter().filter(|one| one.anomaly == anomaly);
+        if same.count() < FINDINGS_MAX {
             self.findings.push(Finding {
                 anomaly: anomaly.into(),
                 key: None,

@@ -10,6 +10,10 @@ use crate::object_entry::ObjectEntry;
 /// text`.
 pub const MALFORMED_RESPONSE_CLASS: &str = "malformed";
 
+/// The size of each workload's key range. The workload at index `p` of a plan starts at key `p * KEYS_PER_WORKLOAD`,
+/// so workloads never share keys.
+pub const KEYS_PER_WORKLOAD: Key = 10_000_000;
+
 /// An operation of either history format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedOperation {

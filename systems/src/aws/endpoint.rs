@@ -134,7 +134,7 @@ impl RequestError {
         let kind = match &self {
             Self::NotSent(error) => return Completion::Fail(error.clone()),
             Self::Canceled(_) => return Completion::Fail(Rejected("txn-canceled").with(text)),
-            Self::Paginated(_) => Aborted("unexpected"),
+            Self::Paginated(_) => Aborted("paginated"),
             Self::Broken(_) => ConnectionLost,
             Self::Unexpected(_) => MalformedResponse,
             Self::Refused { status, code, .. } => {

@@ -31,6 +31,8 @@ const NO_MESSAGE: u32 = 10_037;
 const STREAM_EXISTS: u32 = 10_058;
 const NO_STREAM: u32 = 10_059;
 const WRONG_LAST_SEQUENCE: u32 = 10_071;
+/// The codes for a cluster without a leader, a server that is not the leader, and an offline stream.
+const UNAVAILABLE: [u32; 3] = [10_008, 10_009, 10_118];
 
 /// The reason why a request failed.
 #[derive(Debug)]
@@ -59,9 +61,14 @@ impl Failure {
     }
 
     fn refused(error: ApiError) -> Self {
+        let class = if UNAVAILABLE.contains(&error.err_code) {
+            "unavailable"
+        } else {
+            "refused"
+        };
         Failure {
             code: error.err_code,
-            ..Failure::open(Rejected("refused").with(error.description))
+            ..Failure::open(Rejected(class).with(error.description))
         }
     }
 

@@ -65,9 +65,7 @@ impl Workload {
     }
 }
 
-/// The size of each workload's key range. The workload at index `p` of a plan starts at key `p * KEYS_PER_WORKLOAD`,
-/// so workloads never share keys.
-pub const KEYS_PER_WORKLOAD: Key = 10_000_000;
+pub use keyquake_record::KEYS_PER_WORKLOAD;
 
 /// Returns the generator for the workload at index `position` of the plan.
 pub fn generator(

@@ -189,7 +189,7 @@ fn a_watch_may_lag_start_anywhere_and_be_compacted() {
     for (start, messages) in [
         (1, vec![events(&[2]), Progress(3), events(&[4, 5])]),
         (1, vec![events(&[2])]),
-        (5, vec![Progress(2), events(&[5]), Progress(9)]),
+        (5, vec![Progress(4), events(&[5]), Progress(5), Progress(5)]),
         (2, vec![events(&[2]), Compacted(4)]),
     ] {
         let verdict = watched(start, &messages);
@@ -211,6 +211,9 @@ fn each_broken_watch_guarantee_is_reported() {
         (4, vec![events(&[5, 4])], "event-out-of-order"),
         (5, vec![events(&[4, 5])], "event-out-of-order"),
         (2, vec![Progress(2), events(&[2])], "early-progress"),
+        (5, vec![Progress(3)], "stale-progress"),
+        (4, vec![events(&[4, 5]), Progress(4)], "stale-progress"),
+        (6, vec![Progress(8), Progress(7)], "stale-progress"),
         (4, vec![Compacted(4)], "false-compaction"),
         (6, vec![invented], "unwritten-event"),
     ] {
@@ -218,4 +221,27 @@ fn each_broken_watch_guarantee_is_reported() {
         assert_eq!(findings.len(), 1, "{messages:?}");
         assert_eq!(findings[0].anomaly, anomaly, "{messages:?}");
     }
+}
+
+#[test]
+fn a_watch_reports_its_first_violation_of_each_kind() {
+    use WatchMessage::Progress;
+    let messages = [
+        Progress(2),
+        Progress(2),
+        events(&[2]),
+        events(&[2, 5]),
+        events(&[5]),
+        Progress(3),
+    ];
+    let findings = watched(2, &messages).findings;
+    assert_eq!(
+        Vec::from_iter(findings.iter().map(|one| &one.anomaly)),
+        [
+            "early-progress",
+            "repeated-event",
+            "missed-event",
+            "stale-progress"
+        ]
+    );
 }

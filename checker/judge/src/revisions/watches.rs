@@ -2,7 +2,7 @@
 //!
 //! A watch is expected to deliver every change that any response or other watch has revealed, so watches are checked
 //! only after the entire log has been read. A watch may lag indefinitely. A change counts as missing only once the
-//! watch has advanced past it.
+//! watch has advanced past it. Each watch reports its first violation of each kind.
 
 use std::collections::BTreeMap;
 
@@ -36,16 +36,19 @@ impl Watches {
             let mut watch = Watch {
                 changes,
                 prefix,
+                start: *start,
                 next: *start,
+                progress: 0,
                 delivered: FxHashSet::default(),
             };
+            let mut reported = FxHashSet::default();
             for (origin, message) in rest {
-                if let Err((anomaly, what)) = watch.receive(message) {
-                    let text = format!("a watch from revision {start} on {origin} {what}");
-                    found.add(anomaly, *origin, text);
-                    // Any later violation by this watch would only be a consequence of this one.
-                    break;
-                }
+                watch.receive(message, &mut |anomaly, what| {
+                    if reported.insert(anomaly) {
+                        let text = format!("a watch from revision {start} on {origin} {what}");
+                        found.add(anomaly, *origin, text);
+                    }
+                });
             }
             watches += u64::from(!rest.is_empty());
             events += watch.delivered.len();
@@ -66,77 +69,88 @@ impl Watches {
     }
 }
 
-/// An anomaly, and a description of what the watch did.
-type Violation = (Anomaly, String);
-
 struct Watch<'a> {
     changes: &'a Changes,
     prefix: &'a str,
+    start: u64,
     /// The revision after that of the last event, or the start revision if there has been no event.
     next: u64,
+    /// The highest revision in a progress notification so far.
+    progress: u64,
     /// The revision and key of each event so far.
     delivered: FxHashSet<(u64, &'a str)>,
 }
 
 impl<'a> Watch<'a> {
-    fn receive(&mut self, message: &'a WatchMessage) -> Result<(), Violation> {
+    /// Checks the next message. Calls `report` with each anomaly, and a description of what the watch did.
+    fn receive(&mut self, message: &'a WatchMessage, report: &mut impl FnMut(Anomaly, String)) {
         match message {
-            WatchMessage::Events(events) => self.events(events),
-            WatchMessage::Progress(revision) => match self.first_missing(*revision) {
-                Some(missing) => Err((
-                    Anomaly::EarlyProgress,
-                    format!(
-                        "reported progress up to revision {revision} without delivering {missing}"
-                    ),
-                )),
-                None => Ok(()),
-            },
+            WatchMessage::Events(events) => self.events(events, report),
+            WatchMessage::Progress(revision) => self.progress(*revision, report),
             // A compaction only discards the events before its revision, so this watch has not lost any.
-            WatchMessage::Compacted(revision) if *revision <= self.next => Err((
+            WatchMessage::Compacted(revision) if *revision <= self.next => report(
                 Anomaly::FalseCompaction,
                 format!(
                     "was canceled by a compaction at revision {revision}, although it only needed events from revision \
                      {} onward",
                     self.next
                 ),
-            )),
-            WatchMessage::Compacted(_) | WatchMessage::Opened { .. } => Ok(()),
+            ),
+            WatchMessage::Compacted(_) | WatchMessage::Opened { .. } => {}
         }
     }
 
+    /// Checks a progress notification. A client resumes after its revision, so one that is too high skips events, and
+    /// one that is too low repeats them.
+    fn progress(&mut self, revision: u64, report: &mut impl FnMut(Anomaly, String)) {
+        let what = || format!("reported progress up to revision {revision}");
+        if let Some(missing) = self.first_missing(revision) {
+            report(
+                Anomaly::EarlyProgress,
+                format!("{} without delivering {missing}", what()),
+            );
+        }
+        let position = self.progress.max(self.next.saturating_sub(1));
+        if revision < position {
+            report(
+                Anomaly::StaleProgress,
+                format!("{}, although it was already at revision {position}", what()),
+            );
+        }
+        self.progress = self.progress.max(revision);
+    }
+
     /// Checks the events of one response, which must consist of complete revisions.
-    fn events(&mut self, events: &'a [NumberedChange]) -> Result<(), Violation> {
-        let mut lowest = self.next;
+    fn events(&mut self, events: &'a [NumberedChange], report: &mut impl FnMut(Anomaly, String)) {
+        let mut last = None;
         for NumberedChange { revision, change } in events {
-            let violation = |anomaly: Anomaly, why: &str| -> Result<(), Violation> {
-                let change = describe(change);
-                let what = format!("delivered {change} at revision {revision}{why}");
-                Err((anomaly, what))
-            };
+            let what =
+                |why: &str| format!("delivered {} at revision {revision}{why}", describe(change));
             if !self.delivered.insert((*revision, change.key.as_str())) {
-                return violation(Anomaly::RepeatedEvent, " a second time");
+                report(Anomaly::RepeatedEvent, what(" a second time"));
+                continue;
             }
+            // The rest of a split revision is in order, and has already been reported as missed.
+            let lowest = last.unwrap_or(self.start.max(self.next.saturating_sub(1)));
             if *revision < lowest {
                 let why = format!(", although it had already advanced to revision {lowest}");
-                return violation(Anomaly::EventOutOfOrder, &why);
+                report(Anomaly::EventOutOfOrder, what(&why));
             }
             if !self.changes.was_attempted(change) {
-                return violation(
+                report(
                     Anomaly::UnwrittenEvent,
-                    ", although no client requested that change",
+                    what(", although no client requested that change"),
                 );
+            } else if *revision >= lowest {
+                last = Some(*revision);
             }
-            lowest = *revision;
         }
-        let Some(last) = events.last().map(|event| event.revision) else {
-            return Ok(());
-        };
+        let Some(last) = last else { return };
         if let Some(missing) = self.first_missing(last) {
             let what = format!("delivered events up to revision {last} but skipped {missing}");
-            return Err((Anomaly::MissedEvent, what));
+            report(Anomaly::MissedEvent, what);
         }
         self.next = last.saturating_add(1);
-        Ok(())
     }
 
     /// Describes the first change up to revision `last` that the watch should have delivered, but has not.

@@ -212,6 +212,14 @@ impl History {
         self.end(&pending, kind)
     }
 
+    /// Runs an operation on the given node. It fails if there is an error.
+    pub fn on_node(&mut self, node: u32, action: Action, error: Option<&str>) -> &mut Self {
+        self.processes = (self.processes + 1).next_multiple_of(3) + node;
+        let (process, kind) = (self.processes, error.map_or(Kind::Ok, |_| Kind::Fail));
+        self.op(process, Kind::Invoke, action.clone(), None)
+            .op(process, kind, action, error)
+    }
+
     pub fn ok(&mut self, action: Action) -> &mut Self {
         self.run(action, Kind::Ok)
     }

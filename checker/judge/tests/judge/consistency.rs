@@ -42,7 +42,7 @@ fn lin_is_violated_by_a_stale_read() {
     assert_eq!((finding.key, &finding.ops[..]), (Some(1), &[1, 3, 5][..]));
     assert_eq!(
         finding.explanation,
-        "read of 10 by process 3 on n1 started at 0.006000 s, after write of 11 by process 2 on n3 had \
+        "key 1: read of 10 by process 3 on n1 started at 0.006000 s, after write of 11 by process 2 on n3 had \
          completed at 0.005000 s; but the latter started at 0.004000 s, after write of 10 by process \
          1 on n2 had completed at 0.003000 s, so 10 had already been replaced"
     );

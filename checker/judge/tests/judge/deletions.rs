@@ -173,3 +173,16 @@ fn accepts_correct_histories_and_detects_a_falsified_response() {
         assert_eq!(verdict, Verdict::Violated, "{falsified}");
     }
 }
+
+#[test]
+fn a_lost_element_does_not_hide_a_wrong_size() {
+    let anomalies = |size| {
+        let (add, read) = (
+            ("add", "1", "ok", r#""value":null"#),
+            ("read", "null", "ok", r#""value":[]"#),
+        );
+        verdict(&lines(&[add, read, ("size", "null", "ok", size)])).1
+    };
+    assert_eq!(anomalies(r#""value":1"#), ["lost"]);
+    assert_eq!(anomalies(r#""value":2"#), ["lost", "wrong-size"]);
+}

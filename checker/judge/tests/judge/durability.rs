@@ -60,8 +60,7 @@ fn violated_by_lost_appends() {
     assert_eq!(finding.ops, [3, 5]);
     assert!(
         finding.explanation.starts_with(
-            "2 acknowledged appends to key 1 are missing from its 2 final reads: 11, written by transaction \
-             (append 11 to 1) by process 2 on n3, acknowledged at 5 ms; 12, written by"
+            "key 1 lost 2 acknowledged appends, [11, 12], according to its 2 final reads: 11 was acknowledged by n3"
         ),
         "{}",
         finding.explanation

@@ -64,9 +64,5 @@ fn a_value_that_was_never_written_is_still_a_finding() {
     let mut history = read_late(1_500, 11, &[1, 2]);
     history.fault(1, Armed).ok(read(3, Some(77)));
     let [_, promised] = check_both_modes(&history);
-    let findings = &on(&promised, "LIN").findings;
-    assert!(
-        findings.iter().any(|one| one.key == Some(3)),
-        "{findings:?}"
-    );
+    assert_violated(&promised, "LIN", &["thin-air"]);
 }

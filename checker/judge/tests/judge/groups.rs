@@ -153,3 +153,19 @@ fn register_anomalies_are_also_split_by_group() {
     ];
     assert_eq!(broken("long-fork", &fork), [ORDER]);
 }
+
+#[test]
+fn a_fractured_read_does_not_hide_write_skew() {
+    let mut history = History::new();
+    let writer = history.start_operation(append_both([2, 3], 1));
+    history
+        .ok(together([list(2, &[1]), list(3, &[])]))
+        .end(&writer, Kind::Ok);
+    let first = history.start_operation(together([list(0, &[]), append(1, 1)]));
+    history
+        .ok(together([list(1, &[]), append(0, 2)]))
+        .end(&first, Kind::Ok);
+    let result = check_groups(&history);
+    assert_violated(&result, ATOMIC, &["G-single"]);
+    assert_violated(&result, ORDER, &["G2-item"]);
+}

@@ -115,6 +115,7 @@ fn each_model_detects_violations_and_names_the_file() {
         ("set", lines(&[add]), Verdict::Inconclusive),
         ("bank", total(100), Verdict::Valid),
         ("bank", total(99), Verdict::Violated),
+        ("sets", lines(&[add, corrupt]), Verdict::Violated),
         ("sets", lines(&[add, there]), Verdict::Inconclusive),
     ] {
         fs::write(&path, &text).unwrap();
@@ -127,9 +128,7 @@ fn each_model_detects_violations_and_names_the_file() {
             assert_eq!(finding.history.as_deref(), Some("histories/2.jsonl"));
             // A finding identifies each operation by the index of its invocation. Invocations have even indices here.
             assert!(finding.ops.iter().all(|op| op % 2 == 0), "{finding:?}");
-            let (at_line, in_file) = ("(line ", " of histories/2.jsonl");
-            let explanation = &finding.explanation;
-            assert_eq!(explanation.contains(at_line), explanation.contains(in_file));
+            assert!(finding.explanation.ends_with("; see histories/2.jsonl"));
         }
     }
     let missing = &check_model("set", &directory.path().join("3.jsonl"))[0];
@@ -207,7 +206,7 @@ fn names_the_node_that_lost_an_element() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].0, [2, 4]);
     let expected =
-        "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added (line 3 of";
+        "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added (line 3)";
     assert!(found[0].1.starts_with(expected), "{found:?}");
     // If the history contains other operations, the elements may have been removed legitimately.
     let removes = entry(7, "n1", "contains", "9", "false");

@@ -145,3 +145,11 @@ fn only_the_subject_of_an_invariant_exercises_it() {
 fn omitted_without_steps() {
     assert!(check_outcomes(&[]).invariant(GATE).is_none());
 }
+
+#[test]
+fn the_expectation_is_a_sentence() {
+    let result = check_outcomes(&[(&["accepted", "indeterminate", "failed", "refused"], "halts")]);
+    let finding = &on(&result, GATE).findings[0];
+    let sentence = "it should be accepted (the table says so), but the outcome was `halts`";
+    assert!(finding.explanation.contains(sentence), "{finding}");
+}

@@ -1,6 +1,7 @@
 //! Reasons to reject a call before anything is proposed: the proposer's setup, the existing keys and phases, and
 //! members that are not encryption-capable.
 
+use elle_rs::history::words;
 use keyquake_invariants::Invariant;
 
 use super::refusal::{CallRefusal, add};
@@ -258,7 +259,7 @@ fn members(
     };
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
-            let text = format!("member n{} is unreachable", node + 1);
+            let text = format!("member {} is unreachable", words::node(node));
             add(found, invariant, UNREACHABLE, !active, text);
         } else if nodes.is_tainted(node) {
             add(
@@ -269,7 +270,7 @@ fn members(
                 "a member's state is unknown",
             );
         } else if !capable(&nodes.setup(node), stage) {
-            let text = format!("member n{} is not encryption-capable", node + 1);
+            let text = format!("member {} is not encryption-capable", words::node(node));
             add(found, invariant, NOT_CAPABLE, !active, text);
         }
     }

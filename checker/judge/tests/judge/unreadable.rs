@@ -1,0 +1,131 @@
+//! DUR: acknowledged data that a serving cluster can no longer read is lost.
+
+use elle_rs::history::Phase;
+use keyquake_judge::{Expectations, KeyGroups, Verdict, check_objects};
+use serde_json::json;
+
+use crate::build::{
+    History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, on,
+    read, small_expectations, write,
+};
+use crate::objects;
+
+const NO_KEY: Option<&str> = Some("unknown: ERR key 7 not found");
+const TIMEOUT: Option<&str> = Some("timeout: no response");
+const REFUSED: Option<&str> = Some("connect: refused");
+
+/// Returns a history with ten seconds of final reads. For each second and node, `errors` returns the error for keys 1
+/// and 3, and the error for key 2.
+fn read_back(errors: impl Fn(u32, u32) -> [Option<&'static str>; 2]) -> History {
+    let mut history = History::new();
+    history.ok(write(1, 10)).ok(append(3, 30)).ok(write(4, 40));
+    history.phase(Phase::Final).ok(read(4, Some(40)));
+    for second in 0..10 {
+        for node in 0..3 {
+            let [error, control] = errors(second, node);
+            history
+                .on_node(node, read(1, Some(10)), error)
+                .on_node(node, list(3, &[30]), error)
+                .on_node(node, read(2, None), control);
+        }
+        history.wait(1_000);
+    }
+    history
+}
+
+#[test]
+fn persistent_errors_from_serving_nodes_are_a_violation() {
+    let result = read_back(|_, node| {
+        if node == 2 {
+            [REFUSED; 2]
+        } else {
+            [NO_KEY, None]
+        }
+    })
+    .check();
+    assert_violated(&result, "DUR", &["unreadable"; 2]);
+    let finding = &on(&result, "DUR").findings[1];
+    let start = "register 1 has acknowledged writes, but can no longer be read: n1, n2 returned `ERR key 7 not found`";
+    assert!(finding.explanation.starts_with(start), "{finding}");
+}
+
+#[test]
+fn a_lost_write_does_not_hide_unreadable_keys() {
+    let mut history = read_back(|_, _| [NO_KEY, None]);
+    let result = history.ok(append(5, 50)).ok(list(5, &[])).check();
+    assert_violated(&result, "DUR", &["lost-append", "unreadable", "unreadable"]);
+}
+
+#[test]
+fn outages_timeouts_and_overload_are_no_data_loss() {
+    for (mut history, quoted) in [
+        (read_back(|_, _| [TIMEOUT, None]), "no response"),
+        (read_back(|_, _| [Some("overloaded: busy"), None]), "busy"),
+        (read_back(|_, _| [NO_KEY; 2]), "key 7"),
+        (
+            read_back(|second, _| [NO_KEY, NO_KEY.filter(|_| second > 0)]),
+            "key 7",
+        ),
+        (
+            read_back(|second, _| [if second < 2 { NO_KEY } else { TIMEOUT }, None]),
+            "key 7",
+        ),
+        (
+            read_back(|_, node| [if node < 2 { NO_KEY } else { TIMEOUT }, None]),
+            "key 7",
+        ),
+    ] {
+        assert_inconclusive(&history.check(), "DUR", quoted);
+    }
+    let two_groups = Expectations {
+        key_groups: KeyGroups(vec![1, 2]),
+        ..small_expectations()
+    };
+    assert_inconclusive(
+        &read_back(|_, _| [NO_KEY, None]).check_with(&two_groups),
+        "DUR",
+        "key 7",
+    );
+    assert_valid(
+        &read_back(|second, _| [NO_KEY.filter(|_| second < 9), None]).check(),
+        "DUR",
+    );
+}
+
+#[test]
+fn unreadable_objects_are_a_violation() {
+    for (control, expected) in [(None, Verdict::Violated), (NO_KEY, Verdict::Inconclusive)] {
+        let mut operations = vec![("add", 1, json!(5), None)];
+        for _ in 0..5 {
+            operations.extend([
+                ("read", 1, json!(null), NO_KEY),
+                ("read", 2, json!([]), control),
+            ]);
+        }
+        let mut text = String::new();
+        for (second, (f, key, value, error)) in (0..).zip(operations) {
+            let time = second * 1_000 * MILLISECOND;
+            let mut line = json!({"time": time, "process": 0, "node": "n1", "f": f, "key": key, "value": value});
+            line["type"] = json!("invoke");
+            text += &format!("{line}\n");
+            line["type"] = json!(error.map_or("ok", |_| "fail"));
+            line["error"] = json!(error);
+            text += &format!("{line}\n");
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let histories = [objects::history("set", file.path(), "set")];
+        let verdicts = check_objects(
+            &histories,
+            &History::new().phase(Phase::Final).events,
+            &small_expectations(),
+        );
+        let durability = verdicts
+            .invariants
+            .iter()
+            .find(|one| one.id == "DUR")
+            .unwrap();
+        assert_eq!(durability.verdict, expected);
+        assert!(durability.reason.contains("ERR key 7"), "{durability}");
+    }
+}
