@@ -1,17 +1,9 @@
 //! The names that `keyquake check --model` accepts.
 
 use elle_rs::linear::ModelName;
-use elle_rs::{coordination, workloads};
+use elle_rs::{coordination, transactions, workloads};
 use keyquake_plan::names::unknown;
 
-const TRANSACTIONS: [&str; 6] = [
-    "list-append",
-    "rw-register",
-    "rmw",
-    "bank",
-    "long-fork",
-    "monotonic",
-];
 /// The Maelstrom workloads whose names differ from keyquake's, each with the model that checks it.
 const MAELSTROM: [(&str, &str); 7] = [
     ("broadcast", "set-full"),
@@ -42,7 +34,7 @@ fn families() -> [(&'static str, Vec<&'static str>); 5] {
                 .map(|model| model.name())
                 .collect(),
         ),
-        ("isolation", TRANSACTIONS.to_vec()),
+        ("isolation", transactions::Model::names().collect()),
         (
             "Jepsen's workloads",
             workloads::Model::ALL

@@ -38,6 +38,13 @@ const NAMES: [(Model, &str); 6] = [
     (Model::Monotonic, "monotonic"),
 ];
 
+impl Model {
+    /// Returns the names of all models.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        NAMES.iter().map(|&(_, name)| name)
+    }
+}
+
 /// The error returned when parsing an unknown [`Model`] name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown transaction model \"{name}\"; did you mean {nearest}?")]
@@ -61,7 +68,7 @@ impl FromStr for Model {
         let found = NAMES.iter().find(|(_, known)| *known == name);
         found.map(|&(model, _)| model).ok_or_else(|| UnknownModel {
             name: name.to_owned(),
-            nearest: nearest(name, NAMES.iter().map(|&(_, known)| known)),
+            nearest: nearest(name, Model::names()),
         })
     }
 }

@@ -22,8 +22,7 @@ pub(super) fn inspect(store: &Store, lists: &Lists, findings: &mut Findings) {
     inspector.reads();
 }
 
-/// Reports a read that contradicts the earlier steps of its own transaction. Only the first such read is reported,
-/// because a store with this bug would produce a flood of findings.
+/// Reports a read that contradicts the earlier steps of its own transaction.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     for special in &store.special_reads {
         let SpecialRead::Internal {
@@ -40,23 +39,25 @@ pub(super) fn internal(store: &Store, findings: &mut Findings) {
             .filter(|step| step.kind() == StepKind::Special)
             .find(|step| std::ptr::eq(&store.special_reads[step.argument as usize], special))
             .map_or(0, |step| step.key());
-        let before = seen.map_or_else(
-            || "the previous contents".to_owned(),
-            |(branch, length)| {
-                words::elements(&store.values(&store.branch(key, branch)[..length as usize]))
-            },
-        );
+        let before = || {
+            seen.map_or_else(
+                || "the previous contents".to_owned(),
+                |(branch, length)| {
+                    words::elements(&store.values(&store.branch(key, branch)[..length as usize]))
+                },
+            )
+        };
         findings.add(store, "internal", key, &[*transaction], || {
             format!(
-                "within {}, key {} was read as {}, but the expected result is {before} followed by the \
+                "within {}, key {} was read as {}, but the expected result is {} followed by the \
                  transaction's own appends {:?}",
-                store.describe(*transaction),
+                store.describe_on(*transaction, &[key]),
                 store.key_text(key),
                 words::elements(&store.values(read)),
+                before(),
                 store.values(own),
             )
         });
-        return;
     }
 }
 
@@ -85,7 +86,7 @@ impl Inspector<'_> {
                 "{} contains {}, which was appended by the failed {}",
                 store.describe_read_of(reader, key, failed.value),
                 store.value_text(failed.value),
-                store.describe(writer)
+                store.describe_on(writer, &[key])
             )
         });
         let Some((position, next)) = lists.writer_from(key, failed.position + 1) else {
@@ -95,11 +96,11 @@ impl Inspector<'_> {
             .add(store, "dirty-update", key, &[writer, next], || {
                 format!(
                     "{} appended {} to key {} after the element {}, which was appended by the failed {}",
-                    store.describe(next),
+                    store.describe_on(next, &[key]),
                     store.value_text(lists.order(key)[position as usize]),
                     store.key_text(key),
                     store.value_text(failed.value),
-                    store.describe(writer)
+                    store.describe_on(writer, &[key])
                 )
             });
     }
@@ -123,7 +124,7 @@ impl Inspector<'_> {
             let reader = lists.reader_of(store, key, missing);
             self.findings
                 .add(store, name, key, &[a.transaction, reader], || {
-                    let what = store.describe(a.transaction);
+                    let what = store.describe_on(a.transaction, &[key]);
                     let read = store.describe_read_of(reader, key, b.value);
                     let (first, second) = (store.value_text(a.value), store.value_text(b.value));
                     let key = store.key_text(key);
@@ -219,7 +220,7 @@ impl Inspector<'_> {
                 "{} ends with {}, which is an intermediate state, because {} later appended more to that key",
                 store.describe_read_of(id, key, lists.order(key)[end as usize]),
                 store.value_text(lists.order(key)[end as usize]),
-                store.describe(writer)
+                store.describe_on(writer, &[key])
             )
         });
     }
@@ -263,13 +264,7 @@ impl Inspector<'_> {
         let store = self.store;
         self.findings
             .add(store, "lost-update", key, &[first, second], || {
-                format!(
-                    "{} and {} both read the same version of key {} and then appended to it, so one of them missed \
-                     the other's append",
-                    store.describe(first),
-                    store.describe(second),
-                    store.key_text(key),
-                )
+                store.describe_lost_update(key, [first, second])
             });
     }
 
@@ -282,8 +277,14 @@ impl Inspector<'_> {
         self.findings
             .add(store, "incompatible-order", key, &[longest, id], || {
                 let end = lists.order(key)[end as usize];
+                let order = store.values(lists.order(key));
+                let mut pairs = (1..).zip(read.iter().zip(&order));
+                let difference = pairs.find(|(_, (a, b))| a != b).map(|(position, (a, b))| {
+                    format!("the element at position {position} was read as both {a} and {b}; ")
+                });
                 format!(
-                    "{} conflicts with {}: neither list is a prefix of the other",
+                    "{}{} conflicts with {}: neither list is a prefix of the other",
+                    difference.unwrap_or_default(),
                     store.describe_read_at(id, nth),
                     store.describe_read_of(longest, key, end)
                 )
@@ -298,7 +299,7 @@ impl Inspector<'_> {
                     "{} contains {}, which was appended by the failed {}",
                     store.describe_read_at(id, nth),
                     store.value_text(failed.value),
-                    store.describe(writer)
+                    store.describe_on(writer, &[key])
                 )
             });
         }

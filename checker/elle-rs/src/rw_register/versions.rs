@@ -200,13 +200,7 @@ impl Versions {
             return;
         };
         findings.add(store, "lost-update", key, &[first, second], || {
-            format!(
-                "{} and {} both read the same version of key {} and then wrote to it, so one of them missed the \
-                 other's write",
-                store.describe(first),
-                store.describe(second),
-                store.key_text(key),
-            )
+            store.describe_lost_update(key, [first, second])
         });
     }
 
@@ -381,37 +375,31 @@ fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Optio
     None
 }
 
-/// Reports a read that contradicts the earlier steps of its own transaction. Only the first such read is reported,
-/// because a store with this bug would produce a flood of findings.
+/// Reports a read that contradicts the earlier steps of its own transaction.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
+    if store.special_reads.is_empty() {
+        return;
+    }
     let steps = store.ids().flat_map(|id| store.steps_of(id));
-    let Some(step) = (!store.special_reads.is_empty())
-        .then(|| {
-            steps
-                .into_iter()
-                .find(|step| step.kind() == StepKind::Special)
-        })
-        .flatten()
-    else {
-        return;
-    };
-    let SpecialRead::Internal {
-        transaction,
-        read,
-        seen,
-        own,
-    } = &store.special_reads[step.argument as usize]
-    else {
-        return;
-    };
-    let expected = own.last().copied().or(seen.map(|(value, _)| value));
-    findings.add(store, "internal", step.key(), &[*transaction], || {
-        format!(
-            "within {}, key {} was read as {}, but the transaction's earlier steps require {}",
-            store.describe(*transaction),
-            store.key_text(step.key()),
-            store.value_text(read.first().copied().unwrap_or(NIL)),
-            store.value_text(expected.unwrap_or(NIL)),
-        )
-    });
+    for step in steps.filter(|step| step.kind() == StepKind::Special) {
+        let SpecialRead::Internal {
+            transaction,
+            read,
+            seen,
+            own,
+        } = &store.special_reads[step.argument as usize]
+        else {
+            continue;
+        };
+        let expected = own.last().copied().or(seen.map(|(value, _)| value));
+        findings.add(store, "internal", step.key(), &[*transaction], || {
+            format!(
+                "within {}, key {} was read as {}, but the transaction's earlier steps require {}",
+                store.describe(*transaction),
+                store.key_text(step.key()),
+                store.value_text(read.first().copied().unwrap_or(NIL)),
+                store.value_text(expected.unwrap_or(NIL)),
+            )
+        });
+    }
 }

@@ -4,7 +4,7 @@ use super::report::{Because, Proof};
 use super::store::{Id, Store};
 use crate::Finding;
 use crate::graph::{Cycle, Hop, Kinds};
-use crate::history::words::counted;
+use crate::history::words::{counted, elements};
 
 /// The maximum number of transactions to describe. In a longer cycle, the remaining transactions are only counted.
 const SHOWN: usize = 8;
@@ -33,13 +33,13 @@ pub(crate) trait Explain {
         let hops = &cycle.hops;
         let count = hops.len();
         let name = |at: usize| format!("T{}", at % count + 1);
-        let mut descriptions: Vec<String> = (0..count.min(SHOWN))
-            .map(|at| {
-                let id = hops[at].from;
-                let (what, when) = (store.describe(id), store.describe_time(id));
-                format!("{} = {what} ({when})", name(at))
-            })
+        let mut keys: Vec<u32> = hops
+            .iter()
+            .filter_map(|hop| Some(self.evidence(hop)?.key))
             .collect();
+        keys.sort_by_key(|&key| store.keys[key as usize]);
+        keys.dedup();
+        let mut descriptions = Vec::new();
         for (at, hop) in hops.iter().enumerate().take(SHOWN) {
             let (a, b) = (name(at), name(at + 1));
             descriptions.push(format!(
@@ -54,14 +54,24 @@ pub(crate) trait Explain {
             ));
         }
         descriptions.push("so T1 would have to come before itself".to_owned());
-        let mut keys = hops
-            .iter()
-            .filter_map(|hop| self.evidence(hop))
-            .map(|evidence| evidence.key);
+        for (at, hop) in hops.iter().enumerate().take(SHOWN) {
+            let (what, when) = (
+                store.describe_on(hop.from, &keys),
+                store.describe_time(hop.from),
+            );
+            descriptions.push(format!("{} = {what} ({when})", name(at)));
+        }
         // The finding has a key only if all edges involve the same key.
-        let key = keys.next().filter(|first| keys.all(|key| key == *first));
+        let (key, subject) = match keys[..] {
+            [] => (None, String::new()),
+            [key] => (Some(key), format!("key {}: ", store.key_text(key))),
+            _ => {
+                let names = Vec::from_iter(keys.iter().map(|&key| store.key_text(key)));
+                (None, format!("keys {}: ", elements(&names)))
+            }
+        };
         let ids: Vec<Id> = hops.iter().map(|hop| hop.from).collect();
-        store.finding(&cycle.name(), key, &ids, descriptions.join("; "))
+        store.finding(&cycle.name(), key, &ids, subject + &descriptions.join("; "))
     }
 
     fn why(&self, hop: &Hop, a: &str, b: &str) -> String {

@@ -1,5 +1,7 @@
 //! Formats transactions, and builds findings about them.
 
+use rustc_hash::FxHashSet;
+
 use super::numbers::NIL;
 use super::store::{Id, NONE, SpecialRead, StepKind, Store, TimeUnit};
 use crate::Finding;
@@ -98,6 +100,38 @@ impl Store {
         format!("{transaction} {}", self.by_client(id))
     }
 
+    /// Like [`Self::describe`], but only counts the steps on other keys than these.
+    pub(crate) fn describe_on(&self, id: Id, keys: &[u32]) -> String {
+        let steps = self.steps_of(id);
+        let mut shown: Vec<String> = (0..steps.len())
+            .filter(|&nth| keys.contains(&steps[nth].key()))
+            .map(|nth| self.describe_step(id, nth))
+            .collect();
+        if shown.len() < steps.len() {
+            shown.push(words::counted(steps.len() - shown.len(), "unrelated step"));
+        }
+        format!(
+            "{} {}",
+            words::transaction(shown.into_iter()),
+            self.by_client(id)
+        )
+    }
+
+    /// Explains two transactions that read the same version of a key, and then both wrote to it.
+    pub(crate) fn describe_lost_update(&self, key: u32, ids: [Id; 2]) -> String {
+        let [a, b] = ids.map(|id| {
+            let mut steps = self.steps_of(id).iter();
+            let write = steps.rfind(|step| step.kind() == StepKind::Write && step.key() == key);
+            self.value_text(write.map_or(NIL, |step| step.argument))
+        });
+        let writes = if self.are_lists { "appends" } else { "writes" };
+        let [first, second] = ids.map(|id| self.describe_on(id, &[key]));
+        format!(
+            "the {writes} of {a} and {b} both followed a read of the same version, so one of them missed the other: \
+             {first} and {second}"
+        )
+    }
+
     /// Formats a read, such as "the read of key 5 as [1, 2] by process 3 on n2 (started at 1.2 s)".
     pub(crate) fn describe_first_read(&self, id: Id, key: u32) -> String {
         if id == NONE {
@@ -172,29 +206,26 @@ impl Store {
     }
 }
 
-/// Collects findings. Keeps only the first finding per anomaly and key, and limits the total number per anomaly.
+/// Collects findings. Keeps only the first finding per anomaly and key.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub all: Vec<Finding>,
+    reported: FxHashSet<(&'static str, u32)>,
 }
-
-/// The maximum number of findings per anomaly. A buggy store may trigger the same anomaly constantly.
-const ONE_ANOMALY_MAX: usize = 16;
 
 impl Findings {
     pub fn add(
         &mut self,
         store: &Store,
-        anomaly: &str,
+        anomaly: &'static str,
         key: u32,
         ids: &[Id],
         explanation: impl FnOnce() -> String,
     ) {
-        let name = store.keys[key as usize] as u64;
-        let same = || self.all.iter().filter(|other| other.anomaly == anomaly);
-        if same().count() < ONE_ANOMALY_MAX && !same().any(|other| other.key == Some(name)) {
+        if self.reported.insert((anomaly, key)) {
+            let explanation = format!("key {}: {}", store.key_text(key), explanation());
             self.all
-                .push(store.finding(anomaly, Some(key), ids, explanation()));
+                .push(store.finding(anomaly, Some(key), ids, explanation));
         }
     }
 }

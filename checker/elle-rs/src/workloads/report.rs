@@ -1,6 +1,6 @@
 //! Checks a history against the definition of a workload.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Finding;
 use crate::certificate::{Certificate, CertifiedPart, FORMAT, Proof};
@@ -159,14 +159,14 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
 }
 
 impl Report {
-    /// Marks the report as violated, keeping a limited number of findings per anomaly.
+    /// Marks the report as violated, keeping the first findings of each anomaly, and at least one per key.
     fn set_findings(&mut self, anomalies: Vec<Anomaly>) {
         let mut of_name: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut findings = Vec::new();
+        let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
         for anomaly in anomalies {
             let count = of_name.entry(anomaly.name).or_default();
             *count += 1;
-            if *count > FINDINGS_MAX {
+            if !reported.insert((anomaly.name, anomaly.key.clone())) && *count > FINDINGS_MAX {
                 continue;
             }
             let mut ops: Vec<u64> = anomaly.ops.iter().flatten().copied().collect();

@@ -23,7 +23,7 @@ fn check_groups(history: &History) -> Judgement {
     history.check_with(&two_groups())
 }
 
-fn together(actions: [Action; 2]) -> Action {
+pub fn together<const N: usize>(actions: [Action; N]) -> Action {
     let steps_of = |action| match action {
         Action::Txn { steps } => steps,
         _ => Vec::<Step>::new(),

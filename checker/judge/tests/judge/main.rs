@@ -4,6 +4,7 @@ mod availability;
 mod build;
 mod consequences;
 mod consistency;
+mod counterexamples;
 mod deletions;
 mod durability;
 mod exercised;

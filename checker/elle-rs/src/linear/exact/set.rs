@@ -197,15 +197,17 @@ fn groups(
 /// The reason why one read cannot follow another.
 enum Mismatch {
     Twice,
-    NotWithin,
+    /// An element that only the earlier read returned, and one that only the later read returned.
+    NotWithin(ValueId, ValueId),
 }
 
 impl Mismatch {
     fn of(self, describe: &Describe<'_>, before: Option<u32>, read: u32) -> Decision {
         match (self, before) {
-            (Mismatch::NotWithin, Some(before)) => {
+            (Mismatch::NotWithin(a, b), Some(before)) => {
+                let (a, b) = (describe.value(a), describe.value(b));
                 let explanation = format!(
-                    "{} and {} each returned an element that the other did not",
+                    "one read returned {a} without {b}, and another returned {b} without {a}: {} and {}",
                     describe.operation(before),
                     describe.operation(read)
                 );
@@ -233,7 +235,11 @@ fn new_elements(before: &[ValueId], now: &[ValueId]) -> Result<Vec<ValueId>, Mis
     }
     match left.next() {
         None => Ok(new),
-        Some(_) => Err(Mismatch::NotWithin),
+        Some(&missing) => {
+            // `now` is at least as long as `before`, so it has such an element.
+            let extra = now.iter().find(|one| before.binary_search(one).is_err());
+            Err(Mismatch::NotWithin(missing, *extra.unwrap_or(&missing)))
+        }
     }
 }
 
