@@ -134,7 +134,8 @@ fn unavailability_is_a_violation_unless_the_host_was_busy() {
 fn check_recording(name: &str) {
     let scene = Scene::new();
     let run = unpack(&scene, name);
-    let mut stored_verdict = comparable(name, &read_verdict(&run));
+    let stored = read_verdict(&run);
+    let mut stored_verdict = comparable(name, &stored);
     if name == "valid-cutovers" {
         // The version that recorded this run did not check ENC-ROTATE for rotations whose log entries had been
         // compacted.
@@ -148,9 +149,13 @@ fn check_recording(name: &str) {
     result.assert_facts(name);
     // Also compare with the results that are stored in the recording, so that updating the snapshots cannot hide a
     // changed verdict.
-    assert_eq!(comparable(name, &result.verdict), stored_verdict);
+    let known = without_hidden_anomalies(&result.verdict, &stored);
+    assert_eq!(comparable(name, &known), stored_verdict);
+    for invariant in items(&result.verdict["invariants"]) {
+        assert!(invariant["exercised"].is_u64(), "no count: {invariant}");
+    }
     let current_findings = facts::of_findings(&result.findings);
-    if EARLIER_AVAIL.contains(&name) {
+    if EARLIER_AVAIL.contains(&name) || known != result.verdict {
         for id in stored_findings
             .lines()
             .filter(|line| line.starts_with("F-"))
@@ -188,6 +193,28 @@ fn comparable(name: &str, verdict: &Value) -> String {
         }
     }
     facts::of_verdict(&verdict)
+}
+
+/// Removes the LIN and SSER findings that the stored verdict lacks. Earlier versions stopped at the first violation of a
+/// register, and at the first cycle of each kind.
+fn without_hidden_anomalies(verdict: &Value, stored: &Value) -> Value {
+    let mut verdict = verdict.clone();
+    for one in verdict["invariants"].as_array_mut().expect("invariants") {
+        let old = items(&stored["invariants"])
+            .iter()
+            .find(|old| old["id"] == one["id"]);
+        if let Some(old) = old.filter(|old| old["id"] == "LIN" || old["id"] == "SSER") {
+            one["findings"]
+                .as_array_mut()
+                .expect("findings")
+                .retain(|new| {
+                    items(&old["findings"])
+                        .iter()
+                        .any(|old| old["ops"] == new["ops"] && old["anomaly"] == new["anomaly"])
+                });
+        }
+    }
+    verdict
 }
 
 /// The results that the binary under test derives from a run.
