@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 import typing
 
-PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "release" / "keyquake"
+PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
 
 
 @dataclasses.dataclass

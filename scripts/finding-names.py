@@ -18,7 +18,7 @@ import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 MATRIX = ROOT / "docs" / "matrix.toml"
-PROGRAM = ROOT / "target" / "release" / "keyquake"
+PROGRAM = ROOT / "target" / "debug" / "keyquake"
 
 Bugs = dict[str, dict[str, str | list[str]]]
 Causes = frozenset[str]

@@ -12,8 +12,8 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit 4
 runs=${1:-50}
 RANDOM=${2:-1}
-keyquake=$(realpath "${KEYQUAKE:-target/release/keyquake}")
-[ -x "$keyquake" ] || cargo build --release || exit 4
+keyquake=$(realpath "${KEYQUAKE:-target/debug/keyquake}")
+[ -x "$keyquake" ] || cargo build || exit 4
 folder=$(mktemp -d)
 results=$folder/results
 trap 'rm -rf "$folder"' EXIT

@@ -2,6 +2,8 @@
 """Benchmarks `keyquake merge` and the web pages of the merged results, using synthetic trials.
 
 scripts/merge-speed.py [--trials N] [--nights N] [--shards N] [--place DIR]
+
+Run `cargo build --release` first.
 """
 
 import argparse

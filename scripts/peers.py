@@ -22,8 +22,7 @@ DRAWN = Path("target/peers")
 CERTIFICATE = DRAWN / "certificate"
 CORPORA = Path(os.environ.get("KEYQUAKE_CORPORA", "../shared/corpora"))
 OURS = "keyquake"
-DIST = "keyquake, dist"
-BUILDS = {OURS: "target/release/keyquake", DIST: "target/dist/keyquake"}
+PROGRAM = "target/release/keyquake"
 NAMES = ["PORCUPINE", "PORCUPINE_RUST", "PORCUPINE_RS", "KNOSSOS", "ELLE", "ADYA"]
 SHOWN = {"PORCUPINE": "Porcupine", "PORCUPINE_RUST": "porcupine-rust",
          "PORCUPINE_RS": "porcupine-rs", "KNOSSOS": "Knossos", "ELLE": "Elle", "ADYA": "adya"}
@@ -44,7 +43,7 @@ def command_of(tool: str, model: str, level: str, files: Sequence[Path]) -> list
     if model == "multi-register":
         # Knossos' only history of this model starts at 0.
         options += ["--initial", "0"]
-    return [BUILDS[tool], "check", "--json", "--model", model, *options, *map(str, files)]
+    return [PROGRAM, "check", "--json", "--model", model, *options, *map(str, files)]
 
 
 def verdicts_of(tool: str, output: str, files: Sequence[Path]) -> dict[str, str]:
@@ -100,7 +99,7 @@ def pinned() -> Iterator[None]:
 def measure(tools: Sequence[str], model: str, level: str, files: Sequence[Path],
             limit: float = 240) -> dict[str, list[Run]]:
     """Runs the available checkers in turn, up to nine times each. Slow ones run less often."""
-    runs: dict[str, list[Run]] = {tool: [] for tool in tools if tool in BUILDS or tool in PEERS}
+    runs: dict[str, list[Run]] = {tool: [] for tool in tools if tool == OURS or tool in PEERS}
     for _ in range(9):
         for tool, done in runs.items():
             spent = sum(run.wall for run in done)
@@ -114,7 +113,7 @@ def is_certified(model: str, level: str, file: Path) -> bool:
     """Returns whether `keyquake verify` accepts the certificate that `keyquake check` writes."""
     CERTIFICATE.unlink(missing_ok=True)
     Run(OURS, model, level, [file], 150, ["--certificate", str(CERTIFICATE)])
-    verify = [BUILDS[OURS], "verify", str(CERTIFICATE), str(file)]
+    verify = [PROGRAM, "verify", str(CERTIFICATE), str(file)]
     return subprocess.run(verify, capture_output=True).returncode == 0
 
 
@@ -336,8 +335,6 @@ def part_single(section: Section) -> None:
     with pinned():
         etcd = section.rows(f"{len(logs)} etcd logs, one core", [OURS, "Porcupine", *ports],
                             model, level, logs)
-        dist = section.rows("the same with the `dist` build", [DIST, "Porcupine"],
-                            model, level, logs)
     model, level, kv = by_name["Porcupine's kv"]
     maps = {}
     for file, verdict in kv.items():
@@ -357,7 +354,6 @@ def part_single(section: Section) -> None:
                            [OURS],
                            "register", "linearizable", {path: "valid"})
     section.goal("etcd logs", etcd, "Porcupine", 20)
-    section.goal("etcd logs, `dist` build", dist, "Porcupine", 20)
     for port in ports:
         section.goal("etcd logs", etcd, port, 2)
     for name in ["c50-ok.txt", "c50-bad.txt"]:

@@ -14,5 +14,4 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cargo build --release --quiet --workspace --bin keyquake --example operations --example transactions
-cargo build --profile dist --quiet
 exec python3 scripts/peers.py "$@"

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.." || exit 4
 runs=${1:-3}
 seconds=${2:-30}
 keyquake=${KEYQUAKE:-target/release/keyquake}
-[ -x "$keyquake" ] || cargo build --release || exit 4
+[ -n "${KEYQUAKE:-}" ] || cargo build --release || exit 4
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 # Uses the uptime, because the wall clock may be changed during the measurement.

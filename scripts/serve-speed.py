@@ -2,7 +2,7 @@
 """Benchmarks `keyquake serve` with many runs: scripts/serve-speed.py RUN... [--runs N]
 
 The runs are copies of the given run directories with new timestamps. Only the latest copy includes
-the history.
+the history. Run `cargo build --release` first.
 """
 
 import argparse

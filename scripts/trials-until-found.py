@@ -23,7 +23,7 @@ import subprocess
 import time
 import zlib
 
-PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "release" / "keyquake"
+PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
 SAMPLE_SEED = 54
 SAMPLE_SIZE = 30
 

@@ -2,7 +2,7 @@
 # Sets up a Slurm cluster on this host, runs examples/many-machines/slurm.sh on it unchanged, and merges the results.
 #
 #   apt-get install slurm-wlm munge
-#   cargo build --release --workspace --bin keyquake
+#   cargo build --workspace --bin keyquake
 #   scripts/two-slurm-nodes.sh --time 15m --kill 5m nightly.toml merged
 #
 # nightly.toml is the campaign file, and merged is a new directory for the results. Each node has one CPU, so
@@ -31,7 +31,7 @@ campaign=$(realpath "$1")
 merged=$(realpath -m "$2")
 cd "$(dirname "$0")/.."
 job_file=$PWD/examples/many-machines/slurm.sh
-PATH=$PWD/target/release:$PATH
+PATH=$PWD/target/debug:$PATH
 for program in keyquake munged slurmctld slurmd sbatch; do
     command -v "$program" >/dev/null || { echo "two-slurm-nodes: $program is missing" >&2; exit 4; }
 done

@@ -6,8 +6,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 runs=${1:-20}
-keyquake=${KEYQUAKE:-target/release/keyquake}
-[ -x "$keyquake" ] || cargo build --release
+keyquake=${KEYQUAKE:-target/debug/keyquake}
+[ -x "$keyquake" ] || cargo build
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 RANDOM=1

@@ -23,7 +23,7 @@ store:
 keyquake:
   stage: test
   image: rust:1
-  timeout: 1 hour
+  timeout: 90 minutes
   variables:
     CARGO_INSTALL_ROOT: $CI_PROJECT_DIR/.cargo
   cache:
