@@ -8,11 +8,13 @@
     reason = "this crate is internal, and items whose names are self-explanatory have no doc comment"
 )]
 
+mod backoff;
 mod exact_run;
 mod report;
 mod run_info;
 mod store;
 
+pub use backoff::{BackoffPeriod, describe_backoff};
 pub use exact_run::{ExactRun, ExactSeed};
 pub use keyquake_invariants::{label as invariant_label, meaning, name as invariant_name};
 pub use report::{

@@ -8,6 +8,7 @@ use keyquake_record::counted;
 use keyquake_rollout::UNNAMED_RELEASE;
 use serde::{Deserialize, Serialize};
 
+use crate::backoff::BackoffPeriod;
 use crate::exact_run::ExactRun;
 
 /// The version of `run.json` that this code writes, and the newest that it can read.
@@ -59,6 +60,9 @@ pub struct RunInfo {
     /// The reason why the run stopped early, such as `Ctrl-C`.
     #[serde(default)]
     pub ended_early: Option<String>,
+    /// The periods in which the load was reduced, because the store could not keep up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backoff: Vec<BackoffPeriod>,
     /// The emulated VM of an exact run, or `None` for a run on real hardware.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<ExactRun>,

@@ -9,11 +9,12 @@ use elle_rs::history::Phase;
 use keyquake_audit::{CpuLoad, EvidenceIndex};
 use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
-use keyquake_results::{counted, describe_targets};
+use keyquake_results::{counted, describe_backoff, describe_targets};
 use keyquake_systems::Canary;
-use keyquake_workloads::{LeaderHint, RunSummary, ScheduleEnd, Setup};
+use keyquake_workloads::{Backoff, LeaderHint, RunSummary, ScheduleEnd, Setup};
 use tokio::sync::{SetOnce, watch};
 
+use super::backoff::watch_backoff;
 use super::catch_up::wait_for_catch_up;
 use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
@@ -107,17 +108,26 @@ async fn phases(
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
         schedule: (!running.plan.faults.is_empty()).then(ScheduleEnd::default),
+        backoff: Backoff::new(running.system.recovery_bound()),
     };
     let revisions = running.recorder.revision_log();
     setup.connect.record_revisions(revisions);
     running.recorder.phase(Phase::Main)?;
-    let (stop_probe, probe_stopped) = watch::channel(false);
+    let (end_main, main_ended) = watch::channel(false);
     let main = async {
         let result = main_phase(&running, &setup, stop, stopped).await;
-        stop_probe.send_replace(true);
+        end_main.send_replace(true);
         result
     };
-    let (result, probes) = tokio::join!(main, probe(&running, probe_stopped));
+    let (result, probes, backoff) = tokio::join!(
+        main,
+        probe(&running, main_ended.clone()),
+        watch_backoff(&running, &setup.backoff, main_ended)
+    );
+    if let Some(text) = describe_backoff(&backoff) {
+        running.observer.note(&text);
+    }
+    environment.info.backoff = backoff;
     let (summary, early) = result?;
     environment.end_phase("main");
     let read_within = match early.lost_majority.get() {

@@ -54,6 +54,7 @@ pub fn run_info(
         started: Timestamp::now(),
         phases: Vec::new(),
         ended_early: None,
+        backoff: Vec::new(),
         exact: None,
         suite_version: env!("CARGO_PKG_VERSION").to_owned(),
     }

@@ -39,7 +39,7 @@ pub struct ShapeArgs {
     /// Exclude these admin calls from the random operator steps: `bootstrap`, `rotate-raft`, …
     #[arg(long, value_name = "CALLS", value_delimiter = ',')]
     pub without: Vec<String>,
-    /// Operations per second for each workload (default: depends on the workload)
+    /// Fixed operations per second for each workload (default: adapts to the store)
     #[arg(long, value_name = "N")]
     pub rate: Option<f64>,
     /// Concurrent clients for each workload (default: depends on the workload)

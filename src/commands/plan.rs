@@ -85,6 +85,14 @@ mod tests {
     }
 
     #[test]
+    fn load_backs_off_unless_a_rate_is_given() {
+        for (args, backoff) in [("--seed 1", true), ("--seed 1 --rate 300", false)] {
+            let plan = generated_plan(args);
+            assert!(plan.workloads.iter().all(|one| one.backoff == backoff));
+        }
+    }
+
+    #[test]
     fn default_time_fits_all_requested_faults() {
         for faults in [
             "kill,pause,partition,operator",

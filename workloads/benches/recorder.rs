@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use elle_rs::history::Action;
 use keyquake_workloads::{
-    APPEND, Completion, REGISTER, Recorder, Setup, Workload, WorkloadOptions, run,
+    APPEND, Backoff, Completion, REGISTER, Recorder, Setup, Workload, WorkloadOptions, run,
 };
 use memory::{Fixed, Memory, MemoryConnect};
 use tokio::sync::watch;
@@ -79,6 +79,7 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
     let setup = Setup {
         options: vec![WorkloadOptions {
             rate: 1e9,
+            backoff: false,
             ..WorkloadOptions::of(name)
         }],
         seed: 1,
@@ -87,6 +88,7 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
         nodes: 3,
         recorder: recorder.clone(),
         schedule: None,
+        backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);
     let started = Instant::now();

@@ -62,7 +62,7 @@ pub async fn final_reads(
                 tasks.spawn(drain(context.clone(), key, deadline));
             }
         }
-        for reader in 0..setup.options[usize::from(position)].clients {
+        for reader in 0..clients(setup, position) {
             let (queue, context) = (queue.clone(), context.clone());
             let options = setup.options[usize::from(position)].clone();
             let client = LogicalClient::new(context, reader);
@@ -85,6 +85,17 @@ pub async fn final_reads(
         }
     }
     Ok(total)
+}
+
+/// Returns the number of clients that read a workload's keys. If the workload may back off, it gets its share of the
+/// concurrency that the store sustained, and enough clients to make progress while one node hangs.
+fn clients(setup: &Setup, position: u16) -> u32 {
+    let options = &setup.options[usize::from(position)];
+    if !options.backoff {
+        return options.clients;
+    }
+    let share = setup.backoff.total_limit() / setup.options.len() as f64;
+    (share.ceil() as u32).max(2).min(options.clients)
 }
 
 /// Performs the queued reads until none are left or the deadline passes. If `leader` is given, reads go to the leader

@@ -4,6 +4,7 @@
 //! [`final_reads`] reads back every key afterwards. The [`Recorder`] puts all events of the run, including faults,
 //! into a total order and writes them to disk. Stores plug in through [`Connect`] and [`Client`].
 
+mod backoff;
 mod client;
 mod client_error;
 mod deadline;
@@ -28,6 +29,7 @@ mod target;
 mod validated;
 mod workload;
 
+pub use backoff::{Backoff, BackoffCounts};
 pub use client::{CORRUPT_VALUE, Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
 pub use client_error::{ClientError, ClientErrorKind};
 pub use deadline::ScheduleEnd;

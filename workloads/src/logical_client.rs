@@ -8,6 +8,7 @@ use std::time::Duration;
 use elle_rs::history::Key;
 use futures_util::FutureExt;
 
+use crate::backoff::Backoff;
 use crate::client::{Client, Completion, Connect, Protocol};
 use crate::client_error::ClientErrorKind::{ClientBug, Timeout};
 use crate::lifetimes::Lifetimes;
@@ -16,8 +17,8 @@ use crate::recorder::{RecordError, Recorder};
 use crate::validated::Validated;
 use crate::workload::KnownValues;
 
-/// The backoff after an operation that was not `ok`. Clients of a dead or leaderless node fail immediately, so without
-/// a backoff they would consume most of the scheduled operations and starve the other clients.
+/// The delay after an operation that was not `ok`. Clients of a dead or leaderless node fail immediately, so without
+/// a delay they would consume most of the scheduled operations and starve the other clients.
 const REST: Duration = Duration::from_millis(50);
 
 /// The state that all clients of one workload share.
@@ -38,6 +39,8 @@ pub(crate) struct LogicalClient {
     /// The index among the workload's clients.
     pub(crate) position: u32,
     process: u32,
+    /// The limits that this client's operations count against.
+    backoff: Option<Backoff>,
     connections: Vec<Option<Validated<Box<dyn Client>>>>,
     /// How long the client waits for a response.
     pub(crate) op_timeout: Duration,
@@ -52,6 +55,7 @@ impl LogicalClient {
     pub(crate) fn new(context: Arc<ClientContext>, position: u32) -> Self {
         Self {
             position,
+            backoff: None,
             process: context.recorder.fresh_process(),
             connections: (0..context.nodes).map(|_| None).collect(),
             op_timeout: context.op_timeout,
@@ -60,6 +64,10 @@ impl LogicalClient {
             bug: None,
             context,
         }
+    }
+
+    pub(crate) fn with_backoff(self, backoff: Option<Backoff>) -> Self {
+        Self { backoff, ..self }
     }
 
     /// Performs and records one operation. Returns whether it completed as `ok`.
@@ -85,6 +93,12 @@ impl LogicalClient {
         self.context.lifetimes.sending(&operation);
         let invocation =
             recorder.invoke_as(workload, self.process, operation, Some(node), command)?;
+        // A failed operation counts against the limit until the client has rested, so that a dead node does not receive
+        // all arrivals that the other nodes have no capacity for.
+        let tracked = self
+            .backoff
+            .as_ref()
+            .map(|backoff| backoff.track(workload, node, self.context.op_timeout));
         let operation = invocation.operation();
         let attempt = async {
             match operation {
@@ -110,6 +124,9 @@ impl LogicalClient {
         let ok = self.learn_from(&outcome, node);
         let is_info = matches!(outcome, Completion::Info(_));
         self.context.recorder.complete(invocation, outcome)?;
+        if let Some(tracked) = &tracked {
+            tracked.complete(ok);
+        }
         if is_info {
             self.process = self.context.recorder.fresh_process();
         }

@@ -162,6 +162,7 @@ struct OptionsText {
     protocol: Option<Protocol>,
     target: Option<Target>,
     rate: Option<f64>,
+    backoff: Option<bool>,
     clients: Option<u32>,
     keys: Option<u32>,
     #[serde(default, with = "optional_duration")]
@@ -223,6 +224,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
             protocol: text.protocol.unwrap_or(default.protocol),
             target: text.target.unwrap_or(default.target),
             rate: text.rate.unwrap_or(default.rate),
+            backoff: text.backoff.unwrap_or(text.rate.is_none()),
             clients: text.clients.unwrap_or(default.clients),
             keys: text.keys.unwrap_or(default.keys),
             op_timeout: text.op_timeout.unwrap_or(default.op_timeout),
@@ -251,6 +253,7 @@ impl From<WorkloadOptions> for OptionsText {
             protocol: Some(options.protocol),
             target: Some(options.target),
             rate: Some(options.rate),
+            backoff: options.backoff.then_some(true),
             clients: Some(options.clients),
             keys: Some(options.keys),
             op_timeout: Some(options.op_timeout),
@@ -383,6 +386,20 @@ mod tests {
         assert!(options.cas);
         assert_eq!(options.target, Target::Each);
         assert_eq!(options.rate, 300.0);
+    }
+
+    #[test]
+    fn explicit_rate_is_fixed_by_default() {
+        for (keys, backoff) in [
+            ("", true),
+            ("rate = 300.0", false),
+            ("rate = 9.0\nbackoff = true", true),
+            ("backoff = false", false),
+        ] {
+            let options = parse(&format!("name = \"register\"\n{keys}")).unwrap();
+            assert_eq!(options.backoff, backoff, "{keys}");
+            assert_eq!(parse(&toml::to_string(&options).unwrap()).unwrap(), options);
+        }
     }
 
     #[test]

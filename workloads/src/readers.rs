@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::backoff::Backoff;
 use crate::deadline::Deadline;
 use crate::generator::{Purpose, below, stream};
 use crate::logical_client::{ClientContext, LogicalClient};
@@ -38,6 +39,7 @@ impl Readers {
     pub(crate) fn start(
         options: &WorkloadOptions,
         context: &Arc<ClientContext>,
+        backoff: Option<&Backoff>,
         seed: u64,
         keys_end: Key,
         (start, deadline): (Instant, &Deadline),
@@ -56,6 +58,7 @@ impl Readers {
                 node: (reader % u32::from(context.nodes)) as u16,
                 keys_end: keys_end.clone(),
                 options: options.clone(),
+                backoff: backoff.cloned(),
                 random,
                 start,
                 deadline: deadline.clone(),
@@ -94,6 +97,7 @@ struct Reader {
     node: u16,
     keys_end: Arc<AtomicU64>,
     options: WorkloadOptions,
+    backoff: Option<Backoff>,
     random: ChaCha8Rng,
     start: Instant,
     deadline: Deadline,
@@ -117,8 +121,14 @@ impl Reader {
             }
             // Cap the timeout, so that a reader does not outlast the other clients.
             self.client.op_timeout = self.options.patience.min(left + self.options.op_timeout);
-            let action = self.next_read();
-            self.client.perform(action, self.node).await?;
+            if self
+                .backoff
+                .as_ref()
+                .is_none_or(|limits| limits.admits_reader(self.node))
+            {
+                let action = self.next_read();
+                self.client.perform(action, self.node).await?;
+            }
             rest(self.pace.min(left), &mut stop).await;
         }
     }

@@ -1,7 +1,8 @@
 //! The client loop, which distributes open-loop arrivals across logical clients.
 //!
 //! Operations arrive at times generated from the seed, regardless of whether earlier ones have completed. If all
-//! clients are busy, an operation waits for one, and the delay is measured.
+//! clients are busy, an operation waits for one, and the delay is measured. With [`Backoff`], it is skipped if the
+//! store cannot keep up.
 //!
 //! Each workload runs in one task, which handles responses before it sends new operations. A response that is handled
 //! late would make its operation appear longer, and therefore more concurrent, than it was.
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::backoff::Backoff;
 use crate::client::{Connect, LeaderHint};
 use crate::deadline::{Deadline, ScheduleEnd};
 use crate::generator::{Purpose, generator, stream};
@@ -49,6 +51,8 @@ pub struct Setup {
     pub recorder: Recorder,
     /// The end of the faults and steps, or `None` if the run has none.
     pub schedule: Option<ScheduleEnd>,
+    /// The limits for the workloads that may back off.
+    pub backoff: Backoff,
 }
 
 /// An error that prevents a workload from running to completion.
@@ -165,6 +169,8 @@ struct Driver {
     node_rng: ChaCha8Rng,
     arrivals: Arrivals,
     deadline: Deadline,
+    /// `None` if the rate is fixed.
+    backoff: Option<Backoff>,
     seed: u64,
     idle: VecDeque<LogicalClient>,
     open: FuturesUnordered<PendingOperation>,
@@ -180,6 +186,7 @@ impl Driver {
         let start = start + options.starts_at.min(end - start);
         let context = setup.context(position);
         let capabilities = setup.connect.capabilities(options.protocol);
+        let backoff = options.backoff.then(|| setup.backoff.clone());
         Self {
             leader: setup.leader.clone(),
             first_leader: None,
@@ -197,13 +204,16 @@ impl Driver {
             },
             seed: setup.seed,
             idle: (0..options.clients)
-                .map(|client| LogicalClient::new(context.clone(), client))
+                .map(|client| {
+                    LogicalClient::new(context.clone(), client).with_backoff(backoff.clone())
+                })
                 .collect(),
             open: FuturesUnordered::new(),
             listeners: Listeners::of(&options, setup.nodes),
             operations: 0,
             client_bugs: 0,
             first_client_bug: None,
+            backoff,
             options,
             context,
         }
@@ -221,6 +231,7 @@ impl Driver {
         let readers = Readers::start(
             &self.options,
             &context,
+            self.backoff.as_ref(),
             self.seed,
             keys_end,
             (self.arrivals.start, &self.deadline),
@@ -273,30 +284,43 @@ impl Driver {
         Ok(self.summary(over))
     }
 
-    /// Sends the operation that is due.
-    fn send(&mut self, now: Instant) -> Result<(), RunError> {
-        let Some(mut client) = self.idle.pop_front() else {
-            return Ok(());
+    /// Takes the first idle client whose node can accept an operation, and returns it with that node.
+    fn choose_client(&mut self) -> Option<(LogicalClient, u16)> {
+        let leader = self.leader.leader();
+        self.first_leader = self.first_leader.or(leader);
+        let target = self.options.target;
+        let hint = match target {
+            Target::FirstLeader => self.first_leader,
+            _ => leader,
         };
+        let random = self.node_rng.next_u64();
+        let backoff = self.backoff.as_ref();
+        let (index, node) = self
+            .idle
+            .iter()
+            .map(|client| node_for(target, client.position, self.context.nodes, hint, random))
+            .enumerate()
+            .find(|(_, node)| {
+                backoff.is_none_or(|limits| limits.admits(self.context.workload, *node))
+            })?;
+        Some((self.idle.remove(index)?, node))
+    }
+
+    /// Sends the operation that is due, or skips it if no node can accept it.
+    fn send(&mut self, now: Instant) -> Result<(), RunError> {
         let lag = now.saturating_duration_since(self.arrivals.due);
         self.arrivals.advance();
+        let chosen = self.choose_client();
+        if let Some(backoff) = &self.backoff {
+            backoff.count_arrival(chosen.is_some());
+        }
+        let Some((mut client, node)) = chosen else {
+            return Ok(());
+        };
         let operation = self
             .generator
             .next(&client.seen)
             .ok_or(RunError::OutOfKeys(self.options.name))?;
-        let leader = self.leader.leader();
-        self.first_leader = self.first_leader.or(leader);
-        let hint = match self.options.target {
-            Target::FirstLeader => self.first_leader,
-            _ => leader,
-        };
-        let node = node_for(
-            self.options.target,
-            client.position,
-            self.context.nodes,
-            hint,
-            self.node_rng.next_u64(),
-        );
         self.context.recorder.late(self.context.workload, lag);
         let is_relay = client.position < self.options.relays;
         let next = is_relay.then_some((node + 1) % self.context.nodes);
@@ -330,8 +354,9 @@ impl Driver {
                 let (performing, is_replaced) = self.listeners.wait_on(performing);
                 self.open.push(performing);
                 if is_replaced {
-                    let context = self.context.clone();
-                    self.idle.push_back(LogicalClient::new(context, position));
+                    let client = LogicalClient::new(self.context.clone(), position);
+                    self.idle
+                        .push_back(client.with_backoff(self.backoff.clone()));
                 }
                 return Ok(());
             }

@@ -193,6 +193,8 @@ pub struct WorkloadOptions {
     pub target: Target,
     /// The arrival rate in operations per second, regardless of whether earlier operations have completed.
     pub rate: f64,
+    /// Whether arrivals are skipped while the store cannot keep up.
+    pub backoff: bool,
     /// The number of logical clients, which limits the number of concurrent operations.
     pub clients: u32,
     /// The number of keys that are active at any time.
@@ -232,6 +234,7 @@ impl WorkloadOptions {
             // node, and the run would not exercise the other nodes.
             target: Target::Each,
             rate: name.rate,
+            backoff: true,
             clients: name.clients,
             keys: name.keys,
             op_timeout: Duration::from_secs(1),

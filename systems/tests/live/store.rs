@@ -16,8 +16,8 @@ use keyquake_systems::{
     Canary, LeaderWatch, Programs, System, SystemName, SystemOptions, system_of,
 };
 use keyquake_workloads::{
-    APPEND, LeaderHint, Protocol, REGISTER, Recorder, Setup, Target, WorkloadOptions, final_reads,
-    run,
+    APPEND, Backoff, LeaderHint, Protocol, REGISTER, Recorder, Setup, Target, WorkloadOptions,
+    final_reads, run,
 };
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
@@ -147,6 +147,7 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
         nodes: NODES,
         recorder: recorder.clone(),
         schedule: None,
+        backoff: Backoff::new(Duration::from_secs(5)),
     };
     recorder.phase(Phase::Main).unwrap();
     let (_stop, stopped) = watch::channel(false);

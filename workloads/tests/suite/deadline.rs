@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use keyquake_workloads::{Load, REGISTER, Recorder, ScheduleEnd, Setup, WorkloadOptions, run};
+use keyquake_workloads::{
+    Backoff, Load, REGISTER, Recorder, ScheduleEnd, Setup, WorkloadOptions, run,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -25,6 +27,7 @@ async fn run_with_schedule(options: WorkloadOptions, schedule_s: u64) -> (u64, u
         nodes: 3,
         recorder: Recorder::create(&dir.path().join("h"), start.into_std()).unwrap(),
         schedule: Some(schedule.clone()),
+        backoff: Backoff::new(Duration::from_secs(5)),
     };
     let sent = || memory.operations.load(Ordering::Relaxed);
     let nemesis = async {

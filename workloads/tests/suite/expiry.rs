@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_workloads::ClientErrorKind::Rejected;
 use keyquake_workloads::{
-    Capabilities, Client, Completion, Connect, EXPIRY, HISTORIES, ObjectAction, Protocol, Recorder,
-    Setup, WorkloadOptions, object_history, run,
+    Backoff, Capabilities, Client, Completion, Connect, EXPIRY, HISTORIES, ObjectAction, Protocol,
+    Recorder, Setup, WorkloadOptions, object_history, run,
 };
 use serde_json::Value;
 use tokio::sync::watch;
@@ -67,6 +67,7 @@ async fn string_may_expire_before_write_is_acknowledged() {
         nodes: 1,
         recorder: recorder.clone(),
         schedule: None,
+        backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);
     run(&setup, stopped, LATE / 4).await.unwrap();

@@ -1,5 +1,6 @@
 //! Integration tests of the client loop and the recorder, using real files.
 
+mod backoff;
 mod deadline;
 mod expiry;
 mod memory;

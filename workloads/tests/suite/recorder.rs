@@ -9,7 +9,7 @@ use elle_rs::history::file::load;
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Phase};
 use keyquake_record::{EventFacts, FaultFacts, RecordedRun};
 use keyquake_workloads::{
-    Completion, REGISTER, RecordError, Recorder, RunError, Setup, WorkloadOptions, run,
+    Backoff, Completion, REGISTER, RecordError, Recorder, RunError, Setup, WorkloadOptions, run,
 };
 use tokio::sync::watch;
 
@@ -199,6 +199,7 @@ async fn full_disk_stops_run_with_error() {
         nodes: 1,
         recorder: recorder.clone(),
         schedule: None,
+        backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);
     let running = run(&setup, stopped, Duration::from_secs(3600));

@@ -14,7 +14,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
 use keyquake_workloads::{
-    APPEND, ClientError, Completion, LeaderHint, Protocol, REGISTER, Recorder, RunError,
+    APPEND, Backoff, ClientError, Completion, LeaderHint, Protocol, REGISTER, Recorder, RunError,
     RunSummary, Setup, Summary, Target, Workload, WorkloadOptions, final_reads, run,
 };
 use tokio::sync::watch;
@@ -24,6 +24,7 @@ const NODES: u16 = 3;
 fn options(name: &'static Workload) -> WorkloadOptions {
     WorkloadOptions {
         rate: 2_000.0,
+        backoff: false,
         op_timeout: Duration::from_millis(50),
         ..WorkloadOptions::of(name)
     }
@@ -45,6 +46,7 @@ fn setup(misbehave: Misbehave, hint: Option<u16>, recorder: &Recorder) -> Setup 
         nodes: NODES,
         recorder: recorder.clone(),
         schedule: None,
+        backoff: Backoff::new(Duration::from_secs(5)),
     }
 }
 

@@ -420,6 +420,7 @@ fn workloads(
         .into_iter()
         .map(|mut options| {
             options.rate = shape.rate.unwrap_or(options.rate);
+            options.backoff = shape.rate.is_none();
             options.clients = shape.clients.unwrap_or(options.clients);
             if store.reads_late_at_followers() {
                 // This store's followers return stale values by design, so send all requests to the leader.
@@ -522,6 +523,7 @@ mod tests {
     fn follower_lags_under_full_load_with_all_workloads() {
         for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
             assert!(plan.workloads.iter().any(|one| one.rate >= 5_000.0));
+            assert!(plan.workloads.iter().all(|one| !one.backoff));
             assert!(plan.workloads.iter().any(|one| one.extra_watchers));
         }
     }

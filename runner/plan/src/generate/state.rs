@@ -124,8 +124,10 @@ fn saturate(plan: &mut Plan) {
     workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
     workload.load = Load::Steady;
     workload.readers = 0;
-    // On a saturated store, a rising load increases latency but not throughput, which AVAIL reports as a slowdown.
     for other in &mut plan.workloads {
+        // The overload is intended, and a workload that backed off would be starved by the fast one.
+        other.backoff = false;
+        // On a saturated store, a rising load increases latency but not throughput, which AVAIL reports as a slowdown.
         if other.load == Load::Ramp {
             other.load = Load::Steady;
         }
