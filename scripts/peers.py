@@ -459,8 +459,11 @@ def part_exhaustive(section: Section) -> None:
     told = (r"^(?:test .*\.\.\. )?([\w :,-]+): (\d+) of (\d+) (?:valid|linearizable)"
             r"(?:, (\d+) undecided)?")
     for test in ["linear", "levels"]:
-        done = subprocess.run(["cargo", "test", "--release", "-p", "elle-rs", "--test", test, "--",
-                               "--nocapture", "random", "registers", "appends", "exact"],
+        modules = [path.stem for path in Path("checker/elle-rs/tests/suite").iterdir()]
+        skipped = [f"--skip={module}::" for module in modules if module != test]
+        done = subprocess.run(["cargo", "test", "--release", "-p", "elle-rs", "--test", "suite",
+                               "--", "--nocapture", "random", "registers", "appends", "exact",
+                               *skipped],
                               env={**os.environ, "KEYQUAKE_ROUNDS": "1000000"},
                               capture_output=True, text=True)
         section.failed |= done.returncode != 0

@@ -1,6 +1,6 @@
 //! Clients for the AWS protocols DynamoDB, S3 and SQS.
 //!
-//! Each request is sent exactly once (see `tests/dynamo.rs`). A store may retry a write internally and report only
+//! Each request is sent exactly once (see `tests/mock/dynamo.rs`). A store may retry a write internally and report only
 //! the error of the last attempt, so any error leaves the outcome of a write indeterminate. The first client that
 //! needs a table, bucket or queue creates it.
 

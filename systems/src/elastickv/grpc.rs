@@ -2,7 +2,7 @@
 //!
 //! Each client has one channel and connects it explicitly, so that an unreachable node causes a definite failure with
 //! nothing sent. The channel is dropped after any error. tonic sends each request once, because it reconnects only
-//! before it accepts a request for sending (see `tests/no_hidden_retry.rs`).
+//! before it accepts a request for sending (see `tests/mock/no_hidden_retry.rs`).
 
 use std::net::SocketAddr;
 

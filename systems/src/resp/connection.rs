@@ -1,4 +1,4 @@
-//! A connection that sends each command once. It never reconnects or retries (see `tests/no_hidden_retry.rs`).
+//! A connection that sends each command once. It never reconnects or retries (see `tests/mock/no_hidden_retry.rs`).
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,0 +1,5 @@
+//! Helpers for generating test histories.
+
+pub mod events;
+pub mod rounds;
+pub mod transactions;
