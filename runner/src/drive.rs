@@ -124,11 +124,13 @@ async fn phases(
         probe(&running, main_ended.clone()),
         watch_backoff(&running, &setup.backoff, main_ended)
     );
+    let (summary, early) = result?;
     if let Some(text) = describe_backoff(&backoff) {
         running.observer.note(&text);
+        environment.info.backoff = backoff;
+        // The checker reads the periods from the run directory.
+        environment.folder.write_run(&environment.info)?;
     }
-    environment.info.backoff = backoff;
-    let (summary, early) = result?;
     environment.end_phase("main");
     let read_within = match early.lost_majority.get() {
         Some(_) => LOST_FINAL_READS_TIMEOUT,

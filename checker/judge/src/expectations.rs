@@ -1,6 +1,7 @@
 //! What the checks need besides the recorded run: thresholds, the plan, and what the store promises.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use elle_rs::history::Key;
 
@@ -22,6 +23,8 @@ pub struct Expectations {
     pub has_objects: bool,
     /// When the last workload starts, in nanoseconds from the start of the main phase.
     pub last_workload_start_ns: u64,
+    /// The periods in which clients sent less than the planned load, because the store could not keep up.
+    pub reduced_load_ns: Vec<Range<u64>>,
     pub terminating_faults: TerminatingFaults,
     /// The effect of each fault on the cluster, by fault name. Faults and steps that are not listed have an unknown
     /// effect.
@@ -162,6 +165,7 @@ impl Expectations {
             untried: None,
             has_objects: false,
             last_workload_start_ns: 0,
+            reduced_load_ns: Vec::new(),
             terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),

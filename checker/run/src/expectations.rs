@@ -1,6 +1,7 @@
 //! Derives the checker's expectations from a plan.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use elle_rs::history::FaultStep;
@@ -99,6 +100,15 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         damaged_nodes: damaged_nodes(&run.timeline),
         ..general
     }
+}
+
+/// Returns the periods in which the load backed off. An unreadable `run.json` is reported by the integrity check.
+pub fn reduced_load_ns(dir: &RunDir) -> Vec<Range<u64>> {
+    let ns = |ms: u64| ms.saturating_mul(1_000_000);
+    let periods = dir.read_run().into_iter().flat_map(|run| run.backoff);
+    periods
+        .map(|one| ns(one.from_ms)..ns(one.until_ms))
+        .collect()
 }
 
 /// Returns whether any KMS fault overlapped another fault or an operator step.

@@ -86,7 +86,8 @@ impl StoredRun {
     /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
         let objects = object_histories(&self.folder, &self.plan);
-        let expectations = expectations::of_run(&self.plan, &self.history);
+        let mut expectations = expectations::of_run(&self.plan, &self.history);
+        expectations.reduced_load_ns = expectations::reduced_load_ns(&self.folder);
         let mut audit = None;
         let mut checked = thread::scope(|scope| {
             let auditor = scope.spawn(|| audit::audit(self));

@@ -6,6 +6,8 @@
 //!
 //! A busy host only causes temporary slowdowns, whereas a degraded store is slow all the time. The check therefore
 //! reports a period as slow only if even its fastest time window is slow.
+//!
+//! While the load backs off, it holds the latency constant, so a slowdown appears as a loss of throughput instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,6 +72,7 @@ type Windows = BTreeMap<u64, Responses>;
 pub(crate) struct LatencyTracker {
     /// The times in which an operation must start and complete to be counted.
     times: Times,
+    reduced_load: Times,
     /// The invocation time of each process's current operation.
     open: FxHashMap<u32, u64>,
     all: Windows,
@@ -110,9 +113,10 @@ struct Speed {
 }
 
 impl LatencyTracker {
-    pub fn new(times: Times) -> LatencyTracker {
+    pub fn new(times: Times, reduced_load: Times) -> LatencyTracker {
         LatencyTracker {
             times,
+            reduced_load,
             ..LatencyTracker::default()
         }
     }
@@ -182,7 +186,10 @@ impl LatencyTracker {
         let compared = ends_of_all.chain(changes).chain(by_leader);
         let of_cluster = compared.filter_map(|(when, before, after)| {
             let is_enough = before.len().min(after.len()) >= COMPARED.0;
-            slower((None, when), median(&before), &after).filter(|_| is_enough)
+            let before = median(&before);
+            self.lost_throughput(when, before, &after)
+                .or_else(|| slower((None, when), before, &after))
+                .filter(|_| is_enough)
         });
         let of_nodes = BASELINES
             .into_iter()
@@ -212,6 +219,34 @@ impl LatencyTracker {
                 is_certain: false,
                 ..one
             })
+    }
+
+    /// Returns a slowdown if the store could not keep up in any of the `last` windows, and served only a fraction of its
+    /// earlier throughput. With a fixed number of busy clients, the latency would have grown by the same factor.
+    fn lost_throughput(
+        &self,
+        when: Compared,
+        before: Speed,
+        last: &[(u64, Responses)],
+    ) -> Option<Slowdown> {
+        let after = median(last);
+        let is_slow = |(at, one): &(u64, Responses)| {
+            self.reduced_load.overlap_ns(*at..at + WINDOW_NS) > 0
+                && one.wait_ns() >= LONGER_NS
+                && one.per_second() * TIMES < before.per_second
+        };
+        // If the latency has fallen too, the clients have sent less than the store could serve.
+        let is_saturated = after.wait_ns >= before.wait_ns * 2 / 3;
+        let (since_ns, until_ns) = (last.first()?.0, last.last()?.0);
+        (is_saturated && last.iter().all(is_slow)).then_some(Slowdown {
+            is_certain: true,
+            node: None,
+            when,
+            since_ns,
+            until_ns,
+            before,
+            after,
+        })
     }
 
     /// Compares each node's latency at the end of the run with the latency in the first `baseline` time windows.

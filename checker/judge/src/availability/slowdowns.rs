@@ -41,10 +41,12 @@ impl Slowdowns {
         let busy = Times::from(&run.observed.busy[..]);
         let idle_host = settled(&fault_free.without(&required.starved)).without(&busy);
         let with_steps = required.times(|period| period.activity != Activity::Fault);
+        let reduced_load = Times::from_iter(expectations.reduced_load_ns.iter().cloned());
+        let tracker = |times| LatencyTracker::new(times, reduced_load.clone());
         Slowdowns {
-            fault_free: LatencyTracker::new(settled(&fault_free)),
-            on_idle_host: LatencyTracker::new(idle_host),
-            with_steps: LatencyTracker::new(settled(&with_steps)),
+            fault_free: tracker(settled(&fault_free)),
+            on_idle_host: tracker(idle_host),
+            with_steps: tracker(settled(&with_steps)),
             changes: fault_free.iter().map(|time| time.start).collect(),
             busy,
         }

@@ -56,6 +56,30 @@ fn detects_a_slowdown() {
 }
 
 #[test]
+fn load_that_backs_off_does_not_hide_a_slowdown() {
+    // The latency stays near 150 ms, while the number of busy clients falls from 12 to `clients`.
+    let check = |clients: u64, has_backed_off: bool| {
+        let mut history = History::new();
+        for round in 0..150 {
+            let pending: Vec<_> = (0..if round < 50 { 12 } else { clients })
+                .map(|client| history.start_operation(write(1, 1 + round * 12 + client)))
+                .collect();
+            history.wait(150);
+            for one in &pending {
+                history.end(one, Kind::Ok);
+            }
+        }
+        history.check_with(&Expectations {
+            reduced_load_ns: Vec::from_iter(has_backed_off.then_some(0..u64::MAX)),
+            ..small_expectations()
+        })
+    };
+    assert_violated(&check(2, true), "AVAIL", &["slower"]);
+    assert_valid(&check(8, true), "AVAIL");
+    assert_valid(&check(2, false), "AVAIL");
+}
+
+#[test]
 fn detects_a_slowdown_that_begins_early_in_a_long_run() {
     for (after, what) in [
         ((&[1][..], 150), "n2 became"),
