@@ -5,6 +5,7 @@ use keyquake_rollout::UNNAMED_RELEASE;
 use maud::{Markup, html};
 
 use super::{View, nodes};
+use crate::backoff::describe_backoff;
 use crate::report::describe::{grouped, percent, rounded_seconds};
 use crate::report::{counted, status};
 use crate::run_info::RunInfo;
@@ -31,6 +32,7 @@ pub fn header(view: &View) -> Markup {
             (nodes::section(view))
             (caveats(view))
             (figures(view))
+            @if let Some(backoff) = describe_backoff(&run.backoff) { p { "Reduced load: " (backoff) } }
             pre { (run.command) }
             nav aria-label="Sections of this report" {
                 a href="#findings" { "Findings" } " "
