@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
     FaultKind, KILL, KMS_UNREACHABLE, PlannedFault, SeededRng, Target, Trigger, Until, When,
 };
@@ -48,8 +49,38 @@ pub struct Scenario {
     pub starts_encrypted: bool,
     /// Whether the scenario ends with the steps of `rotation`, which need frequent snapshots and large values.
     pub includes_rotation: bool,
+    /// The groups of invariants that a run must exercise.
+    requires: &'static [&'static [Invariant]],
     steps: fn(&mut Script),
 }
+
+const HISTORY: &[Invariant] = &[
+    Invariant::Lin,
+    Invariant::Sser,
+    Invariant::Dur,
+    Invariant::Avail,
+    Invariant::RolRestart,
+];
+const UPGRADE: &[Invariant] = &[Invariant::RolHalt, Invariant::RolRecover];
+const ENCRYPTED_DATA: &[Invariant] = &[
+    Invariant::Conv,
+    Invariant::EncPlain,
+    Invariant::EncNonce,
+    Invariant::EncOpen,
+    Invariant::EncBoundary,
+    Invariant::EncAgree,
+    Invariant::EncSidecarDurable,
+    Invariant::EncEpoch,
+    Invariant::EncRotate,
+];
+const RETIREMENT: &[Invariant] = &[
+    Invariant::EncRetire,
+    Invariant::RetGone,
+    Invariant::RetRead,
+    Invariant::RetRefuse,
+    Invariant::RwrSame,
+    Invariant::RwtSame,
+];
 
 /// All built-in scenarios.
 pub static SCENARIOS: [Scenario; 4] = [
@@ -61,6 +92,7 @@ pub static SCENARIOS: [Scenario; 4] = [
         release: Release::R6A,
         starts_encrypted: false,
         includes_rotation: false,
+        requires: &[HISTORY, UPGRADE],
         steps: upgrade_to_6b,
     },
     Scenario {
@@ -71,6 +103,7 @@ pub static SCENARIOS: [Scenario; 4] = [
         release: Release::R6A,
         starts_encrypted: false,
         includes_rotation: true,
+        requires: &[HISTORY, UPGRADE, ENCRYPTED_DATA],
         steps: full_rollout,
     },
     Scenario {
@@ -81,6 +114,7 @@ pub static SCENARIOS: [Scenario; 4] = [
         release: Release::R6F,
         starts_encrypted: true,
         includes_rotation: true,
+        requires: &[HISTORY, ENCRYPTED_DATA],
         steps: rotation,
     },
     Scenario {
@@ -91,6 +125,7 @@ pub static SCENARIOS: [Scenario; 4] = [
         release: Release::R9,
         starts_encrypted: true,
         includes_rotation: false,
+        requires: &[HISTORY, ENCRYPTED_DATA, RETIREMENT],
         steps: key_lifecycle,
     },
 ];
@@ -102,6 +137,12 @@ impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<&'static Scenario> {
         SCENARIOS.iter().find(|scenario| scenario.name == name)
+    }
+
+    /// Returns the IDs of the invariants that a run must exercise.
+    pub fn required(&self) -> Vec<String> {
+        let invariants = self.requires.iter().copied().flatten();
+        invariants.map(|one| one.as_str().to_owned()).collect()
     }
 
     /// Returns the schedule for a seed, spread over `time`, which must be at least [`Scenario::time`].

@@ -60,7 +60,7 @@ pub fn plan(
         seed,
         time,
         untried: Vec::new(),
-        require: Vec::new(),
+        require: scenario.required(),
         probe: true,
         cluster: ClusterPlan {
             runtime: cluster.runtime,
