@@ -91,7 +91,7 @@ impl<'a> Defect<'a> {
         context: &FindingContext,
     ) -> Defect<'a> {
         let invariant = invariant.id.as_str();
-        let (name, released_name) = exits::name(finding)
+        let (name, released_name) = exits::name(invariant, finding)
             .or_else(|| steps::name(invariant, finding, context))
             .or_else(|| outages::name(invariant, finding, context))
             .or_else(|| clients::name(invariant, finding, context))

@@ -1,10 +1,10 @@
 //! Names process exits, halts and failed starts after the store's error, regardless of how they were detected.
 
-use keyquake_invariants::Anomaly;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
 use keyquake_record::node_position;
 
-use super::{Defect, Kind, Name};
+use super::{Defect, Kind, Name, disks};
 use crate::context::FindingContext;
 use crate::log_template::{log_template, log_template_with_limit};
 use crate::severity::Severity;
@@ -23,7 +23,12 @@ const SAME_FAILURE_NS: u64 = 2_000_000_000;
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
 /// Returns the name of an exit or a failed restart, and its signature in earlier releases.
-pub fn name(finding: &Finding) -> Option<(Name, String)> {
+pub fn name(invariant: &str, finding: &Finding) -> Option<(Name, String)> {
+    // Earlier releases reported a restarted node that only returns errors as a failed restart.
+    if invariant == Invariant::RolRestart && finding.anomaly == Anomaly::MemberUnserved {
+        let (name, _) = disks::name(Invariant::Avail.as_str(), finding);
+        return Some((name, signature(NO_REASON)));
+    }
     if !finding.is_any(&EXITS) {
         return None;
     }

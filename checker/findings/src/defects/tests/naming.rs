@@ -151,3 +151,11 @@ fn only_earlier_disk_faults_on_the_same_node_are_cited() {
         [0]
     );
 }
+
+#[test]
+fn a_restarted_node_that_returns_errors_keeps_its_released_id() {
+    let unserved = finding("member-unserved", Some("n1"), Some(7));
+    let found = occurrences(&[("ROL-RESTART", unserved)]).remove(0);
+    assert_eq!(found.title(), "A running node does not serve clients");
+    assert!(found.has_id("F-xfmg"));
+}
