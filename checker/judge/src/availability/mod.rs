@@ -166,6 +166,11 @@ impl Checker for Availability<'_> {
             reasons.push(too_busy(stalled, &required.starved));
         }
         reasons.extend(possibly_slower);
+        if reasons.is_empty() && measured.iter().any(|one| one.is_unresolved(required)) {
+            reasons.push(format!(
+                "Requests were still failing at the end of the run, but too few were sent to prove an outage of {bound}"
+            ));
+        }
         if reasons.is_empty() && !service.has_succeeded {
             reasons.push("No fault-free period was long enough to check recovery".to_owned());
         }

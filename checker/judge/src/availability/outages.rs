@@ -162,6 +162,24 @@ pub(super) fn outages<'a>(measured: &'a [MeasuredGap<'a>], bound_ns: u64) -> Vec
     outages
 }
 
+impl MeasuredGap<'_> {
+    /// Returns whether the last requests of the run failed after the bound had expired. If the clients were idle for
+    /// most of that time, the gap is no violation, but nothing shows that the store recovered either.
+    pub fn is_unresolved(&self, requirements: &Requirements) -> bool {
+        let (gap, last_ns) = (self.gap, self.required.span().end);
+        let period = requirements.at(last_ns.saturating_sub(1));
+        let is_late = |start_ns: u64| {
+            let since_ns = start_ns.max(gap.attempts.times.span().start);
+            last_ns.saturating_sub(since_ns) > requirements.bound_ns
+        };
+        gap.time.end == u64::MAX
+            && gap.source != Source::Probe
+            && !gap.scope.only_during_faults
+            && gap.scope.command.is_none()
+            && period.bound_start_ns(gap.scope.node).is_some_and(is_late)
+    }
+}
+
 impl Outage<'_> {
     pub fn errors(&self) -> ErrorTally {
         let mut errors = ErrorTally::default();

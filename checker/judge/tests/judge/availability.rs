@@ -196,6 +196,19 @@ fn service_must_continue_in_a_fault_free_period() {
 }
 
 #[test]
+fn a_store_that_still_fails_after_the_clients_were_idle_is_not_valid() {
+    let mut expectations = small_expectations();
+    expectations.promises.recovery_bound_ns = 5_000 * MILLISECOND;
+    let mut history = with_fault();
+    run_failing_on(&mut history, 10, 100, &ALL);
+    history.wait(10_000);
+    run_failing_on(&mut history, 10, 200, &ALL);
+    assert_inconclusive(&history.check_with(&expectations), "AVAIL", "still failing");
+    run_failing_on(&mut history, 10, 300, &[]);
+    assert_valid(&history.check_with(&expectations), "AVAIL");
+}
+
+#[test]
 fn a_paused_host_is_not_an_outage() {
     let mut history = History::new();
     run_failing_on(&mut history, 10, 100, &[]);
