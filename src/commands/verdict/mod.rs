@@ -27,16 +27,22 @@ pub fn print(run: &JudgedRun, with_details: bool) {
     let Some(summary) = &run.summary else {
         return print_check_result(&run.judgement);
     };
+    let screen = Screen::of_output();
+    // Redirected output keeps absolute paths, because it may be read in another directory.
+    let shown: fn(&str) -> String = match screen {
+        Some(_) => from_here,
+        None => str::to_owned,
+    };
     let mut footer = Vec::new();
     if let Some(page) = &summary.report {
-        footer.push(("report", from_here(&page.display().to_string())));
+        footer.push(("report", shown(&page.display().to_string())));
     }
     if !with_details {
         let command = format!("keyquake report {} --details", name_of(&run.folder));
         footer.push(("details", command));
     }
-    footer.push(("repeat", from_here(&summary.command)));
-    match Screen::of_output() {
+    footer.push(("repeat", shown(&summary.command)));
+    match screen {
         Some(screen) if with_details => layout::detailed(screen, summary, &footer).print(),
         None if with_details => print!("{summary}"),
         screen => layout::short(screen.unwrap_or_else(Screen::plain), summary, &footer).print(),
