@@ -54,6 +54,7 @@ recordings![
     guard_skips_kek,
     inconclusive,
     kek_in_log,
+    kek_in_only_log,
     late_local_read,
     log_dir_not_synced,
     lost_commit_aborted,
