@@ -1,7 +1,7 @@
 //! The availability probe, which writes and reads a dedicated key on every node, independently of the workloads.
 //!
 //! Workloads can miss an outage: their clients may all wait at a dead leader, or may be in a pause. The probe starts
-//! its requests on a timer, so a request that hangs does not delay the next one.
+//! its requests on a timer, so a request that hangs does not block the next one.
 
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ use super::running_cluster::RunningCluster;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The request timeout. Together with the interval, it limits the number of outstanding requests per node.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a request without a response is repeated within the store's recovery bound. On a slow store, more frequent
+/// writes of the same key conflict with each other, until the probe alone overloads the store.
+const REPEATS_PER_BOUND: u32 = 10;
 /// The minimum length of a gap between successful requests. Shorter gaps are not recorded.
 const GAP_MIN_NS: u64 = 1_200_000_000;
 /// The probe's first key. It is in slot 0, and no workload uses keys this large.
@@ -72,16 +75,16 @@ async fn probe_node(
     let mut requests = FuturesUnordered::new();
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut sent = 0;
+    let mut pacer = Pacer::new(running.system.recovery_bound());
     loop {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return tracker,
-            Some((operation, result)) = requests.next() => match result {
-                Ok(client) => {
+            Some((sequence, result)) = requests.next() => match (pacer.complete(sequence), result) {
+                (operation, Ok(client)) => {
                     tracker.succeeded(operation, running.now_ns());
                     idle.push(client);
                 }
-                Err(error) => tracker.failed(operation, error),
+                (operation, Err(error)) => tracker.failed(operation, error),
             },
             _ = ticks.tick() => {
                 let pid = match running.cluster.status(node) {
@@ -89,13 +92,12 @@ async fn probe_node(
                     NodeStatus::NeverStarted | NodeStatus::Exited(_) => None,
                 };
                 tracker.observe_process(pid, running.now_ns());
-                if pid.is_some() {
+                if pid.is_some() && let Some(sequence) = pacer.tick() {
                     let client = idle.pop().unwrap_or_else(|| connect.connect(Protocol::Resp, node));
                     // Keep at most one idle client. A burst of late responses would otherwise leave many connections
                     // open.
                     idle.truncate(1);
-                    requests.push(request(client, key, sent));
-                    sent += 1;
+                    requests.push(request(client, key, sequence));
                 }
             }
         }
@@ -107,7 +109,7 @@ async fn request(
     mut client: Box<dyn Client>,
     key: Key,
     sequence: u64,
-) -> (ProbeOperation, Result<Box<dyn Client>, String>) {
+) -> (u64, Result<Box<dyn Client>, String>) {
     let operation = OPERATIONS[(sequence % 2) as usize];
     let action = match operation {
         // Make each value unique, because the audit reports any value that is stored twice.
@@ -122,7 +124,45 @@ async fn request(
         Ok(Completion::Fail(error) | Completion::Info(error)) => Err(error.to_string()),
         Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
     };
-    (operation, result)
+    (sequence, result)
+}
+
+/// Decides at which ticks a node is sent a request. The number of the tick is the request's sequence number.
+struct Pacer {
+    ticks: u64,
+    /// The number of ticks after which a pending request is repeated.
+    repeat_after: u64,
+    /// The latest write and the latest read, while they are pending.
+    pending: [Option<u64>; 2],
+}
+
+impl Pacer {
+    fn new(recovery_bound: Duration) -> Pacer {
+        Pacer {
+            ticks: 0,
+            repeat_after: (recovery_bound / REPEATS_PER_BOUND).div_duration_f64(INTERVAL) as u64,
+            pending: [None; 2],
+        }
+    }
+
+    /// Returns the sequence number of the request to send, if one is due.
+    fn tick(&mut self) -> Option<u64> {
+        let sequence = self.ticks;
+        self.ticks += 1;
+        let pending = &mut self.pending[(sequence % 2) as usize];
+        if pending.is_some_and(|sent| sequence - sent < self.repeat_after) {
+            return None;
+        }
+        *pending = Some(sequence);
+        Some(sequence)
+    }
+
+    /// Records that a request has completed, and returns its operation.
+    fn complete(&mut self, sequence: u64) -> ProbeOperation {
+        let index = (sequence % 2) as usize;
+        self.pending[index].take_if(|sent| *sent == sequence);
+        OPERATIONS[index]
+    }
 }
 
 /// Tracks two kinds of periods for one node: gaps, in which no probe request succeeded, and downtimes, in which the
@@ -207,6 +247,24 @@ mod tests {
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
+
+    #[test]
+    fn repeats_pending_requests_ten_times_per_recovery_bound() {
+        // Writes hang, and reads complete immediately.
+        let sent = |bound_s| {
+            let mut pacer = Pacer::new(Duration::from_secs(bound_s));
+            let mut sent = Vec::new();
+            for tick in 0..8 {
+                sent.extend(pacer.tick());
+                if tick % 2 == 1 {
+                    pacer.complete(tick);
+                }
+            }
+            sent
+        };
+        assert_eq!(sent(5), [0, 1, 2, 3, 4, 5, 6, 7]);
+        assert_eq!(sent(15), [0, 1, 3, 5, 6, 7]);
+    }
 
     #[test]
     fn records_long_gaps_with_their_first_error() {
