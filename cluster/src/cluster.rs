@@ -5,7 +5,7 @@ mod freeze;
 mod impair;
 
 use std::sync::Arc;
-use std::sync::{Mutex as StdMutex, PoisonError};
+use std::sync::{Mutex as StdMutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
@@ -22,6 +22,7 @@ use crate::proc::ThreadCensus;
 use crate::runtime::{Running, Runtime, RuntimeError};
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
+use crate::write_trap::WriteTrap;
 
 use clocks::ActiveClockChange;
 pub use freeze::FrozenNode;
@@ -68,6 +69,7 @@ struct Node {
     exited: Option<Instant>,
     /// The active clock change, if any.
     clocks: Option<ActiveClockChange>,
+    trap: Weak<WriteTrap>,
 }
 
 impl Cluster {
@@ -97,6 +99,7 @@ impl Cluster {
                         undo: None,
                         exited: None,
                         clocks: None,
+                        trap: Weak::new(),
                     })
                 })
                 .collect(),

@@ -66,7 +66,7 @@ pub struct WriteTrap {
 impl WriteTrap {
     /// Sets a trap for the node whose main process is `pid`. If the kernel lacks directory notification or the process
     /// cannot be signalled, the write is still detected, but the node keeps running.
-    pub fn set(pid: u32, file: &Path) -> WriteTrap {
+    pub(crate) fn set(pid: u32, file: &Path) -> WriteTrap {
         let watch = WriteWatch::new(file);
         let mut processes = proc::pids().unwrap_or_default();
         // A container's PID may belong to another PID namespace, so also check that the process was given the file.
@@ -81,6 +81,11 @@ impl WriteTrap {
             watch,
             processes,
         }
+    }
+
+    /// Returns whether the trap has stopped the node.
+    pub(crate) fn holds(&self) -> bool {
+        !self.notifications.is_empty() && self.watch.has_started()
     }
 }
 

@@ -155,7 +155,7 @@ impl StepLines {
             changes.push(format!("encryption flag {switch}"));
         }
         if changes.is_empty() {
-            return format!("{} restarted", node_name(node));
+            return format!("{}: rolling restart", node_name(node));
         }
         format!("{}: {}", node_name(node), changes.join(", "))
     }

@@ -2,10 +2,15 @@
 //!
 //! Faults that target a frozen node are blocked until it is thawed, so a freeze should last only milliseconds.
 
+use std::path::Path;
+use std::sync::Arc;
+
+use nix::sys::signal::Signal;
 use tokio::sync::MutexGuard;
 
 use super::{Cluster, ClusterError, Node};
 use crate::status::NodeStatus;
+use crate::write_trap::WriteTrap;
 
 #[must_use = "the node stays stopped until it is thawed"]
 pub struct FrozenNode<'a> {
@@ -48,6 +53,14 @@ impl Cluster {
         })
     }
 
+    /// Stops a node as soon as it starts to replace `file`. Returns `None` if the node is down.
+    pub async fn trap_write(&self, node: u16, file: &Path) -> Option<Arc<WriteTrap>> {
+        let mut locked = self.node(node).ok()?.lock().await;
+        let trap = Arc::new(WriteTrap::set(self.status(node).pid()?, file));
+        locked.trap = Arc::downgrade(&trap);
+        Some(trap)
+    }
+
     /// Waits until a node is not frozen and returns its status. [`Cluster::status`] reports a frozen node as paused.
     pub async fn thawed_status(&self, node: u16) -> NodeStatus {
         let _thawed = match self.node(node) {
@@ -63,8 +76,15 @@ impl Cluster {
         if !frozen.stopped || !self.runtime.status(id).is_up() {
             return Ok(());
         }
-        match self.runtime.resume(id).await {
-            Ok(_) => Ok(()),
+        let resumed = match frozen.node.trap.upgrade() {
+            // The node must not finish the write. Dropping the trap resumes it.
+            Some(trap) if trap.holds() => Ok(()),
+            // The trap can stop the node again at any time, so its threads may never be seen running.
+            Some(_) => self.runtime.signal(id, Signal::SIGCONT).await,
+            None => self.runtime.resume(id).await.map(drop),
+        };
+        match resumed {
+            Ok(()) => Ok(()),
             Err(_) if !self.runtime.status(id).is_up() => Ok(()),
             Err(error) => Err(error.into()),
         }

@@ -1,5 +1,6 @@
 //! Waits for a trigger. The trigger is armed first, so that no later event is missed.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keyquake_cluster::{HeldStep, LogTail, StepPattern, WriteTrap, node_name};
@@ -26,7 +27,7 @@ enum Kind<'a> {
     Sent(InFlight, &'a str),
     Between(Between<'a>),
     /// The call, and the target with its trap if the target is running.
-    Applying(InFlight, &'a str, Option<(u16, WriteTrap)>),
+    Applying(InFlight, &'a str, Option<(u16, Arc<WriteTrap>)>),
     Operations {
         wanted: u64,
         before: u64,
@@ -73,11 +74,11 @@ impl<'a> ArmedTrigger<'a> {
                 members: baseline_responses(watcher, cluster, query, &nodes).await,
             }),
             Trigger::Applying(call) => {
-                let trap = |node| {
-                    let sidecar = context.supervisor.sidecar(node)?;
-                    Some((node, WriteTrap::set(cluster.status(node).pid()?, &sidecar)))
+                let trap = async {
+                    let sidecar = context.supervisor.sidecar(target?)?;
+                    target.zip(cluster.trap_write(target?, &sidecar).await)
                 };
-                Kind::Applying(flight.clone(), call, target.and_then(trap))
+                Kind::Applying(flight.clone(), call, trap.await)
             }
             Trigger::Operations(wanted) => Kind::Operations {
                 wanted: *wanted,
@@ -166,7 +167,7 @@ fn late(what: String, deadline: Instant, seen: &str) -> Result<(), String> {
 async fn applying(
     flight: &InFlight,
     call: &str,
-    trap: Option<(u16, WriteTrap)>,
+    trap: Option<(u16, Arc<WriteTrap>)>,
 ) -> Result<Fired, String> {
     let (node, trap) =
         trap.ok_or_else(|| format!("{call}: the target is not a running node with a sidecar"))?;

@@ -8,6 +8,7 @@ mod between;
 mod responses;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -72,7 +73,7 @@ pub(crate) struct Fired {
 /// A process that is blocked until the fault has been applied. Dropping the value releases it.
 pub(crate) enum Held {
     Disk { _step: HeldStep, operation: String },
-    Sidecar { _trap: WriteTrap },
+    Sidecar { _trap: Arc<WriteTrap> },
 }
 
 impl Held {
