@@ -213,13 +213,11 @@ fn reports_render_and_fit_a_phone() {
     });
     let pages = render(&scene, &[&valid, &violated], "");
     assert!(
-        pages[0]
-            .text
-            .contains("Checked 9 invariants and found no violations"),
+        pages[0].text.contains("Invariants: 9 passed"),
         "{}",
         pages[0].text
     );
-    assert_eq!(pages[0].diagrams, 2, "one diagram per workload");
+    assert_eq!(pages[0].diagrams, 4, "two timeline widths, two workloads");
     assert!(pages[1].text.contains("stale-read"), "{}", pages[1].text);
     pages.iter().for_each(RenderedPage::assert_fits);
 }

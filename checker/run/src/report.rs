@@ -131,6 +131,9 @@ pub fn build(
 fn effect(planned: &PlannedFault) -> PlannedEffect {
     let start = |Roll { release, .. }| PlannedEffect::Start { release };
     if let Some(request) = CallRequest::of(planned) {
+        if request.send.is_earlier() {
+            return PlannedEffect::Resend;
+        }
         return PlannedEffect::Call(request.call);
     }
     if let Some(member) = Member::of(planned) {

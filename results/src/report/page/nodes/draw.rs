@@ -16,7 +16,7 @@ use crate::report::page::time_chart::TimeChart;
 const ROW: f64 = 16.0;
 const THIN_ROW: f64 = 6.0;
 /// The maximum number of rows for the violations, for the steps of the cluster, and for the faults of one node.
-const ROWS_MAX: usize = 2;
+const ROWS_MAX: usize = 3;
 /// The lanes are made compact if the chart would be higher than this, which is what the first screen has room for.
 const HEIGHT_MAX: f64 = 500.0;
 /// A row with more shapes than this keeps only one of each kind per few pixels, which bounds the size of the page.
@@ -69,9 +69,9 @@ pub fn legend(lanes: &RunLanes) -> Markup {
         ("running", "running"),
         ("leader", "leader"),
         ("fault", "fault"),
-        ("step", "operator step"),
+        ("step", "step"),
         ("band-armed", "no effect"),
-        (KEY_CLASSES[0], "active key, one color each"),
+        (KEY_CLASSES[0], "key (one color each)"),
         ("key-unused", "not encrypting yet"),
     ];
     html! {
@@ -121,7 +121,8 @@ impl LaneCanvas {
         self.caption("tick", caption);
         let mut marks = Vec::from_iter(marks);
         marks.sort_by_key(|mark| mark.time_ns);
-        let rows = packed(marks, ROWS_MAX, |mark| {
+        let rows_max = if self.is_compact { 2 } else { ROWS_MAX };
+        let rows = packed(marks, rows_max, |mark| {
             let x = self.time.x(mark.time_ns);
             let label = mark.labels.first().map_or(0.0, |text| label_width(text));
             (x, x + label + 4.0 * LaneSymbol::RADIUS)

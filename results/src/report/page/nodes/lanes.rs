@@ -90,6 +90,7 @@ fn cluster_mark(view: &View, fault: &FaultInterval) -> Option<LaneMark> {
             (LaneSymbol::Call, &["encrypt storage"])
         }
         PlannedEffect::Call(Call::EnableRaftEnvelope) => (LaneSymbol::Call, &["encrypt Raft log"]),
+        PlannedEffect::Resend => (LaneSymbol::Call, &["resend old request", "resend"]),
         PlannedEffect::Call(call) => (LaneSymbol::Call, &[(*call).into()]),
         PlannedEffect::OtherStep if fault.nodes.is_empty() => {
             (LaneSymbol::Call, &[&fault.facts.kind])
@@ -152,7 +153,7 @@ fn fault_bars(view: &View, node: u16) -> Vec<LaneBar> {
         // A fault may wait a long time for its trigger, whereas a step is effective only once it is complete.
         let effective_ns = fault.time_of(FaultStep::Effective);
         let (class, from_ns) = match view.sources.effect(fault) {
-            PlannedEffect::Call(_) => return None,
+            PlannedEffect::Call(_) | PlannedEffect::Resend => return None,
             _ if !fault.was_effective() => ("band-armed", fault.start_ns()),
             PlannedEffect::Kill | PlannedEffect::Shutdown | PlannedEffect::OtherFault => {
                 ("fault", killed_ns(view, fault, node).or(effective_ns)?)
@@ -307,7 +308,7 @@ fn key_bar(row: &str, time: Range<u64>, id: u32, color: usize) -> LaneBar {
     };
     LaneBar {
         class: KEY_CLASSES[color % KEY_CLASSES.len()],
-        labels: vec![format!("key {id}"), short],
+        labels: vec![format!("key {short}"), short],
         tooltip: format!("{row}, {}: key {id}", period(&time)),
         time,
     }

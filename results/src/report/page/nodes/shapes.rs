@@ -46,7 +46,7 @@ impl LaneSymbol {
             Self::Stop => "halt, crash or refused start",
             Self::Rotation => "key rotation",
             Self::UnprovenRotation => "no key change seen",
-            Self::Call => "other admin step",
+            Self::Call => "admin step",
         }
     }
 
