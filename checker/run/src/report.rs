@@ -130,7 +130,8 @@ pub fn build(
 /// Classifies an entry of the schedule for the report's timeline.
 fn effect(planned: &PlannedFault) -> PlannedEffect {
     let start = |Roll { release, .. }| PlannedEffect::Start { release };
-    if let Some(request) = CallRequest::of(planned) {
+    // A duplicate of an earlier request changes no key.
+    if let Some(request) = CallRequest::of(planned).filter(|request| !request.send.is_earlier()) {
         if request.send.is_earlier() {
             return PlannedEffect::Resend;
         }
