@@ -34,6 +34,9 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 STAGES = ["off", "keys", "storage", "raft"]
 # The keys of a fault that say when and where it happens, as opposed to what it does.
 PLACEMENT = {"at", "for", "target", "expect"}
+# Bugs that rule each other out without logging it. A node that keeps its epoch has no new epoch to
+# register or to persist.
+EXCLUSIVE = [{"epoch-restarts", "seals-unregistered"}, {"epoch-restarts", "epoch-not-synced"}]
 Plan = dict[str, Any]
 
 
@@ -94,7 +97,7 @@ def candidates(matrix: dict[str, Any]) -> list[Pair]:
     pairs: dict[frozenset[str], Pair] = {}
     for bug, plan in plans.items():
         for other in plans:
-            if other != bug and needs[other] <= needs[bug]:
+            if other != bug and needs[other] <= needs[bug] and {bug, other} not in EXCLUSIVE:
                 pair = Pair((bug, other), paths[bug].stem, with_workloads(plan, plans[other]))
                 pairs.setdefault(frozenset(pair.bugs), pair)
     return list(pairs.values())
@@ -163,7 +166,7 @@ class Measurement:
                 return "skipped", f"{bug} is not found alone"
         both = self.run(pair.plan, *pair.bugs)
         for bug in pair.bugs:
-            if both.took_effect and alone[bug].took_effect - both.took_effect:
+            if both.violated and alone[bug].took_effect - both.took_effect:
                 return "skipped", f"{bug} takes effect only alone"
         for bug, other in (pair.bugs, pair.bugs[::-1]):
             own = (alone[bug].findings - alone[other].findings) & both.findings

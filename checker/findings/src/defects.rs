@@ -253,6 +253,7 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
         defects[at].circumstances = violations::circumstances(&defects[at], &defects, context);
     }
     clients::unify(&mut defects, context);
+    disks::split_reactivated_keys(&mut defects);
     disks::unify(&mut defects);
     exits::unify(&mut defects, context);
     keyless::unify(&mut defects, context);

@@ -4,9 +4,6 @@ use elle_rs::history::FaultStep;
 use keyquake_nemesis::FAULTS;
 use keyquake_record::{FaultInterval, RecordedOperation};
 
-/// The faults that lose unsynced data.
-const POWER: [&str; 2] = ["power-loss", "disk-error"];
-
 /// The faults of a run without its operator steps, sorted by start time.
 #[derive(Debug, Default)]
 pub struct Faults(pub Vec<ActiveFault>);
@@ -15,7 +12,8 @@ pub struct Faults(pub Vec<ActiveFault>);
 pub struct ActiveFault {
     /// The zero-based position in the plan.
     pub position: u32,
-    pub loses_unsynced_data: bool,
+    /// If the fault discards unsynced data, the time up to which it does so.
+    pub loses_until_ns: Option<u64>,
     pub from_ns: u64,
     /// When the fault was healed, or `u64::MAX` if it never was.
     pub until_ns: u64,
@@ -27,7 +25,11 @@ impl Faults {
             entries.filter(|entry| FAULTS.iter().any(|kind| kind.name == entry.facts.kind));
         let mut all = Vec::from_iter(faults.map(|fault| ActiveFault {
             position: fault.position,
-            loses_unsynced_data: POWER.contains(&&*fault.facts.kind),
+            loses_until_ns: match &*fault.facts.kind {
+                "power-loss" => fault.time_of(FaultStep::Effective),
+                "disk-error" => Some(fault.end_ns().unwrap_or(u64::MAX)),
+                _ => None,
+            },
             from_ns: fault.start_ns(),
             until_ns: fault.time_of(FaultStep::Healed).unwrap_or(u64::MAX),
         }));
@@ -53,9 +55,7 @@ impl Faults {
             .next(operation.last_ns())
             .map_or(u64::MAX, |next| next.from_ns);
         self.0.iter().find(|fault| {
-            fault.loses_unsynced_data
-                && operation.invoked_ns <= fault.until_ns
-                && fault.from_ns <= next_ns
+            fault.loses_until_ns >= Some(operation.invoked_ns) && fault.from_ns <= next_ns
         })
     }
 }

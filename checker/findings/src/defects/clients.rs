@@ -212,6 +212,9 @@ fn of_object(finding: &Finding) -> (Name, String) {
             of_watch(kind, Anomaly::RepeatedEvent.as_str())
         }
         (_, Some(Anomaly::DeletedValue)) => specific("Deleted values reappear"),
+        (_, Some(Anomaly::DeliveredAfterDelete)) => specific("Deleted messages are delivered"),
+        (_, Some(Anomaly::DeliveredWhileHidden)) => specific("Hidden messages are delivered"),
+        (_, Some(Anomaly::UnsentMessage)) => specific("Unsent messages are delivered"),
         (_, Some(Anomaly::WrongSize)) => specific("Sizes are wrong"),
         _ => Name {
             signature: released.clone(),
@@ -233,7 +236,7 @@ fn of_key(finding: &Finding, context: &FindingContext) -> (Name, String) {
             .or_else(|| faults.next(write.last_ns()))
     });
     let released = match next {
-        Some(fault) if fault.loses_unsynced_data && symptom == Symptom::Lost => {
+        Some(fault) if fault.loses_until_ns.is_some() && symptom == Symptom::Lost => {
             LOST_WITH_POWER.to_owned()
         }
         _ => general.signature.clone(),

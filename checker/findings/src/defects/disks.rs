@@ -89,6 +89,25 @@ fn signature((anomaly, detail): (&str, Option<&str>)) -> String {
     }
 }
 
+/// Separates the data under a retired key that was reactivated from the data that a retirement left behind.
+pub fn split_reactivated_keys(defects: &mut [Defect<'_>]) {
+    let returned = defects
+        .iter()
+        .filter(|one| one.finding.anomaly == Anomaly::RetiredKeyReturned);
+    let keys = Vec::from_iter(returned.filter_map(|one| one.finding.location.key_id));
+    for Defect { finding, name, .. } in defects {
+        if finding.is_any(&[Anomaly::RetiredKeyOnDisk, Anomaly::RowUnderRetiredKey])
+            && finding
+                .location
+                .key_id
+                .is_some_and(|key| keys.contains(&key))
+        {
+            name.signature += " again";
+            name.title += " that has reappeared";
+        }
+    }
+}
+
 /// Sets the earlier signature of the differences between replicas, which were all named after the largest one.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let is_difference = |one: &Defect<'_>| {

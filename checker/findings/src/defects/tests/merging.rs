@@ -154,3 +154,18 @@ fn repeated_watch_events_are_one_finding() {
         ["A watch delivers an event twice"]
     );
 }
+
+#[test]
+fn a_reactivated_key_hides_no_leftovers_of_another_key() {
+    let of_key = |anomaly, key_id| {
+        let mut finding = in_file(anomaly, "fsm.db");
+        finding.location.key_id = Some(key_id);
+        finding
+    };
+    let found = [
+        ("RET-ID", of_key("retired-key-returned", 7)),
+        ("RET-GONE", of_key("retired-key-on-disk", 7)),
+        ("RET-GONE", of_key("retired-key-on-disk", 8)),
+    ];
+    assert_eq!(names(&found).len(), 3);
+}

@@ -94,8 +94,8 @@ fn the_name_of_a_disk_copy_does_not_affect_a_leak() {
 }
 
 /// Returns the finding of a write at 2 s that was lost. Another write to its key succeeded at `next_write` seconds.
-fn lost(anomaly: &str, fault: &str, next_write: u64) -> FindingOccurrence {
-    let mut context = with_faults(&[(fault, 0, 5)]);
+fn lost(anomaly: &str, (fault, start): (&str, u64), next_write: u64) -> FindingOccurrence {
+    let mut context = with_faults(&[(fault, 0, start)]);
     let write = RecordedOperation {
         index: 7,
         invoked_ns: 2 * SECOND,
@@ -121,17 +121,19 @@ fn lost(anomaly: &str, fault: &str, next_write: u64) -> FindingOccurrence {
 #[test]
 fn options_of_a_power_loss_do_not_affect_the_id() {
     for (fault, was_general) in [("power-loss", false), ("power-loss like ext4", true)] {
-        let found = lost("lost-append", fault, 9);
+        let found = lost("lost-append", (fault, 5), 9);
         assert!(found.has_current_id("F-dt5a"), "{fault}");
         assert_eq!(found.has_id("F-m7fm"), was_general);
     }
 }
 
 #[test]
-fn a_power_loss_does_not_explain_an_earlier_loss() {
+fn a_power_loss_does_not_explain_an_earlier_or_later_loss() {
     for found in [
-        lost("lost-append", "power-loss", 3),
-        lost("lost-update", "power-loss", 9),
+        lost("lost-append", ("power-loss", 5), 3),
+        // The node was already down.
+        lost("lost-append", ("power-loss", 1), 9),
+        lost("lost-update", ("power-loss", 5), 9),
     ] {
         assert!(found.has_current_id("F-m7fm") && found.has_id("F-dt5a"));
     }
