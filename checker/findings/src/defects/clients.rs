@@ -176,6 +176,14 @@ fn of_rollout(invariant: Invariant, finding: &Finding) -> (Name, String) {
     } else if finding.anomaly == Anomaly::ProposedTwice {
         // The audit finds this anomaly in the Raft log, whether or not a client noticed it.
         disks::name(invariant.as_str(), finding).0
+    } else if invariant == Invariant::RolBarrier
+        && (symptom == Symptom::Lost || finding.anomaly == Anomaly::StaleRead)
+    {
+        // A register that lost a write and was then overwritten shows only a stale read.
+        Symptom::Lost.name(
+            Kind::Rollout(Symptom::Lost),
+            (scope.0, &format!(" or missed by reads{}", scope.1)),
+        )
     } else {
         symptom.name(kind, scope)
     };

@@ -161,3 +161,10 @@ fn a_restarted_node_that_returns_errors_keeps_its_released_id() {
     assert_eq!(found.title(), "A running node does not serve clients");
     assert!(found.has_id("F-xfmg"));
 }
+
+#[test]
+fn a_write_lost_at_the_cutover_has_one_id_however_it_is_noticed() {
+    for anomaly in ["lost-append", "stale-read"] {
+        assert!(occurrences(&[("ROL-BARRIER", on_key(anomaly, 1))])[0].has_current_id("F-q1w5"));
+    }
+}
