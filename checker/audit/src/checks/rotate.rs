@@ -135,20 +135,22 @@ impl InvariantChecker for Rotations {
         }
         self.see_registry(disk);
         for item in &disk.items {
-            let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
+            // The header is enough, so that a bug that prevents decryption does not hide the use of an old key.
+            let (Some(key_id), Some(nonce), Some(index)) = (item.key_id, item.nonce, item.index)
+            else {
                 continue;
             };
             let purpose = match (item.place, item.source) {
-                // Skip snapshots, because their rows are copies of rows that are checked in the tables.
-                (Place::Snapshots, _) => continue,
+                // Skip deleted items, and snapshots, whose rows are copies of rows that are checked in the tables.
+                (Place::Snapshots | Place::Deleted, _) => continue,
                 (_, Source::Entry(entry)) if entry.overwritten => continue,
                 (_, Source::Entry(_)) => Purpose::Raft,
                 _ => Purpose::Storage,
             };
             let writer = KeyWriter {
-                node_id: opened.nonce.node_id(),
+                node_id: nonce.node_id(),
                 key_id,
-                epoch: opened.nonce.epoch(),
+                epoch: nonce.epoch(),
             };
             let writer = (purpose, writer);
             let last = self.last.get(&writer).map(|last| last.index);

@@ -42,6 +42,7 @@ impl Reader<'_> {
             return;
         };
         item.key_id = Some(envelope.key_id);
+        item.nonce = Some(envelope.nonce);
         if self.known.kek.is_none() {
             return self.failed(node, place, "no-kek");
         }

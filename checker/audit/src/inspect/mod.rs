@@ -105,6 +105,8 @@ pub(crate) struct Item<'a> {
     pub(crate) source: Source<'a>,
     /// The key ID in the item's envelope.
     pub(crate) key_id: Option<u32>,
+    /// The nonce in the item's envelope, whether or not it can be decrypted.
+    pub(crate) nonce: Option<Nonce>,
     /// If the item contains a client value, the index of that value among the values that the run wrote.
     pub(crate) canary: Option<usize>,
     pub(crate) content: Content,
@@ -155,6 +157,7 @@ impl<'a> Item<'a> {
             index: None,
             source,
             key_id: None,
+            nonce: None,
             canary: None,
             content: Content::Nothing,
             flaw: None,
