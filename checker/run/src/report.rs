@@ -132,9 +132,6 @@ fn effect(planned: &PlannedFault) -> PlannedEffect {
     let start = |Roll { release, .. }| PlannedEffect::Start { release };
     // A duplicate of an earlier request changes no key.
     if let Some(request) = CallRequest::of(planned).filter(|request| !request.send.is_earlier()) {
-        if request.send.is_earlier() {
-            return PlannedEffect::Resend;
-        }
         return PlannedEffect::Call(request.call);
     }
     if let Some(member) = Member::of(planned) {

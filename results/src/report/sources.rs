@@ -28,8 +28,6 @@ pub enum PlannedEffect {
     OtherFault,
     /// A call of the encryption admin API.
     Call(Call),
-    /// A call that resends an earlier request, which must change nothing.
-    Resend,
     /// A step that starts or restarts nodes, possibly with another release.
     Start {
         release: Option<String>,

@@ -90,7 +90,6 @@ fn cluster_mark(view: &View, fault: &FaultInterval) -> Option<LaneMark> {
             (LaneSymbol::Call, &["encrypt storage"])
         }
         PlannedEffect::Call(Call::EnableRaftEnvelope) => (LaneSymbol::Call, &["encrypt Raft log"]),
-        PlannedEffect::Resend => (LaneSymbol::Call, &["resend old request", "resend"]),
         PlannedEffect::Call(call) => (LaneSymbol::Call, &[(*call).into()]),
         PlannedEffect::OtherStep if fault.nodes.is_empty() => {
             (LaneSymbol::Call, &[&fault.facts.kind])
@@ -153,7 +152,7 @@ fn fault_bars(view: &View, node: u16) -> Vec<LaneBar> {
         // A fault may wait a long time for its trigger, whereas a step is effective only once it is complete.
         let effective_ns = fault.time_of(FaultStep::Effective);
         let (class, from_ns) = match view.sources.effect(fault) {
-            PlannedEffect::Call(_) | PlannedEffect::Resend => return None,
+            PlannedEffect::Call(_) => return None,
             _ if !fault.was_effective() => ("band-armed", fault.start_ns()),
             PlannedEffect::Kill | PlannedEffect::Shutdown | PlannedEffect::OtherFault => {
                 ("fault", killed_ns(view, fault, node).or(effective_ns)?)
