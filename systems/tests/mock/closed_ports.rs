@@ -94,7 +94,7 @@ async fn reject_requests(service: String, listener: TcpListener) -> std::io::Res
                 }
                 ("client", ["PING"]) => "PONG\r\n".to_owned(),
                 ("client", ["PUB", _, inbox, _]) => {
-                    let error = r#"{"error":{"err_code":10008,"description":"temporarily unavailable"}}"#;
+                    let error = r#"{"error":{"err_code":10008,"description":"peer connection refused"}}"#;
                     format!("MSG {inbox} 1 {}\r\n{error}\r\n", error.len())
                 }
                 ("resp", ["ROLE"]) => "-ERR upstream: Connection refused\r\n".to_owned(),
