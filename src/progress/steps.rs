@@ -149,7 +149,7 @@ impl StepLines {
             (&roll.release, self.releases.get_mut(usize::from(node)))
         {
             let old = std::mem::replace(current, new.to_uppercase());
-            changes.push(format!("{old} → {current}"));
+            changes.extend((old != *current).then(|| format!("{old} → {current}")));
         }
         if let Some(switch) = roll.flags.encryption.or(roll.flags.flag) {
             changes.push(format!("encryption flag {switch}"));

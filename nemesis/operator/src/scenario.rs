@@ -252,10 +252,8 @@ fn rotation(script: &mut Script) {
     };
     script.send(&retry, AFTER_CALL);
 
-    // The final reads then cover every key, because the append workload never overwrites a value.
-    for node in script.node_order() {
-        script.roll(node, &Roll::default());
-    }
+    // Restart every node. The final reads cover every key, because the append workload never overwrites a value.
+    script.roll_all(Release::R6F);
 }
 
 fn key_lifecycle(script: &mut Script) {
