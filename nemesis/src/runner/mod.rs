@@ -193,7 +193,9 @@ impl Runner<'_> {
         };
         let flight = self.progress.flight_of_call(number);
         let target = resolved.iter().flatten().find_map(|(_, _, first)| *first);
-        let armed = ArmedTrigger::arm(when, &self.context, target, self.watcher, &flight).await;
+        let target = target.and_then(|node| Some((node, self.context.supervisor.sidecar(node)?)));
+        let armed =
+            ArmedTrigger::arm(when, self.context.cluster, target, self.watcher, &flight).await;
         self.progress.set_state(number, EntryState::Armed);
         let fired = armed.reach(self.progress.planned(number).at).await;
         self.progress.set_state(number, EntryState::Running);

@@ -1,14 +1,14 @@
 //! Waits for a trigger. The trigger is armed first, so that no later event is missed.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keyquake_cluster::{HeldStep, LogTail, StepPattern, WriteTrap, node_name};
+use keyquake_cluster::{Cluster, HeldStep, LogTail, StepPattern, WriteTrap, node_name};
 
 use super::between::Between;
 use super::responses::{PolledNode, QUERY_TIMEOUT, baseline_responses, query_all};
 use super::{Fired, Held, Trigger, WITHIN, Watcher, When};
-use crate::fault::Context;
 use crate::in_flight::InFlight;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -46,16 +46,15 @@ enum Kind<'a> {
 }
 
 impl<'a> ArmedTrigger<'a> {
-    /// Arms a trigger. `flight` tracks the call to which the trigger refers, and `target` is the entry's node if
-    /// it has been resolved.
+    /// Arms a trigger. `flight` tracks the call to which the trigger refers, and `target` is the entry's node
+    /// with its sidecar.
     pub(crate) async fn arm(
         when: &'a When,
-        context: &Context<'_>,
-        target: Option<u16>,
+        cluster: &Cluster,
+        target: Option<(u16, PathBuf)>,
         watcher: &'a dyn Watcher,
         flight: &InFlight,
     ) -> Self {
-        let cluster = context.cluster;
         let nodes = match when.trigger.node() {
             Some(node) => vec![node],
             None => (0..cluster.node_count()).collect(),
@@ -75,8 +74,8 @@ impl<'a> ArmedTrigger<'a> {
             }),
             Trigger::Applying(call) => {
                 let trap = async {
-                    let sidecar = context.supervisor.sidecar(target?)?;
-                    target.zip(cluster.trap_write(target?, &sidecar).await)
+                    let (node, sidecar) = target?;
+                    Some((node, cluster.trap_write(node, &sidecar).await?))
                 };
                 Kind::Applying(flight.clone(), call, trap.await)
             }
