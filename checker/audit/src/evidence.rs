@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 pub use keyquake_record::{
     CatchUp, Collection, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService,
-    NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy,
+    NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, SidecarCopy,
 };
 
 use crate::disk::DEFAULT_GROUP;

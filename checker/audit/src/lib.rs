@@ -40,7 +40,7 @@ pub use disk::sparse::{checksum as checksum_sparse, copy as copy_sparse, punch_h
 pub use disk::{DiskError, files as files_below};
 pub use evidence::{
     CallKind, CatchUp, Collection, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
-    MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, RunEvidence, SidecarCopy,
+    MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_judge::{Finding, Location, Place, Verdict};

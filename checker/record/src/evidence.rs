@@ -27,7 +27,7 @@ pub struct EvidenceIndex {
     /// Every observed version of every sidecar, oldest first.
     pub sidecars: Vec<SidecarCopy>,
     /// Every process of every node, in order of first observation.
-    pub loads: Vec<ProcessLoad>,
+    pub loads: Vec<NodeProcess>,
     /// The total size of the copies in bytes.
     pub bytes: u64,
     /// Evidence that could not be collected, and why.
@@ -177,7 +177,8 @@ pub struct NodeCopy {
     pub time_ns: u64,
     /// Why the files could not change during the copy. The node was `stopped` for the copy, `paused` by a fault, or
     /// `down`.
-    pub stood: String,
+    #[serde(rename = "stood")]
+    pub state: String,
     /// How long the node was stopped for the copy.
     pub stopped_ns: u64,
     /// The PID of the node's most recent process, which wrote these files, or `None` if it never ran.
@@ -187,7 +188,7 @@ pub struct NodeCopy {
 impl NodeCopy {
     /// Returns whether the node's process had exited.
     pub fn is_down(&self) -> bool {
-        self.stood == "down"
+        self.state == "down"
     }
 }
 
@@ -228,7 +229,7 @@ pub struct SidecarCopy {
 
 /// One process of a node, from start to exit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProcessLoad {
+pub struct NodeProcess {
     pub node: String,
     pub pid: u32,
     pub release: String,
@@ -252,7 +253,7 @@ pub struct ProcessLoad {
     pub log_line: Option<String>,
 }
 
-impl ProcessLoad {
+impl NodeProcess {
     /// Returns whether the release rejects all key changes regardless of its flags, as 6a and earlier releases do.
     pub fn is_of_inert_release(&self) -> bool {
         ["5d", "6a"].contains(&self.release.as_str())

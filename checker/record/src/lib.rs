@@ -31,7 +31,7 @@ pub use elle_rs::history::FaultStep;
 pub use cpu_load::CpuLoad;
 pub use evidence::{
     CatchUp, Collection, EVIDENCE_FILE, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange,
-    MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy, TimeApart,
+    MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, SidecarCopy, TimeApart,
 };
 pub use facts::{
     EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, UnrecoveredNode, facts_line, facts_path,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::evidence::{EvidenceIndex, ProcessLoad, SidecarCopy, TimeApart};
+use crate::evidence::{EvidenceIndex, NodeProcess, SidecarCopy, TimeApart};
 use crate::legacy;
 use crate::node::node_position;
 use crate::probes::ProbeLog;
@@ -45,7 +45,7 @@ pub struct Leadership {
     pub node: u16,
 }
 
-impl ProcessLoad {
+impl NodeProcess {
     fn failed(&self) -> Option<FailedProcess> {
         let code = self
             .exit_code
@@ -103,7 +103,7 @@ impl Observations {
             failed_processes: stored
                 .loads
                 .iter()
-                .filter_map(ProcessLoad::failed)
+                .filter_map(NodeProcess::failed)
                 .collect(),
             // Runs of earlier versions recorded only the starved periods.
             busy: with_long_copies([host.busy, host.starved.clone()].concat(), copies()),
@@ -149,12 +149,12 @@ mod tests {
     #[test]
     fn only_earlier_versions_have_their_exit_code_parsed() {
         let code = |ending: &str, exit_code| {
-            let process = ProcessLoad {
+            let process = NodeProcess {
                 node: "n1".to_owned(),
                 ended_ns: Some(1),
                 ending: Some(ending.to_owned()),
                 exit_code,
-                ..ProcessLoad::default()
+                ..NodeProcess::default()
             };
             process.failed().map(|failed| failed.code)
         };

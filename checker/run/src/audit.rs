@@ -25,12 +25,7 @@ pub fn audit(run: &StoredRun) -> (DiskResults, Option<Audit>) {
     }
 }
 
-fn results(
-    StoredRun {
-        folder: dir, plan, ..
-    }: &StoredRun,
-    audit: &Audit,
-) -> DiskResults {
+fn results(StoredRun { dir, plan, .. }: &StoredRun, audit: &Audit) -> DiskResults {
     // Without a register or list workload, no value is known to be on the disks. Skip SELF-NONEMPTY in that case,
     // unless the run has encryption keys.
     let has_values = plan.workloads.iter().any(|one| one.name.model.is_none());

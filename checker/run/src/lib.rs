@@ -37,7 +37,7 @@ use keyquake_plan::Plan;
 
 /// A run on disk, with the inputs that are needed to check it.
 pub struct StoredRun {
-    pub folder: RunDir,
+    pub dir: RunDir,
     pub plan: Plan,
     /// The operations of the clients and the events of the nemesis.
     pub history: History,
@@ -77,7 +77,7 @@ impl StoredRun {
         let history = History::read(&dir.history())?;
         Ok(StoredRun {
             integrity: Integrity::of(&dir, &plan, &history),
-            folder: dir,
+            dir,
             plan,
             history,
         })
@@ -85,9 +85,9 @@ impl StoredRun {
 
     /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
-        let objects = object_histories(&self.folder, &self.plan);
+        let objects = object_histories(&self.dir, &self.plan);
         let mut expectations = expectations::of_run(&self.plan, &self.history);
-        expectations.reduced_load_ns = expectations::reduced_load_ns(&self.folder);
+        expectations.reduced_load_ns = expectations::reduced_load_ns(&self.dir);
         let mut audit = None;
         let mut checked = thread::scope(|scope| {
             let auditor = scope.spawn(|| audit::audit(self));
@@ -100,7 +100,7 @@ impl StoredRun {
         })?;
         checked.judgement.require(&self.plan.require);
         self.integrity.apply(&mut checked.judgement);
-        add_crash_frames(&mut checked.judgement, &self.folder.logs());
+        add_crash_frames(&mut checked.judgement, &self.dir.logs());
         let findings = checked
             .judgement
             .invariants
@@ -123,10 +123,7 @@ impl StoredRun {
     ) -> anyhow::Result<JudgedRun> {
         let (checked, audit) = self.judge()?;
         let StoredRun {
-            folder: dir,
-            plan,
-            history,
-            ..
+            dir, plan, history, ..
         } = self;
         let mut unwritten = Vec::new();
         let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();

@@ -42,10 +42,7 @@ impl JudgedRun {
             return StoredRun::read(dir)?.judge_and_store(info, None);
         };
         let StoredRun {
-            folder: dir,
-            plan,
-            history,
-            ..
+            dir, plan, history, ..
         } = StoredRun::read(dir)?;
         let report = build(&dir, &info, history, &plan, &judgement)?;
         let summary = report.summary.clone();

@@ -19,7 +19,7 @@ impl StoredRun {
     /// written.
     pub fn subject(&self) -> anyhow::Result<Subject> {
         let StoredRun {
-            folder: run,
+            dir: run,
             plan,
             history,
             integrity,

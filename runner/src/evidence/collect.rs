@@ -234,7 +234,7 @@ impl Collector {
             folder: self.shared.relative(&to),
             raft_id: raft_id(&spec.data_dir),
             time_ns,
-            stood: state.to_owned(),
+            state: state.to_owned(),
             stopped_ns: stopped.as_nanos() as u64,
             pid: status.pid().or_else(|| self.last_pid(&spec.id)),
         })

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use keyquake_audit::{ProcessLoad, SidecarCopy};
+use keyquake_audit::{NodeProcess, SidecarCopy};
 use keyquake_cluster::{Ending, NodeStatus};
 use keyquake_operator::Setup;
 
@@ -93,7 +93,7 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
                 "only the first {LOADS_MAX} node starts were recorded"
             ));
         }
-        index.loads.push(ProcessLoad {
+        index.loads.push(NodeProcess {
             node: node.id.clone(),
             pid,
             release: spec.release.clone(),

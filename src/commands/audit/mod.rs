@@ -18,7 +18,7 @@ pub fn audit(args: AuditArgs) -> Result<Done, Failure> {
         Ok(run) => {
             directories::reject_directory_options(&args).map_err(input)?;
             let run = StoredRun::read(run).map_err(input)?;
-            (run.folder.id().to_owned(), run.subject().map_err(input)?)
+            (run.dir.id().to_owned(), run.subject().map_err(input)?)
         }
         Err(_) if Path::new(&args.subject).is_dir() => {
             let path = Path::new(&args.subject).canonicalize().map_err(input)?;

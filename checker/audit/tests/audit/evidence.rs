@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use keyquake_audit::{
-    Audit, CallKind, Collection, KeyCall, NodeCopy, NodeResponse, ProcessLoad, RunEvidence,
+    Audit, CallKind, Collection, KeyCall, NodeCopy, NodeProcess, NodeResponse, RunEvidence,
     SidecarCopy, Verdict, audit,
 };
 use serde_json::{Value, json};
@@ -16,11 +16,11 @@ use crate::fixture::{
 };
 
 /// Returns the record of a node process whose release and flags allow key changes.
-pub fn load() -> ProcessLoad {
-    ProcessLoad {
+pub fn load() -> NodeProcess {
+    NodeProcess {
         release: "6f".to_owned(),
         capable: true,
-        ..ProcessLoad::default()
+        ..NodeProcess::default()
     }
 }
 
@@ -335,7 +335,7 @@ pub fn collected(node: &str, dir: &Path, down: bool) -> Collection {
             folder: dir.display().to_string(),
             raft_id: node.to_owned(),
             time_ns: 500_000_000,
-            stood: if down { "down" } else { "stopped" }.to_owned(),
+            state: if down { "down" } else { "stopped" }.to_owned(),
             ..NodeCopy::default()
         }],
         ..Collection::default()
@@ -443,7 +443,7 @@ fn key_entries_need_accepted_request_or_startup_rotation() {
         (82, rotation(1, NODE_IDS[1])),
     ];
     let follower = [(80, rotation(1, NODE_IDS[0]))];
-    let check = |entries: &[(u64, Vec<u8>)], load: ProcessLoad, granted: bool| {
+    let check = |entries: &[(u64, Vec<u8>)], load: NodeProcess, granted: bool| {
         let mut evidence = evidence();
         evidence.index.loads = vec![load];
         if granted {
@@ -455,7 +455,7 @@ fn key_entries_need_accepted_request_or_startup_rotation() {
     let gate = ["committed-though-refused"];
     assert_eq!(anomalies(&check(&once, load(), false), "ROL-GATE"), gate);
     assert_eq!(anomalies(&check(&twice, load(), true), "ROL-GATE"), gate);
-    let shut = |release: &str| ProcessLoad {
+    let shut = |release: &str| NodeProcess {
         release: release.to_owned(),
         capable: false,
         ..load()
@@ -468,7 +468,7 @@ fn key_entries_need_accepted_request_or_startup_rotation() {
         anomalies(&check(&once, shut("6b"), false), "ROL-GATE"),
         ["entry-behind-shut-gates"]
     );
-    let starts = ProcessLoad {
+    let starts = NodeProcess {
         rotates_on_startup: true,
         ..load()
     };

@@ -6,7 +6,7 @@
 use std::fs;
 
 use keyquake_audit::{
-    CatchUp, CpuLoad, MemberService, ProcessLoad, ReplicaProgress, SidecarCopy, Verdict,
+    CatchUp, CpuLoad, MemberService, NodeProcess, ReplicaProgress, SidecarCopy, Verdict,
 };
 use keyquake_record::StarvedTime;
 use serde_json::{Value, json};
@@ -278,7 +278,7 @@ fn recovered_node_must_have_every_key() {
             disks.write_sidecar("n3", &without_key(&sidecar(&disks, "n3"), OLD_KEY));
             let mut evidence = evidence();
             evidence.tampered.insert("n3".to_owned(), 2_000_000_000);
-            evidence.index.loads.push(ProcessLoad {
+            evidence.index.loads.push(NodeProcess {
                 node: "n3".to_owned(),
                 release: release.to_owned(),
                 begun_ns: 2_100_000_000,

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use keyquake_audit::{Audit, EvidenceIndex, ProcessLoad, RunEvidence, Verdict, audit};
+use keyquake_audit::{Audit, EvidenceIndex, NodeProcess, RunEvidence, Verdict, audit};
 
 use crate::elastickv::{Real, TABLE};
 use crate::evidence::{self, anomalies, audited, collected, copy, copy_dir, evidence, registered};
@@ -16,8 +16,8 @@ use crate::fixture::{Disks, EPOCH, NODE_IDS, NODES, VALUES, log_key, nonce, row_
 const COPIED_NS: u64 = 500_000_000;
 const APPLIED: &str = "_meta_applied_index";
 
-fn load(node: &str, started_ns: u64) -> ProcessLoad {
-    ProcessLoad {
+fn load(node: &str, started_ns: u64) -> NodeProcess {
+    NodeProcess {
         node: node.to_owned(),
         begun_ns: started_ns,
         ..evidence::load()

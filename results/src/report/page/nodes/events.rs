@@ -1,6 +1,6 @@
 //! The table of process starts, sidecar changes and disk copies below the timeline.
 
-use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
+use keyquake_audit::{EvidenceIndex, NodeCopy, NodeProcess, SidecarCopy};
 use maud::{Markup, html};
 
 use crate::report::describe::{shortened, timestamp};
@@ -41,7 +41,7 @@ pub fn details(view: &View) -> Markup {
 /// Describes a copy of a node's files, including how long the node was paused for it.
 fn copied(copy: &NodeCopy, why: &str) -> String {
     match copy.stopped_ns {
-        0 => format!("files copied ({why}): {}", copy.stood),
+        0 => format!("files copied ({why}): {}", copy.state),
         ns => format!(
             "paused for {} while its files were copied ({why})",
             pause_length(ns)
@@ -59,7 +59,7 @@ fn longest_pause(evidence: &EvidenceIndex) -> u64 {
     copies.map(|copy| copy.stopped_ns).max().unwrap_or_default()
 }
 
-fn release_and_flags(load: &ProcessLoad) -> String {
+fn release_and_flags(load: &NodeProcess) -> String {
     match load.flags.as_str() {
         "" => load.release.clone(),
         flags => format!("{}, {flags}", load.release),
@@ -170,7 +170,7 @@ mod tests {
             folder: String::new(),
             raft_id: "n1".to_owned(),
             time_ns: 5,
-            stood: state.to_owned(),
+            state: state.to_owned(),
             stopped_ns,
             pid: None,
         };
