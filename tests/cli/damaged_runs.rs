@@ -19,6 +19,10 @@ const DERIVED: [&str; 5] = [
     "verdict.json",
 ];
 
+fn is_slow() -> bool {
+    std::env::var_os("KEYQUAKE_SLOW").is_some()
+}
+
 fn unpack(name: &str) -> (Scene, PathBuf) {
     let scene = Scene::new();
     let run = recorded::unpack(name, &scene.dir.path().join("runs"));
@@ -67,11 +71,16 @@ fn assert_never_valid(name: &str) -> bool {
         return false;
     }
     let has_manifest = run.join(MANIFEST).exists();
-    for file in files_below(&run).unwrap() {
+    for (number, file) in files_below(&run).unwrap().into_iter().enumerate() {
         let relative = file.strip_prefix(&run).unwrap().to_str().unwrap();
         let is_input =
             relative != MANIFEST && !DERIVED.iter().any(|name| relative.starts_with(name));
-        for contents in damaged_versions(&file) {
+        let mut versions = damaged_versions(&file);
+        // Most files belong to the storage engine. The fast tests damage each of them in only one way.
+        if !is_slow() && (relative.contains("/fsm.db/") || relative.contains("/wal/")) {
+            versions = vec![versions[number % versions.len()].clone()];
+        }
+        for contents in versions {
             let CommandOutput {
                 code,
                 stdout,
@@ -105,7 +114,7 @@ fn a_run_of_an_earlier_version_never_becomes_valid() {
     for name in recorded::names() {
         if fast.contains(&name.as_str()) {
             assert!(assert_never_valid(&name), "{name} is not violated");
-        } else if std::env::var_os("KEYQUAKE_SLOW").is_some() {
+        } else if is_slow() {
             assert_never_valid(&name);
         }
     }
