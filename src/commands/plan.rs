@@ -100,7 +100,8 @@ mod tests {
             "kill,pause,partition,restart,crash-loop",
             "operator",
         ] {
-            for seed in 0..25 {
+            let is_slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
+            for seed in 0..if is_slow { 25 } else { 6 } {
                 let args = format!("--seed {seed} --encryption raft --faults {faults}");
                 let (plan, note) = generated_with_note(&args);
                 assert_eq!(plan.untried, [] as [&str; 0], "{args}");

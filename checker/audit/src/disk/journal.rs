@@ -50,8 +50,9 @@ impl<'a> Journal<'a> {
             let (rest, intact) = (cursor.rest(), journal.writes.len());
             if journal.batch(bytes, &mut cursor).is_err() {
                 journal.writes.truncate(intact);
-                // The engine preallocates the file, so an undamaged journal ends in zeros.
-                journal.is_complete &= rest.iter().all(|byte| *byte == 0);
+                // The engine preallocates the file, so an undamaged journal ends in zeros. Unlike `all`, this
+                // loop is vectorized.
+                journal.is_complete &= rest.iter().fold(0, |any, byte| any | byte) == 0;
                 return journal;
             }
         }

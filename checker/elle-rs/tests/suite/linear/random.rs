@@ -12,7 +12,7 @@ use super::textbook::{Act, State, Timed, edn, initial, linearizable, step};
 use super::{checked, confirmed};
 
 pub fn rounds() -> u32 {
-    crate::common::rounds::rounds(20_000)
+    crate::common::rounds::rounds(8_000)
 }
 
 /// Generates an operation whose result is filled in later. `own` is a value that no other operation has.

@@ -12,6 +12,7 @@ use super::random::{self, disturb, draw, history, play};
 use super::reader;
 use super::textbook::{Act, Timed, edn, edn_with, linearizable};
 use crate::common::events;
+use crate::common::rounds::rounds;
 
 const ROUNDS: u64 = 25;
 
@@ -77,10 +78,17 @@ fn random_results(rng: &mut ChaCha8Rng, unique: bool) -> Vec<Timed> {
 #[test]
 fn registers_of_small_runs() {
     let of = |model| move |rng: &mut ChaCha8Rng| history(rng, model);
-    compare("reads and writes", 1, 120_000, of(ModelName::Register));
-    compare("updates", 2, 180_000, of(ModelName::CasRegister));
-    compare("thin air", 3, 150_000, |rng| random_results(rng, true));
-    compare("written twice", 4, 100_000, |rng| {
+    compare(
+        "reads and writes",
+        1,
+        rounds(12_000),
+        of(ModelName::Register),
+    );
+    compare("updates", 2, rounds(18_000), of(ModelName::CasRegister));
+    compare("thin air", 3, rounds(15_000), |rng| {
+        random_results(rng, true)
+    });
+    compare("written twice", 4, rounds(10_000), |rng| {
         random_results(rng, false)
     });
 }

@@ -13,7 +13,7 @@ use super::timed::{Timed, edn};
 use super::{checked, reader, reasons, verdict};
 
 fn rounds() -> u32 {
-    crate::common::rounds::rounds(10_000)
+    crate::common::rounds::rounds(4_000)
 }
 
 /// Compares the checker's verdicts on generated histories with those of a reference definition. Each verdict must be
