@@ -141,8 +141,9 @@ impl InvariantChecker for Rotations {
                 continue;
             };
             let purpose = match (item.place, item.source) {
-                // Skip deleted items, and snapshots, whose rows are copies of rows that are checked in the tables.
-                (Place::Snapshots | Place::Deleted, _) => continue,
+                // The rows of a snapshot are also checked in the tables, and a deleted entry may be uncommitted. Deleted
+                // rows count, because most values are overwritten before any disk copy is taken.
+                (Place::Snapshots, _) | (_, Source::Deleted { of_log: true }) => continue,
                 (_, Source::Entry(entry)) if entry.overwritten => continue,
                 (_, Source::Entry(_)) => Purpose::Raft,
                 _ => Purpose::Storage,

@@ -1,7 +1,7 @@
 //! Decrypts the deleted and overwritten rows and log entries that remain in a journal.
 //!
-//! Their envelopes must decrypt, and their nonces must be unique. They are not part of the state, so nothing else is
-//! checked.
+//! Their envelopes must decrypt, their nonces must be unique, and rows must use the key that was active. They are not
+//! part of the state, so nothing else is checked.
 
 use std::hash::{Hash, Hasher};
 
@@ -29,8 +29,9 @@ impl Reader<'_> {
                 if !node.is_final() && !self.deleted_opened.insert(print(node.name, key, value)) {
                     continue;
                 }
-                let mut item = Item::new(Place::Deleted, &deleted.path, Source::Deleted);
-                if deleted.of_log {
+                let of_log = deleted.of_log;
+                let mut item = Item::new(Place::Deleted, &deleted.path, Source::Deleted { of_log });
+                if of_log {
                     self.deleted_entry(node, &mut item, key, value)
                 } else {
                     self.deleted_row(node, &mut item, key, value)

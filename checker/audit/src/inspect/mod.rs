@@ -119,7 +119,9 @@ pub(crate) enum Source<'a> {
     Row(&'a Row),
     Entry(&'a Entry),
     /// A deleted or overwritten row or entry that remains in a journal.
-    Deleted,
+    Deleted {
+        of_log: bool,
+    },
 }
 
 pub(crate) enum Content {

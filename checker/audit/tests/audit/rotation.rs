@@ -1,5 +1,6 @@
 //! Tests ENC-ROTATE after the rotation and registration entries have been compacted out of the log.
 
+use fjall::Keyspace;
 use keyquake_judge::{InvariantVerdict, Verdict};
 
 use crate::evidence::{audited, copy, evidence, registered, registry_row, sidecar, states};
@@ -8,6 +9,15 @@ use crate::fixture::{EPOCH, HEADER, NODE_IDS, OLD_KEY, STORAGE_KEY, nonce, row_k
 /// Returns the verdict for a run in which n1 encrypts a row at `index` with `key`. An earlier copy, whose log ends at
 /// index 91, shows that n1 was registered under the new key with `EPOCH`.
 fn rotation(index: u64, key: u32, epoch: u16) -> InvariantVerdict {
+    rotation_with(index, key, epoch, |_| {})
+}
+
+fn rotation_with(
+    index: u64,
+    key: u32,
+    epoch: u16,
+    edit: impl FnOnce(&Keyspace),
+) -> InvariantVerdict {
     let disks = registered();
     let mut evidence = evidence();
     evidence.index.sidecars = states(&disks, &[sidecar(&disks)]);
@@ -19,6 +29,7 @@ fn rotation(index: u64, key: u32, epoch: u16) -> InvariantVerdict {
         rows.insert(row_key(index), row).unwrap();
         let (slot, epochs) = registry_row(key, NODE_IDS[0], epoch);
         rows.insert(slot, epochs).unwrap();
+        edit(rows);
     });
     let audit = audited(&disks, evidence);
     audit.invariant("ENC-ROTATE").unwrap().clone()
@@ -39,6 +50,32 @@ fn old_key_is_violation_after_grace_period() {
     assert_eq!(verdict(391, OLD_KEY, EPOCH), Verdict::Valid);
     assert_eq!(verdict(392, OLD_KEY, EPOCH), Verdict::Violated);
     assert_eq!(verdict(392, STORAGE_KEY, EPOCH), Verdict::Valid);
+}
+
+#[test]
+fn old_key_is_found_in_a_deleted_row() {
+    let delete = |rows: &Keyspace| rows.remove(row_key(392)).unwrap();
+    assert_eq!(
+        rotation_with(392, OLD_KEY, EPOCH, delete).verdict,
+        Verdict::Violated
+    );
+    assert_eq!(
+        rotation_with(392, STORAGE_KEY, EPOCH, delete).verdict,
+        Verdict::Valid
+    );
+}
+
+#[test]
+fn old_key_is_found_in_a_row_that_does_not_decrypt() {
+    let damage = |rows: &Keyspace| {
+        // The associated data binds an envelope to its row key.
+        let row = rows.get(row_key(391)).unwrap().unwrap();
+        rows.insert(row_key(392), row).unwrap();
+    };
+    assert_eq!(
+        rotation_with(391, OLD_KEY, EPOCH, damage).verdict,
+        Verdict::Violated
+    );
 }
 
 #[test]
