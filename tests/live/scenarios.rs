@@ -176,6 +176,8 @@ fn a_rotation_that_changes_no_key_is_not_proven() {
     let output = scene.conclusive(&["run", "--plan", &scene.file("plan.toml", plan)]);
     assert_eq!(output.code, 0);
     assert!(output.stdout.contains("3 of 4 faults proven"));
+    let verdict = std::fs::read_to_string(scene.run_dir().join("verdict.json")).unwrap();
+    assert!(verdict.contains("no key change was observed for 1 rotation"));
     let run = recorded(&scene);
     let rotation = run.timeline.faults[&2].facts.rotation.as_ref().unwrap();
     assert_eq!(rotation.key_changed, Some(false));

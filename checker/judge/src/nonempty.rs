@@ -37,11 +37,21 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> InvariantVerd
             )
         })
         .collect();
-    parts.push(match run.stats.faults.effective {
+    let faults = run.timeline.faults.values();
+    let unproven = faults
+        .filter(|fault| fault.unproven_rotation().is_some())
+        .count() as u32;
+    parts.push(match run.stats.faults.effective.saturating_sub(unproven) {
         0 => "no fault was injected".to_owned(),
         1 => "1 fault took effect and was healed".to_owned(),
         faults => format!("{faults} faults took effect and were healed"),
     });
+    if unproven > 0 {
+        parts.push(format!(
+            "no key change was observed for {}",
+            counted(unproven as u64, "rotation")
+        ));
+    }
     // The subject is the run as a whole.
     valid(ID, parts.join("; ")).exercised_by(1)
 }

@@ -1,6 +1,6 @@
 //! DUR: acknowledged data can still be read. For an encrypted store, a read error is how a lost key looks.
 //!
-//! A key is unreadable if no final read of it succeeded, and every serving node kept answering with an error. A node
+//! A key is unreadable if no final read of it succeeded, and every serving node kept returning an error. A node
 //! counts as serving if it read another key of the same workload and Raft group in the meantime. That rules out an
 //! outage of the node, the protocol or the group.
 
@@ -185,7 +185,7 @@ impl FinalReads {
     }
 }
 
-/// Returns a verdict if the store answered the final reads of an object history's key with errors, and none succeeded.
+/// Returns a verdict if the store responded to the final reads of an object history's key with errors, and none succeeded.
 pub(crate) fn of_objects(
     path: &Path,
     timeline: &Timeline,
