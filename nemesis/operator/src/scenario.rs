@@ -109,8 +109,9 @@ pub static SCENARIOS: [Scenario; 4] = [
     Scenario {
         name: "rotation",
         about: "Kill nodes during rotations of both keys over encrypted data, then restart all nodes",
-        time: Duration::from_secs(30),
-        time_min: Duration::from_secs(30),
+        // One leader must outlast the 1,000 log entries in which ENC-ROTATE still allows the old Raft key.
+        time: Duration::from_secs(40),
+        time_min: Duration::from_secs(40),
         release: Release::R6F,
         starts_encrypted: true,
         includes_rotation: true,
