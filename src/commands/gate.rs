@@ -450,7 +450,8 @@ mod tests {
             let text =
                 TEMPLATES.example(system.as_str(), system, &Available::new(system, |_| None));
             let file = CampaignFile::parse(&text).unwrap();
-            for seed in 1..=3 {
+            let is_slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
+            for seed in 1..=if is_slow { 3 } else { 1 } {
                 let mut untried = Untried::for_random_trials(&file);
                 let Ok(trials) = random_trials(&file, &Programs::default(), host, seed) else {
                     panic!("no trials for {system}");

@@ -155,6 +155,7 @@ fn key(seed: u64) -> [u8; 32] {
 #[test]
 fn finds_each_encoding_once_at_every_alignment() {
     let scene = Scene::new(3, &[key(1), key(2)]);
+    let slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
     let needles: Vec<_> = scene.spelled.iter().step_by(7).collect();
     for (hit, needle) in needles {
         for before in 0..STRIDE_BYTES * 2 + 2 {
@@ -165,7 +166,10 @@ fn finds_each_encoding_once_at_every_alignment() {
                     hits.contains(&(before, *hit)),
                     "{hit:?} at {before}: {hits:?}"
                 );
-                assert_eq!(hits, scene.naive(&bytes), "{hit:?} at {before}");
+                // The naive search takes most of the time.
+                if slow || before % 5 == 0 {
+                    assert_eq!(hits, scene.naive(&bytes), "{hit:?} at {before}");
+                }
             }
             // A needle that is one byte short at either end must not match.
             let bytes = [&vec![0xa5; before][..], needle].concat();

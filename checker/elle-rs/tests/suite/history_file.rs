@@ -9,6 +9,8 @@ use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Op, Phase, Ph
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::rounds::rounds;
+
 /// Returns a sample event. The indexes cycle through the kinds of actions and events.
 fn event(index: u64) -> Event {
     let time_ns = index * 1_000;
@@ -276,7 +278,7 @@ fn mutated_histories_never_panic_or_yield_wrong_events() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let intact = written(400, 40);
     let truth = all(400);
-    for _ in 0..30_000 {
+    for _ in 0..rounds(10_000) {
         let mut bytes = intact.clone();
         for _ in 0..rng.random_range(1..4) {
             mutate(&mut rng, &mut bytes);

@@ -12,6 +12,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::certificates::verified;
+use crate::common::rounds::rounds;
 use crate::common::transactions::{
     self, Model as Objects, Shape, Store, Transaction, reader, simulate,
 };
@@ -184,7 +185,7 @@ fn rejects_claims_against_valid_histories() {
 fn rejects_orders_for_violated_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(13);
     let mut tried = 0;
-    for _ in 0..1_500 {
+    for _ in 0..rounds(600) {
         let count = rng.random_range(2..6);
         let mut transactions = generate(&mut rng, Store::Careless, count);
         damage(&mut rng, &mut transactions);
@@ -224,5 +225,5 @@ fn rejects_orders_for_violated_histories() {
             }
         }
     }
-    assert!(tried > 10_000, "{tried}");
+    assert!(tried > rounds(600) * 20 / 3, "{tried}");
 }

@@ -8,6 +8,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::events;
+use crate::common::rounds::rounds;
 use crate::common::transactions::{Model, Shape, Store, Transaction, edn, reader, simulate};
 
 const ROUNDS: u64 = 20;
@@ -200,7 +201,7 @@ fn detects_element_of_failed_transaction() {
 #[test]
 fn arbitrary_events_never_panic_and_are_deterministic() {
     let mut rng = ChaCha8Rng::seed_from_u64(8);
-    for _ in 0..10_000 {
+    for _ in 0..rounds(4_000) {
         let shape = Shape {
             transactions: 8,
             clients: 4,

@@ -125,7 +125,7 @@ fn rejects_claims_against_linearizable_histories() {
             tried += assert_rejects_claims(&mut rng, &edn(&operations), ModelName::KvMap);
         }
     }
-    assert!(tried > 50_000, "{tried}");
+    assert!(tried > rounds() * 5 / 2, "{tried}");
 }
 
 /// Longer histories are linearizable unless they were corrupted, and their certificates verify in both cases.

@@ -116,7 +116,7 @@ fn pairs_may_be_values() {
             verified(&certificate, &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
             broken += u32::from(!expected);
         }
-        assert!(broken > 100, "{model}: {broken}");
+        assert!(broken > rounds() / 200, "{model}: {broken}");
     }
 }
 

@@ -115,7 +115,7 @@ fn linearizable_history_has_no_conflicting_subset() {
             }
         }
     }
-    assert!(tried > 50_000, "{tried}");
+    assert!(tried > rounds() * 5 / 2, "{tried}");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn minimizing_changes_neither_the_verdict_nor_the_findings() {
                         },
                     ) => {
                         assert_eq!(finding, expected, "{text}");
-                        minimized += usize::from(proof != smaller);
+                        minimized += u32::from(proof != smaller);
                     }
                     (outcome, expected) => assert_eq!(outcome, expected, "{text}"),
                 }
@@ -149,5 +149,5 @@ fn minimizing_changes_neither_the_verdict_nor_the_findings() {
             }
         }
     }
-    assert!(minimized > 100, "{minimized}");
+    assert!(minimized > rounds() / 200, "{minimized}");
 }

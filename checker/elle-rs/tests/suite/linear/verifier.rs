@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use super::random::history;
 use super::textbook::{edn, linearizable};
 use super::{checked, verified};
+use crate::common::rounds::rounds;
 
 const PATTERNS: [&str; 15] = [
     "thin-air",
@@ -76,7 +77,7 @@ fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     let mut tried = 0;
     for model in ModelName::ALL {
-        for _ in 0..1_500 {
+        for _ in 0..rounds(600) {
             let operations = history(&mut rng, model);
             if !linearizable(model, &operations) {
                 continue;
@@ -106,7 +107,7 @@ fn rejects_claims_against_linearizable_histories() {
             }
         }
     }
-    assert!(tried > 50_000, "{tried}");
+    assert!(tried > rounds(600) * 100 / 3, "{tried}");
 }
 
 /// The verifier rejects every fabricated witness for a violated history.
@@ -115,7 +116,7 @@ fn rejects_witnesses_for_violated_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let mut tried = 0;
     for model in ModelName::ALL {
-        for _ in 0..1_500 {
+        for _ in 0..rounds(600) {
             let operations = history(&mut rng, model);
             if linearizable(model, &operations) {
                 continue;
@@ -144,7 +145,7 @@ fn rejects_witnesses_for_violated_histories() {
             }
         }
     }
-    assert!(tried > 50_000, "{tried}");
+    assert!(tried > rounds(600) * 100 / 3, "{tried}");
 }
 
 const TEXT: &str = "
