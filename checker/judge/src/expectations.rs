@@ -25,6 +25,8 @@ pub struct Expectations {
     pub last_workload_start_ns: u64,
     /// The periods in which clients sent less than the planned load, because the store could not keep up.
     pub reduced_load_ns: Vec<Range<u64>>,
+    /// Whether the planned load rises throughout the run.
+    pub has_rising_load: bool,
     pub terminating_faults: TerminatingFaults,
     /// The effect of each fault on the cluster, by fault name. Faults and steps that are not listed have an unknown
     /// effect.
@@ -166,6 +168,7 @@ impl Expectations {
             has_objects: false,
             last_workload_start_ns: 0,
             reduced_load_ns: Vec::new(),
+            has_rising_load: false,
             terminating_faults,
             fault_effects: Vec::new(),
             wrong_clocks: Vec::new(),

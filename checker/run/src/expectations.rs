@@ -14,7 +14,7 @@ use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, RecordedRun, Timeline};
 use keyquake_results::RunDir;
-use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
+use keyquake_workloads::{HISTORIES, Load, OPENING_BALANCE, object_history};
 
 /// Returns the expectations that apply to every history, regardless of the plan.
 pub fn general_expectations() -> Expectations {
@@ -90,6 +90,7 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         untried: plan.untried_message(),
         key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
+        has_rising_load: plan.workloads.iter().any(|one| one.load == Load::Ramp),
         last_workload_start_ns: plan
             .workloads
             .iter()

@@ -24,6 +24,8 @@ pub(super) struct Slowdowns {
     /// The times at which faults and steps ended.
     changes: Vec<u64>,
     busy: Times,
+    /// The times at which a rising load exceeded the capacity of the store.
+    saturated: Times,
 }
 
 impl Slowdowns {
@@ -49,6 +51,11 @@ impl Slowdowns {
             with_steps: tracker(settled(&with_steps)),
             changes: fault_free.iter().map(|time| time.start).collect(),
             busy,
+            saturated: if expectations.has_rising_load {
+                reduced_load
+            } else {
+                Times::default()
+            },
         }
     }
 
@@ -73,6 +80,16 @@ impl Slowdowns {
         let doubt = confirmed
             .is_empty()
             .then(|| too_busy("The store became slower during the run", &self.busy));
+        let (queueing, confirmed): (Vec<_>, Vec<_>) = confirmed
+            .into_iter()
+            .partition(|one| one.may_be_queueing(&self.saturated));
+        let doubt = doubt.or(queueing.first().map(|one| {
+            format!(
+                "Possible slowdown: {}. The rising load exceeded the store's capacity, which can cause this too; \
+                 repeat the run with `load = \"steady\"`",
+                one.finding().explanation
+            )
+        }));
         (confirmed.iter().map(Slowdown::finding).collect(), doubt)
     }
 }

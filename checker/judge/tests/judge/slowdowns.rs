@@ -80,6 +80,32 @@ fn load_that_backs_off_does_not_hide_a_slowdown() {
 }
 
 #[test]
+fn latency_from_a_rising_load_that_saturates_the_store_is_inconclusive() {
+    // Two clients wait 20 ms each, and later `clients` wait 200 ms each.
+    let check = |clients: u64, has_rising_load: bool| {
+        let mut history = History::new();
+        for round in 0..340 {
+            let (clients, wait_ms) = if round < 300 { (2, 20) } else { (clients, 200) };
+            let pending: Vec<_> = (0..clients)
+                .map(|client| history.start_operation(write(1, 1 + round * 20 + client)))
+                .collect();
+            history.wait(wait_ms);
+            for one in &pending {
+                history.end(one, Kind::Ok);
+            }
+        }
+        history.check_with(&Expectations {
+            reduced_load_ns: Vec::from_iter(Some(7_000 * MILLISECOND..u64::MAX)),
+            has_rising_load,
+            ..small_expectations()
+        })
+    };
+    assert_inconclusive(&check(20, true), "AVAIL", "rising load");
+    assert_violated(&check(20, false), "AVAIL", &["slower"]);
+    assert_violated(&check(5, true), "AVAIL", &["slower"]);
+}
+
+#[test]
 fn detects_a_slowdown_that_begins_early_in_a_long_run() {
     for (after, what) in [
         ((&[1][..], 150), "n2 became"),
