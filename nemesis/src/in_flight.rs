@@ -27,6 +27,8 @@ struct Call {
     /// Whether the sender waited until the request was written to the connection before marking it as sent. If so, even
     /// a fault with zero delay cannot be injected before the request has been written.
     is_written: bool,
+    /// Whether the call's effect has become visible, or `None` if the sender does not watch for it.
+    has_effect: Option<bool>,
 }
 
 impl Call {
@@ -51,6 +53,7 @@ impl Default for InFlight {
             out: 0,
             first_sent: None,
             is_written: false,
+            has_effect: None,
         };
         Self(Arc::new(watch::channel(call).0))
     }
@@ -92,6 +95,24 @@ impl InFlight {
         let (response, ()) = tokio::join!(biased; request, announce);
         self.mark_completed();
         response
+    }
+
+    /// Records whether the call's effect is visible. A sender that watches for it must report `false` before sending.
+    pub fn report_effect(&self, is_visible: bool) {
+        self.0
+            .send_modify(|call| call.has_effect = Some(is_visible));
+    }
+
+    /// Waits until the effect of a sent call is visible or its step is over, and returns whether it is visible. Returns
+    /// `None` if the sender does not watch for it.
+    pub(crate) async fn effect(&self) -> Option<bool> {
+        let mut calls = self.0.subscribe();
+        let is_known = |call: &Call| call.has_effect != Some(false) || call.state == State::Over;
+        calls.wait_for(is_known).await.ok()?.has_effect
+    }
+
+    pub(crate) fn awaits_response(&self) -> bool {
+        self.0.borrow().out > 0
     }
 
     /// Records that the call will not be sent again.

@@ -83,9 +83,9 @@ pub struct FaultKind {
     /// Validates these fields against the target.
     #[serde(skip)]
     pub check_details: fn(&Table, &Target) -> Result<(), String>,
-    /// The field that names the step's call, if triggers can wait for that call.
+    /// Returns the name of the step's call, if triggers can wait for that call.
     #[serde(skip)]
-    pub call_field: Option<&'static str>,
+    pub call: for<'a> fn(&'a Table, &Target) -> Option<&'a str>,
 }
 
 /// How a fault separates a node from the cluster.
@@ -125,7 +125,7 @@ impl FaultKind {
         fields: &[],
         describe: |_| Ok(String::new()),
         check_details: |_, _| Ok(()),
-        call_field: None,
+        call: |_, _| None,
     };
 
     /// The defaults for a step.

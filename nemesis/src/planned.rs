@@ -82,7 +82,7 @@ impl PlannedFault {
 
     /// Returns the name of the call or task that this step sends. Triggers use this name to refer to it.
     pub fn call(&self) -> Option<&str> {
-        self.details.get(self.kind.call_field?)?.as_str()
+        (self.kind.call)(&self.details, &self.target)
     }
 
     /// Checks whether the fault terminates a node exactly when the node performs a given file operation.

@@ -17,6 +17,7 @@ use keyquake_plan::{Encryption, Plan};
 use keyquake_results::{PhaseTiming, RunDir, RunInUse, RunInfo, Runs, counted};
 use keyquake_systems::{System, SystemOptions, system_of};
 use keyquake_workloads::Recorder;
+use tokio::task::JoinSet;
 
 use super::docker::Docker;
 use super::error::{RunError, RunErrorKind};
@@ -26,8 +27,6 @@ use super::stop::StopToken;
 use super::{RunOptions, disks, host_support, journal_dir, keys};
 use crate::observer::Observer;
 
-/// How long a new cluster may take to start serving clients.
-pub const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The grace period between asking a node to terminate and killing it.
 const GRACE: Duration = Duration::from_millis(500);
 
@@ -58,6 +57,8 @@ pub struct Environment {
     kms: Option<KmsServer>,
     pub kms_error: KmsErrorSlot,
     cluster: Option<Arc<Cluster>>,
+    /// The tasks that run the store's hooks.
+    hooks: JoinSet<()>,
     /// The leader at the time when the cluster started serving.
     pub first_leader: Option<u16>,
     /// The time origin of the logs and the history.
@@ -176,6 +177,7 @@ impl Environment {
                 kms: None,
                 kms_error: KmsErrorSlot::default(),
                 cluster: None,
+                hooks: JoinSet::new(),
                 first_leader: None,
                 started,
                 phase_started: started,
@@ -202,8 +204,9 @@ impl Environment {
         self.cluster = Some(cluster.clone());
         // Propagate a KMS error only after storing the cluster, so that `tear_down` can still remove its network.
         kms?;
+        self.hooks = self.system.start_hooks(&cluster)?;
         cluster.start_first(self.plan.cluster.nodes).await?;
-        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+        let deadline = tokio::time::Instant::now() + self.system.start_timeout();
         for spec in self.members() {
             self.ready(&cluster, spec, deadline).await?;
         }
@@ -329,6 +332,7 @@ impl Environment {
 
     /// Stops all nodes and closes the heal journal. This can be called at any stage of the run.
     pub async fn tear_down(&mut self) -> anyhow::Result<()> {
+        self.hooks.shutdown().await;
         let stopped = match self.cluster.take() {
             Some(cluster) => cluster.shutdown(GRACE).await,
             None => Ok(()),

@@ -42,7 +42,6 @@ use keyquake_docker::{ContainerUndoer, ImageSource};
 use self::docker::Docker;
 use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;
-pub use self::environment::START_TIMEOUT;
 pub use self::error::{RunError, RunErrorKind, with_causes, with_relative_paths};
 pub use self::exact::ExactRuns;
 pub(crate) use self::info::binary_args;

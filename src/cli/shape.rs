@@ -97,7 +97,7 @@ impl ShapeArgs {
             },
             runtime: self.runtime.unwrap_or_default(),
             network: self.network.into(),
-            encryption: self.encryption,
+            encryption: self.encryption.for_store(self.system),
             kms: self.kms,
             first_port: self.first_port,
             snapshot_every: self.snapshot_every,

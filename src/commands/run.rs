@@ -142,6 +142,8 @@ fn given_plan(args: &RunArgs) -> anyhow::Result<Option<StoredPlan>> {
     let mut stored = StoredPlan::read(&args.results.root, name)?;
     if args.is_system_given && args.shape.system != stored.plan.cluster.system {
         stored.plan.cluster.system = args.shape.system;
+        stored.plan.cluster.encryption =
+            stored.plan.cluster.encryption.for_store(args.shape.system);
         // Don't reuse the earlier run's binaries, because they belong to a different store.
         stored.run = None;
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keyquake_workloads::ClientError;
-use reqwest::{Client, redirect, retry};
+use reqwest::{Client, RequestBuilder, redirect, retry};
 
 use crate::errors;
 
@@ -19,6 +19,15 @@ pub(super) fn client(connect_timeout: Duration) -> Client {
         .retry(retry::never())
         .build()
         .expect("only TLS can fail to initialize, and this build has none")
+}
+
+pub(super) fn with_headers(
+    request: RequestBuilder,
+    headers: &[(String, String)],
+) -> RequestBuilder {
+    headers.iter().fold(request, |request, (name, value)| {
+        request.header(name, value)
+    })
 }
 
 /// Converts the error of a request that got no complete response.

@@ -23,6 +23,7 @@ pub mod nats;
 mod resp;
 mod slots;
 mod system;
+mod vault;
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ use described::DescribedSystem;
 
 pub use binaries::Programs;
 pub use build_feature::BuildFeature;
-pub use described::{Store, in_directory};
+pub use described::{KeyInspector, Store, in_directory, store_key};
 pub use elastickv::encryption::{KeyFiles, colliding_id};
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;

@@ -7,16 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::{NetworkKind, NodeSpec, node_name};
+use keyquake_cluster::{Cluster, NetworkKind, NodeSpec, node_name};
 use keyquake_formats::canary::Canary;
 use keyquake_operator::{Maintenance, Operator, Release};
 use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Protocol};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::{BuildFeature, Sharding};
+use crate::{BuildFeature, KeyInspector, Sharding};
 
 /// The subdirectory of a run that contains the data of all nodes.
 pub(crate) const NODES: &str = "nodes";
+
+/// How long a new cluster may take to serve clients, unless its store sets another timeout.
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum number of nodes in a plan.
 const NODES_MAX: u16 = 9;
@@ -195,6 +199,17 @@ pub trait System: Send + Sync {
         options: &SystemOptions,
     ) -> Result<Vec<NodeSpec>, SystemError>;
 
+    /// Starts the tasks that initialize the cluster and that follow each start of a node. Call this after
+    /// [`System::prepare`] and before the first start. Dropping the result stops the tasks.
+    fn start_hooks(&self, _cluster: &Arc<Cluster>) -> Result<JoinSet<()>, SystemError> {
+        Ok(JoinSet::new())
+    }
+
+    /// Returns how long a new cluster may take to serve clients.
+    fn start_timeout(&self) -> Duration {
+        START_TIMEOUT
+    }
+
     /// Waits until a node responds on its admin and client ports. It may not know a leader yet.
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError>;
 
@@ -252,6 +267,16 @@ pub trait System: Send + Sync {
     /// Returns true if the store can encrypt its disks.
     fn has_encryption(&self) -> bool {
         false
+    }
+
+    /// Returns true if the store creates its own keys and cannot run without encryption.
+    fn always_encrypts(&self) -> bool {
+        false
+    }
+
+    /// Returns access to the keys and ciphertexts of these nodes, if a store file describes the store's encryption.
+    fn key_inspector(&self, _nodes: &[NodeSpec]) -> Option<KeyInspector> {
+        None
     }
 
     /// Returns the names of the store's other configurations, in alphabetical order.

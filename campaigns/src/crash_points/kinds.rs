@@ -24,7 +24,7 @@ pub enum ClusterOperation {
     Rewrite,
     /// Retire an old storage key (release 9)
     RetireDek,
-    /// Restart a single node with its next key (for stores defined by a store file)
+    /// Rotate the key of a store that is defined by a store file
     RotateKey,
     /// Restart the node, which then registers as a writer of encrypted data
     Start,

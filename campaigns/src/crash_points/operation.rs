@@ -67,7 +67,13 @@ impl CrashedOperation {
             }
         }
         check_known(&operation, plan.cluster.system)?;
-        if operation == ClusterOperation::RotateKey && cluster.is_none() {
+        let maintenance = keyquake_systems::system(plan.cluster.system).maintenance(&[]);
+        if operation == ClusterOperation::RotateKey
+            && maintenance.is_some_and(|store| store.rotates_online())
+        {
+            // The rotation syncs the same files as any write, so the probe's writes would shift its disk steps.
+            plan.probe = false;
+        } else if operation == ClusterOperation::RotateKey && cluster.is_none() {
             // Use a single node, because peers would otherwise restore any data that the node loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
         }

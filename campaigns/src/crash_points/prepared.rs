@@ -41,7 +41,7 @@ impl ClusterOperation {
         let has_levels = store.has_rollout();
         cluster.encryption = match (self, cluster.encryption) {
             (ClusterOperation::RotateKey, _) => Encryption::Storage,
-            (_, of_the_plan) if !has_levels => of_the_plan,
+            (_, of_the_plan) if !has_levels => of_the_plan.for_store(cluster.system),
             (ClusterOperation::Bootstrap, _) => Encryption::Off,
             (ClusterOperation::EnableStorageEnvelope, _) => Encryption::Keys,
             (ClusterOperation::EnableRaftEnvelope, _) => Encryption::Storage,

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct RotationFacts {
     /// Whether the active key changed, or `None` if no leader reported it in time.
     pub key_changed: Option<bool>,
+    /// The key version that the leader reported after the step, if a store file defines that query.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active_key: Option<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kills: Vec<RotationKill>,
 }

@@ -13,6 +13,7 @@ use keyquake_nemesis::{
 use keyquake_rollout::{Call, FlagChange, Mistake, Release, Send, Switch};
 use toml::Table;
 
+use crate::maintenance::ROTATE_KEY;
 use crate::request::{CallRequest, Roll, planned};
 use crate::steps::{ADMIN, DESTROY_KEK, ROLL, ROTATE_KEK, TRANSFER};
 
@@ -108,7 +109,7 @@ pub static SCENARIOS: [Scenario; 4] = [
     },
     Scenario {
         name: "rotation",
-        about: "Kill nodes during rotations of both keys over encrypted data, then restart all nodes",
+        about: "Kill nodes during and after key rotations over encrypted data, then restart all nodes",
         // One leader must outlast the 1,000 log entries in which ENC-ROTATE still allows the old Raft key.
         time: Duration::from_secs(40),
         time_min: Duration::from_secs(40),
@@ -131,6 +132,21 @@ pub static SCENARIOS: [Scenario; 4] = [
     },
 ];
 
+/// The form of `rotation` for a store file that rotates its key online.
+static ONLINE_ROTATION: Scenario = Scenario {
+    time: Duration::from_secs(60),
+    includes_rotation: false,
+    requires: &[&[
+        Invariant::Lin,
+        Invariant::Dur,
+        Invariant::Avail,
+        Invariant::RolRestart,
+        Invariant::EncPlain,
+    ]],
+    steps: online_rotation,
+    ..SCENARIOS[2]
+};
+
 impl Scenario {
     /// The size of the cluster.
     pub const NODES: u16 = 3;
@@ -138,6 +154,11 @@ impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<&'static Scenario> {
         SCENARIOS.iter().find(|scenario| scenario.name == name)
+    }
+
+    /// Returns the form of this scenario for a store file that rotates its key online, if there is one.
+    pub fn with_online_rotation(&self) -> Option<&'static Scenario> {
+        (self.name == ONLINE_ROTATION.name).then_some(&ONLINE_ROTATION)
     }
 
     /// Returns the IDs of the invariants that a run must exercise.
@@ -255,6 +276,41 @@ fn rotation(script: &mut Script) {
 
     // Restart every node. The final reads cover every key, because the append workload never overwrites a value.
     script.roll_all(Release::R6F);
+}
+
+fn online_rotation(script: &mut Script) {
+    /// The time for a restart and an election, and for writes that must use the new key.
+    const AFTER_ROTATION: u64 = 9000;
+    let call = ROTATE_KEY.name;
+    let soon = Duration::from_millis(script.rng.between((200, 500)));
+    let kills = [
+        None,
+        Some((Trigger::Applying(call), Duration::ZERO, Target::Follower)),
+        Some((
+            Trigger::During(call.to_owned()),
+            Duration::ZERO,
+            Target::Leader,
+        )),
+        // A follower has to take over with a key that it has only just received.
+        Some((Trigger::Sent(call.to_owned()), soon, Target::Leader)),
+        Some((Trigger::Applying(call), Duration::ZERO, Target::Leader)),
+    ];
+    // Give the clients time to write data that is encrypted with the first key.
+    script.now += 2000;
+    for kill in kills {
+        let at = script.slot(AFTER_ROTATION);
+        script
+            .entries
+            .push(PlannedFault::held(at, 0, &ROTATE_KEY, Target::Leader));
+        if let Some((trigger, delay, target)) = kill {
+            script.kill_when(trigger, target).at = delay;
+        }
+    }
+    // Every node has to load all keys from its disk.
+    let at = script.slot(AFTER_KILL * 2);
+    script
+        .entries
+        .push(PlannedFault::held(at, DOWNTIME.0, &KILL, Target::All));
 }
 
 fn key_lifecycle(script: &mut Script) {
@@ -398,6 +454,10 @@ impl Script {
 
     fn kill(&mut self, call: Call, target: Target, trigger: Trigger) -> &mut PlannedFault {
         self.call_with_gap(call, AFTER_KILL);
+        self.kill_when(trigger, target)
+    }
+
+    fn kill_when(&mut self, trigger: Trigger, target: Target) -> &mut PlannedFault {
         let downtime = self.rng.between(DOWNTIME);
         self.entries.push_mut(PlannedFault {
             when: Some(When {

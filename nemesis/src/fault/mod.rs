@@ -32,6 +32,10 @@ pub fn exit_log_line(exit_status: Ending, line: Option<String>) -> Option<String
 pub trait Fault: Send {
     /// Returns the affected nodes, which are recorded in the history.
     fn nodes(&self) -> Vec<u16>;
+    /// Returns the nodes that the fault reserves, and whose exits it explains, as far as its kind does either.
+    fn claimed_nodes(&self) -> Vec<u16> {
+        self.nodes()
+    }
     /// Returns the links that the fault cuts, as pairs of sender and receiver.
     fn cuts(&self) -> Vec<(u16, u16)> {
         Vec::new()

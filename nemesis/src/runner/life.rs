@@ -28,7 +28,9 @@ impl Runner<'_> {
         fired: Option<Fired>,
         stop: &mut watch::Receiver<bool>,
     ) -> FaultOutcome {
-        let shown = self.active.show(log.as_active(fault.cuts()));
+        let shown = self
+            .active
+            .show(log.as_active(fault.claimed_nodes(), fault.cuts()));
         let hold = planned.hold;
         let after_trigger = fired.as_ref().map(|fired| fired.since.elapsed());
         let offset = match fired.as_ref().zip(after_trigger) {

@@ -48,12 +48,12 @@ impl FaultLog<'_> {
         });
     }
 
-    pub(super) fn as_active(&self, cuts: Vec<(u16, u16)>) -> ActiveFault {
+    pub(super) fn as_active(&self, nodes: Vec<u16>, cuts: Vec<(u16, u16)>) -> ActiveFault {
         ActiveFault {
             fault: self.fault,
             kind: self.kind,
             title: self.title.clone(),
-            nodes: self.nodes.clone(),
+            nodes,
             cuts,
             since: Instant::now(),
         }

@@ -244,7 +244,7 @@ impl Runner<'_> {
         let fault_and_trigger = match (ready.fired.map_err(missed), resolved) {
             (Err(reason), _) | (_, Err(reason)) => Err(reason),
             (Ok(fired), Ok(fault)) => {
-                let hold = self.progress.hold(number, &log.nodes);
+                let hold = self.progress.hold(number, &fault.claimed_nodes());
                 hold.map(|()| (fault, fired))
             }
         };

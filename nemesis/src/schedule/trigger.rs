@@ -50,7 +50,7 @@ impl WrittenTrigger {
             let is_sent = |entry: &PlannedFault| entry.call() == Some(name.as_str());
             if !earlier.iter().rev().any(is_sent) {
                 call(catalogue, &name).map_err(|error| {
-                    format!("{error}, or the `name` of the preceding `task` step")
+                    format!("{error}, or the `name` of the preceding `task` step, or `rotate-key` if that step has a single target")
                 })?;
             }
             Ok(name)
@@ -64,6 +64,12 @@ impl WrittenTrigger {
             Ok(Trigger::Between { call, question })
         });
         let applying = self.applying.map(|name| {
+            // A step whose call has the name of its kind reports the effect itself.
+            let is_own_call =
+                |entry: &&PlannedFault| entry.kind.name == name && entry.call().is_some();
+            if let Some(step) = earlier.iter().rfind(is_own_call) {
+                return Ok(Trigger::Applying(step.kind.name));
+            }
             key_change(catalogue, "applying", &name).map(|(call, _)| Trigger::Applying(call))
         });
         let operations = self.operations.map(|count| match count {

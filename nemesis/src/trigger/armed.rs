@@ -168,10 +168,25 @@ async fn applying(
     call: &str,
     trap: Option<(u16, Arc<WriteTrap>)>,
 ) -> Result<Fired, String> {
-    let (node, trap) =
-        trap.ok_or_else(|| format!("{call}: the target is not a running node with a sidecar"))?;
     let sent = flight.was_sent().await;
     let deadline = sent.map_err(|reason| format!("{call}: {reason}"))? + WITHIN;
+    if let Some(is_visible) = flight.effect().await {
+        if !is_visible {
+            return Err(format!("{call}: the key version did not change"));
+        }
+        let order = if flight.awaits_response() {
+            "before"
+        } else {
+            "after"
+        };
+        return Ok(Fired {
+            since: Instant::now(),
+            what: format!("the new key became visible, {order} the response to {call}"),
+            held: None,
+        });
+    }
+    let (node, trap) =
+        trap.ok_or_else(|| format!("{call}: the target is not a running node with a sidecar"))?;
     let name = node_name(node);
     let missed = format!("{name} did not write its sidecar before the timeout");
     while !trap.watch.has_started() {

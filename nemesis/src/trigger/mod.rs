@@ -41,7 +41,8 @@ pub enum Trigger {
         question: &'static str,
     },
     /// `{ applying = "CALL" }`: the entry's target starts to write the result of the call to its sidecar. Its process is
-    /// stopped there until the fault has been applied.
+    /// stopped there until the fault has been applied. For an online key rotation, the trigger instead fires when the
+    /// step first sees the new key version.
     Applying(&'static str),
     /// `{ operations = 2000 }`: the workloads have completed this many operations in total.
     Operations(u64),

@@ -32,6 +32,11 @@ impl Plan {
             "{} does not support encryption `{level}`, because its disk encryption is either on or off; use `storage`",
             self.cluster.system
         );
+        ensure!(
+            level != Encryption::Off || !system.always_encrypts(),
+            "{} always encrypts its disks; use encryption `storage`",
+            self.cluster.system
+        );
         let maintenance = system.maintenance(&[]);
         for (number, step) in self.faults.iter().enumerate() {
             let refused = || place(number, step);

@@ -4,6 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 use keyquake_operator::Call;
+use keyquake_systems::SystemName;
 use serde::{Deserialize, Serialize};
 
 /// The encryption level of a cluster when the workloads start.
@@ -35,6 +36,17 @@ pub enum Encryption {
 }
 
 impl Encryption {
+    /// Returns this level, or `storage` instead of `off` if the store cannot run without encryption.
+    #[must_use]
+    pub fn for_store(self, system: SystemName) -> Encryption {
+        match self {
+            Encryption::Off if keyquake_systems::system(system).always_encrypts() => {
+                Encryption::Storage
+            }
+            level => level,
+        }
+    }
+
     /// Returns the admin calls that take a new cluster to this encryption level, in order.
     pub fn changes(self) -> &'static [Call] {
         const ALL: [Call; 3] = [

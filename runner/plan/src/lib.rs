@@ -158,7 +158,7 @@ impl ClusterPlan {
             runtime: RuntimeName::default(),
             network: NetworkMode::default(),
             release: default_release(),
-            encryption: Encryption::default(),
+            encryption: Encryption::default().for_store(system),
             kms: None,
             first_port: None,
             snapshot_every: None,
@@ -227,7 +227,9 @@ impl Plan {
              wrote it, or a newer one",
             head.format
         );
-        let plan: Plan = toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
+        let mut plan: Plan =
+            toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
+        plan.cluster.encryption = plan.cluster.encryption.for_store(plan.cluster.system);
         let valid = plan.validate();
         valid.map_err(|error| lines::with_line(error, text))?;
         Ok(plan)

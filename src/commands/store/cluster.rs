@@ -5,18 +5,21 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
+use elle_rs::history::{Action, Key};
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{Cluster, Network, NetworkKind, NodeSpec, ProcessRuntime};
-use keyquake_runner::START_TIMEOUT;
 use keyquake_systems::{Canary, Programs, System, SystemName, SystemOptions, system_of};
-use keyquake_workloads::Connect;
+use keyquake_workloads::{Completion, Connect, Protocol};
+use tokio::task::JoinSet;
 
 const GRACE: Duration = Duration::from_millis(500);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct TestCluster {
     pub system: Arc<dyn System>,
     pub specs: Vec<NodeSpec>,
     pub cluster: Arc<Cluster>,
+    hooks: JoinSet<()>,
     journal: Arc<Journal>,
     folder: PathBuf,
 }
@@ -39,10 +42,12 @@ impl TestCluster {
         let network = Arc::new(Network::build(&network, nodes).await?);
         let runtime = ProcessRuntime::new(network.clone(), journal.marker(), Instant::now())?;
         let cluster = Cluster::new(Arc::new(runtime), network, specs.clone(), journal.clone())?;
+        let cluster = Arc::new(cluster);
         let started = TestCluster {
+            hooks: system.start_hooks(&cluster)?,
             system,
             specs,
-            cluster: Arc::new(cluster),
+            cluster,
             journal,
             folder: dir,
         };
@@ -57,7 +62,7 @@ impl TestCluster {
 
     /// Waits until the cluster serves requests, and returns its leader.
     pub async fn serves(&self) -> anyhow::Result<u16> {
-        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+        let deadline = tokio::time::Instant::now() + self.system.start_timeout();
         let exited =
             futures_util::future::select_all(self.specs.iter().map(|spec| {
                 Box::pin(async move { (spec, self.cluster.wait_exit(spec.index).await) })
@@ -74,8 +79,25 @@ impl TestCluster {
         self.system.connect(&self.specs, Canary::of_seed(0))
     }
 
+    /// Writes the value 1 to a register through a node.
+    pub async fn write(&self, node: u16, key: Key) -> anyhow::Result<()> {
+        let mut client = self.connect().connect(Protocol::Resp, node);
+        let write = Action::Write { key, value: 1 };
+        let name = self.cluster.id(node);
+        match tokio::time::timeout(WRITE_TIMEOUT, client.invoke(&write)).await {
+            Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => Ok(()),
+            Ok(Completion::Fail(error) | Completion::Info(error)) => {
+                Err(anyhow!("a write through {name} failed: {error}"))
+            }
+            Err(_) => Err(anyhow!(
+                "{name} did not respond to a write within {WRITE_TIMEOUT:?}"
+            )),
+        }
+    }
+
     /// Stops the nodes and removes the directory. After an error, the directory is kept for its logs.
-    pub async fn end(self, checked: anyhow::Result<()>) -> anyhow::Result<()> {
+    pub async fn end(mut self, checked: anyhow::Result<()>) -> anyhow::Result<()> {
+        self.hooks.shutdown().await;
         self.cluster.shutdown(GRACE).await?;
         self.journal.finish()?;
         let dir = self.folder.display().to_string();

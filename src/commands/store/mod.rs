@@ -1,6 +1,8 @@
 //! `keyquake store`: creates and tests the file that describes a store.
 
 mod cluster;
+mod disks;
+mod failover;
 mod operations;
 mod plans;
 mod writes;
@@ -10,7 +12,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use keyquake_operator::InFlight;
 use keyquake_runner::with_causes;
 use keyquake_systems::{Programs, SystemName, SystemOptions, system};
@@ -96,7 +98,7 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
     }
     // Skip stores that implement the encryption rollout. They are not defined by a store file, and they need key files
     // that only a run creates.
-    if store.has_encryption() && !store.has_rollout() {
+    if store.has_encryption() && !store.has_rollout() && !store.always_encrypts() {
         let encrypted = SystemOptions {
             encryption: true,
             ..plain
@@ -119,23 +121,13 @@ async fn try_configuration(
         .await
         .with_context(failed)?;
     let mut checked = three.serves().await.map(drop);
-    if options.encryption {
-        checked = checked.and_then(|()| check_key(&three));
+    if checked.is_ok() {
+        passed(started, &format!("n1 to n3 start together with {setting}"));
+        if options.encryption {
+            checked = disks::check(&three, true, passed).await;
+        }
     }
-    three.end(checked).await.with_context(failed)?;
-    passed(started, &format!("n1 to n3 start together with {setting}"));
-    Ok(())
-}
-
-/// Checks that a node's key can be rotated, because encrypted runs rotate keys by default.
-fn check_key(three: &TestCluster) -> anyhow::Result<()> {
-    let maintenance = three.system.maintenance(&three.specs);
-    ensure!(
-        maintenance.is_none_or(|store| store.with_next_key(&three.specs[0]).is_ok()),
-        "the key cannot be rotated; the store file must use the placeholder {{key}} in [encryption], and the \
-         placeholder {{encryption}} in the command or in [files]"
-    );
-    Ok(())
+    three.end(checked).await.with_context(failed)
 }
 
 async fn try_one(one: &TestCluster) -> anyhow::Result<()> {
@@ -164,6 +156,27 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
         started,
         &format!("n1 to n3 start together, and {name} is the leader"),
     );
+    // The failover comes first, because a readiness check that passes too early only shows in a new cluster.
+    let started = Instant::now();
+    match failover::check(three, leader).await? {
+        Some(next) => passed(
+            started,
+            &format!(
+                "{} takes over when {name} is killed, and {name} rejoins",
+                three.cluster.id(next)
+            ),
+        ),
+        None => println!(
+            "! no node takes over when {name} is killed, which is correct only for a fixed primary"
+        ),
+    }
+    try_tasks(three).await?;
+    disks::check(three, three.system.always_encrypts(), passed).await
+}
+
+async fn try_tasks(three: &TestCluster) -> anyhow::Result<()> {
+    let leader = three.serves().await?;
+    let name = three.cluster.id(leader);
     let Some(maintenance) = three.system.maintenance(&three.specs) else {
         return Ok(());
     };

@@ -59,7 +59,10 @@ pub(super) async fn ask_notifying(
     }
     let pending = async {
         match (&query.url, &query.redis) {
-            (Some(url), _) => over_http(&filled(url, names)?, query, names, within, sending).await,
+            (Some(url), _) => {
+                let headers = headers(file, names);
+                over_http(&filled(url, names)?, headers, query, names, within, sending).await
+            }
             (None, Some(args)) => {
                 let port = query.port.as_deref().unwrap_or(first_port);
                 over_redis(addresses::of(node, port), args, sending).await
@@ -84,8 +87,17 @@ fn filled(text: &str, names: &Names) -> Result<String, ClientError> {
     fill(text, names).map_err(|name| Unsupported.with(format!("unknown placeholder {{{name}}}")))
 }
 
+/// Returns the file's HTTP headers, without those that use a placeholder that `[[init]]` has not defined yet.
+pub(super) fn headers(file: &StoreFile, names: &Names) -> Vec<(String, String)> {
+    file.headers
+        .iter()
+        .filter_map(|(name, value)| Some((name.clone(), fill(value, names).ok()?)))
+        .collect()
+}
+
 async fn over_http(
     url: &str,
+    headers: Vec<(String, String)>,
     query: &NodeQuery,
     names: &Names,
     within: Duration,
@@ -96,7 +108,10 @@ async fn over_http(
         Some(text) => client.post(url).body(body(filled(text, names)?, sending)),
         None => client.get(url).body(body(String::new(), sending)),
     };
-    let response = request.send().await.map_err(http::error)?;
+    let response = http::with_headers(request, &headers)
+        .send()
+        .await
+        .map_err(http::error)?;
     let status = response.status();
     let text = response.text().await.map_err(http::error)?;
     if !status.is_success() {
@@ -145,19 +160,29 @@ fn json(reply: &BytesFrame) -> Result<Json, ClientError> {
 
 /// Returns true if the response satisfies all of these equality conditions from the store file.
 pub(super) fn all_same(pairs: &Pairs, response: &Json, names: &Names) -> bool {
-    let mut pairs = pairs.iter();
-    pairs.all(|(left, right)| {
-        let left = side(left, response, names);
-        left.is_some() && left == side(right, response, names)
+    mismatch(pairs, response, names).is_none()
+}
+
+/// Describes the first equality condition that the response does not satisfy.
+pub(super) fn mismatch(pairs: &Pairs, response: &Json, names: &Names) -> Option<String> {
+    pairs.iter().find_map(|(left, right)| {
+        let values = [left, right].map(|text| side(text, response, names));
+        if values[0].is_some() && values[0] == values[1] {
+            return None;
+        }
+        let [one, other] = values
+            .map(|value| value.map_or_else(|| "no value".to_owned(), |value| format!("`{value}`")));
+        Some(format!("{left:?} = {right:?} compares {one} with {other}"))
     })
 }
 
 /// Evaluates one side of an equality condition. A side is either a JSON pointer into the response or a template.
 fn side(text: &str, response: &Json, names: &Names) -> Option<String> {
+    let filled = fill(text, names).ok()?;
     if text.starts_with('/') {
-        part(response, text)
+        part(response, &filled)
     } else {
-        fill(text, names).ok()
+        Some(filled)
     }
 }
 
@@ -189,9 +214,8 @@ fn has_text(value: &Json, text: &str) -> bool {
 }
 
 /// Returns the number at the JSON pointer `pointer` in a response. The number may be encoded as a string.
-pub(super) fn number(response: &Json, pointer: &str) -> Option<u64> {
-    let found = response.pointer(pointer)?;
-    found.as_u64().or_else(|| found.as_str()?.parse().ok())
+pub(super) fn number(response: &Json, pointer: &str, names: &Names) -> Option<u64> {
+    part(response, &fill(pointer, names).ok()?)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -250,6 +274,20 @@ mod tests {
     }
 
     #[test]
+    fn fills_pointers_and_names_the_mismatch() {
+        let response =
+            json!([{"id": "n1", "voter": true, "term": 4}, {"id": "n2", "voter": false}]);
+        let pairs = Pairs::from([("/{id}/voter".to_owned(), "true".to_owned())]);
+        let names = |id: &str| Names::from([("id".to_owned(), id.to_owned())]);
+        assert_eq!(mismatch(&pairs, &response, &names("n1")), None);
+        assert_eq!(number(&response, "/{id}/term", &names("n1")), Some(4));
+        for (id, found) in [("n2", "`false`"), ("n3", "no value")] {
+            let expected = format!(r#""/{{id}}/voter" = "true" compares {found} with `true`"#);
+            assert_eq!(mismatch(&pairs, &response, &names(id)), Some(expected));
+        }
+    }
+
+    #[test]
     fn responses_are_compared_as_text() {
         let response = json!({"leader": "7", "header": {"member_id": 7}, "raftTerm": "3"});
         let names = Names::from([("id".to_owned(), "n1".to_owned())]);
@@ -259,7 +297,7 @@ mod tests {
         };
         assert!(same("/leader", "/header/member_id") && same("{id}", "n1") && same("/leader", "7"));
         assert!(!same("/leader", "8") && !same("/missing", "/missing"));
-        assert_eq!(number(&response, "/raftTerm"), Some(3));
-        assert_eq!(number(&response, "/header/member_id"), Some(7));
+        assert_eq!(number(&response, "/raftTerm", &names), Some(3));
+        assert_eq!(number(&response, "/header/member_id", &names), Some(7));
     }
 }

@@ -4,8 +4,10 @@ use std::path::PathBuf;
 
 use keyquake_cluster::{NodeAddresses, node_name};
 use keyquake_operator::CATALOGUE;
+use reqwest::header::{HeaderName, HeaderValue};
 
 use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, StoreFile, Task};
+use super::keys::COPY;
 use super::launch::launch;
 use super::names::{BUILT_IN_NAMES, NodeText, names};
 use super::text::{Names, fill};
@@ -64,6 +66,27 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     )?;
     check_clients(file)?;
     check_values(file)?;
+    check_encryption(file)?;
+    ensure(
+        (1..=3600).contains(&file.start.timeout.as_secs()),
+        "`timeout` in [start] must be from 1s to 1h",
+    )?;
+    ensure(
+        file.envelopes().is_none_or(is_command),
+        "`envelopes` in [encryption] has an empty command",
+    )?;
+    for request in &file.init {
+        ensure(
+            request.ask.is_some() != request.command.as_ref().is_some_and(is_command),
+            "each [[init]] needs either `ask` or `command`",
+        )?;
+    }
+    for (name, value) in &file.headers {
+        ensure(
+            HeaderName::try_from(name).is_ok() && HeaderValue::try_from(value).is_ok(),
+            &format!("`{name}` in [headers] is not a valid HTTP header"),
+        )?;
+    }
     check_unpromised_faults(file)?;
     if let Some(LeaderQuery { itself, names, .. }) = &file.leader {
         ensure(
@@ -104,13 +127,13 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     })
 }
 
-/// Rejects names in `[values]` that no template could refer to, because overriding them in a variant would have no
-/// effect.
+/// Rejects names in `[values]` and `[[init]]` that no template could refer to, or that are already in use.
 fn check_values(file: &StoreFile) -> Result<(), String> {
-    for name in file.values.keys() {
+    let values = file.values.keys().map(|name| ("[values]", name));
+    for (section, name) in values.chain(init_names(file).map(|name| ("[[init]]", name))) {
         if !is_identifier(name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
             return Err(format!(
-                "`{name}` in [values] must start with a letter and consist of lowercase letters, digits and `-`"
+                "`{name}` in {section} must start with a letter and consist of lowercase letters, digits and `-`"
             ));
         }
         if BUILT_IN_NAMES.contains(&name.as_str())
@@ -118,7 +141,37 @@ fn check_values(file: &StoreFile) -> Result<(), String> {
             || file.all.contains_key(name)
         {
             return Err(format!(
-                "`{name}` in [values] is already a placeholder; choose another name"
+                "`{name}` in {section} is already a placeholder; choose another name"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the placeholders that `[[init]]` defines.
+fn init_names(file: &StoreFile) -> impl Iterator<Item = &String> {
+    file.init.iter().flat_map(|request| request.names.keys())
+}
+
+fn check_encryption(file: &StoreFile) -> Result<(), String> {
+    if file.rotation().is_some() && file.active_key().is_none() {
+        return Err(
+            "`rotate` in [encryption] needs `active-key`, which proves that the key changed"
+                .to_owned(),
+        );
+    }
+    if file
+        .active_key()
+        .is_some_and(|query| !query.version.is_empty() && !query.version.starts_with('/'))
+    {
+        return Err(
+            "`version` of `active-key` must be a JSON pointer, such as \"/term\"".to_owned(),
+        );
+    }
+    for name in file.encryption.iter().flat_map(|one| &one.secrets) {
+        if !file.values.contains_key(name) && init_names(file).all(|known| known != name) {
+            return Err(format!(
+                "the secret `{name}` in [encryption] must be a name from [[init]] or [values]"
             ));
         }
     }
@@ -168,12 +221,24 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
     }
 }
 
-/// Returns all tasks and membership requests, each with its location in the file.
+/// Returns `[after-start]` and `rotate`, which have the format of tasks, each with its location in the file.
+fn hooks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
+    [
+        ("[after-start]", file.after_start.as_ref()),
+        ("`rotate` in [encryption]", file.rotation()),
+    ]
+    .into_iter()
+    .filter_map(|(location, task)| Some((location.to_owned(), task?)))
+}
+
+/// Returns all tasks, hooks and membership requests, each with its location in the file.
 fn tasks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     let tasks = file.tasks.iter();
     let tasks = tasks.map(|(name, task)| (format!("[tasks.{name}]"), task));
     let requests = file.members.iter().flat_map(Members::requests);
-    tasks.chain(requests.map(|(change, task)| (format!("`{change}` in [members]"), task)))
+    tasks
+        .chain(hooks(file))
+        .chain(requests.map(|(change, task)| (format!("`{change}` in [members]"), task)))
 }
 
 /// Returns all queries, each with its location in the file.
@@ -193,14 +258,29 @@ fn queries(file: &StoreFile) -> Vec<(String, &NodeQuery)> {
     });
     let find = file.members.iter();
     let find = find.map(|members| ("`find` in [members]".to_owned(), &members.find.ask));
-    ready.chain(leader).chain(tasks).chain(find).collect()
+    let init = file
+        .init
+        .iter()
+        .filter_map(|request| Some(("[[init]]".to_owned(), request.ask.as_ref()?)));
+    let active_key = file
+        .active_key()
+        .map(|query| ("`active-key` in [encryption]".to_owned(), &query.ask));
+    ready
+        .chain(leader)
+        .chain(tasks)
+        .chain(find)
+        .chain(init)
+        .chain(active_key)
+        .collect()
 }
 
-/// Returns true if any query runs a command.
+/// Returns true if any query or hook runs a command.
 pub(super) fn has_query_commands(file: &StoreFile) -> bool {
     queries(file)
         .iter()
         .any(|(_, query)| query.command.is_some())
+        || hooks(file).any(|(_, task)| task.command.is_some())
+        || file.init.iter().any(|request| request.command.is_some())
 }
 
 /// Returns the parts of a query that may contain placeholders.
@@ -224,7 +304,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         is_member: true,
     });
     let nodes: Vec<_> = nodes.collect();
-    let known = match names(file, &nodes, 0, Some(1)) {
+    let mut known = match names(file, &nodes, 0, Some(1)) {
         Ok(names) => names,
         Err(name) => {
             return Err((
@@ -234,7 +314,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
             ));
         }
     };
-    let unknown = |name: String| {
+    let unknown_in = |known: &Names, name: String| {
         let all: Vec<_> = known
             .keys()
             .filter(|name| !name.starts_with("n2."))
@@ -243,14 +323,33 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         (name, all.join(", "))
     };
     for node_index in 0..2 {
-        launch(file, &nodes, node_index, Some(1)).map_err(unknown)?;
+        launch(file, &nodes, node_index, Some(1)).map_err(|name| unknown_in(&known, name))?;
     }
     for alone in file.files.values().filter_map(|file| file.alone.as_ref()) {
-        fill(alone, &known).map_err(unknown)?;
+        fill(alone, &known).map_err(|name| unknown_in(&known, name))?;
+    }
+    // The nodes start before `[[init]]` runs, so only the templates below can use its placeholders.
+    for request in &file.init {
+        known = check_lookup(&request.lookup(), known.clone())
+            .map_err(|name| unknown_in(&known, name))?;
+    }
+    let unknown = |name: String| unknown_in(&known, name);
+    let mut with_copy = known.clone();
+    with_copy.insert(COPY.to_owned(), String::new());
+    for arg in file.envelopes().into_iter().flatten() {
+        fill(arg, &with_copy).map_err(|name| unknown_in(&with_copy, name))?;
+    }
+    let active_key = file
+        .active_key()
+        .into_iter()
+        .flat_map(|query| texts(&query.ask).chain([&query.version]));
+    let term = file.leader.iter().flat_map(|leader| &leader.term);
+    for text in active_key.chain(term).chain(file.headers.values()) {
+        fill(text, &known).map_err(unknown)?;
     }
     let mut with_leader = known.clone();
     with_leader.extend(nodes[0].names_as("leader"));
-    for task in file.tasks.values() {
+    for task in file.tasks.values().chain(hooks(file).map(|(_, task)| task)) {
         check_task(task, known.clone()).map_err(unknown)?;
     }
     if let Some(members) = &file.members {

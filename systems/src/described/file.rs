@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::aws::Service;
 use crate::duration_text;
+use crate::system::START_TIMEOUT;
 
 /// The supported format version.
 pub(super) const FORMAT: u32 = 1;
@@ -38,6 +39,15 @@ pub struct StoreFile {
     )]
     pub stall_recovery: Duration,
     pub start: Start,
+    /// The requests that initialize a new cluster, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub init: Vec<InitRequest>,
+    /// The task that a node needs after each start, such as unsealing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_start: Option<Task>,
+    /// The headers of every `url` query, and of the Vault client's requests.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
     /// Placeholders that expand a template once per node and join the results.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all: BTreeMap<String, Joined>,
@@ -71,6 +81,24 @@ impl StoreFile {
     /// Returns the directory in which adapters, tasks and queries run their commands.
     pub(super) fn working_dir(&self) -> &Path {
         self.folder.as_deref().unwrap_or(Path::new("."))
+    }
+
+    /// Returns the template that passes keyquake's keys to a node, unless the store has no keys or creates its own.
+    pub(super) fn key_template(&self) -> Option<&str> {
+        self.encryption.as_ref()?.text.as_deref()
+    }
+
+    /// Returns the task that rotates the key of a running cluster.
+    pub(super) fn rotation(&self) -> Option<&Task> {
+        self.encryption.as_ref()?.rotate.as_ref()
+    }
+
+    pub(super) fn active_key(&self) -> Option<&ActiveKey> {
+        self.encryption.as_ref()?.active_key.as_ref()
+    }
+
+    pub(super) fn envelopes(&self) -> Option<&Vec<String>> {
+        self.encryption.as_ref()?.envelopes.as_ref()
     }
 
     /// Returns this file with the settings and guarantees of a variant.
@@ -143,6 +171,38 @@ pub struct Start {
         with = "duration_text"
     )]
     pub restarts_after: Duration,
+    /// How long a new cluster may take to serve clients.
+    #[serde(
+        default = "default_start_timeout",
+        skip_serializing_if = "is_default_start_timeout",
+        with = "duration_text"
+    )]
+    pub timeout: Duration,
+}
+
+/// One request of a cluster's initialization.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InitRequest {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ask: Option<NodeQuery>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<Vec<String>>,
+    /// Defines placeholders for the rest of the run, as JSON pointers into the response.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
+}
+
+impl InitRequest {
+    pub(super) fn lookup(&self) -> Lookup {
+        Lookup {
+            ask: self.ask.clone().unwrap_or_else(|| NodeQuery {
+                command: self.command.clone(),
+                ..NodeQuery::default()
+            }),
+            names: self.names.clone(),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -174,7 +234,7 @@ pub struct FileText {
 }
 
 /// A request to a node, which is an HTTP request, a Redis command or a command that runs on this host.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -251,6 +311,7 @@ pub enum Speaks {
     Redis,
     Nats,
     Etcd,
+    Vault,
     Dynamo,
     S3,
     Sqs,
@@ -259,7 +320,7 @@ pub enum Speaks {
 impl Speaks {
     pub(super) fn service(self) -> Option<Service> {
         match self {
-            Speaks::Redis | Speaks::Nats | Speaks::Etcd => None,
+            Speaks::Redis | Speaks::Nats | Speaks::Etcd | Speaks::Vault => None,
             Speaks::Dynamo => Some(Service::DynamoDb),
             Speaks::S3 => Some(Service::S3),
             Speaks::Sqs => Some(Service::Sqs),
@@ -319,11 +380,32 @@ pub enum Changes {
 
 /// How a store encrypts its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct EncryptedBy {
     /// The value of `{encryption}` in other templates. It may use `{key}` and `{previous-key}`. Without encryption,
-    /// `{encryption}` is empty.
-    pub text: String,
+    /// `{encryption}` is empty. A store without this template always encrypts, and creates its own keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// Rotates the key without a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotate: Option<Task>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active_key: Option<ActiveKey>,
+    /// The command that lists the ciphertexts in `{copy}`, which is a copy of a node's data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub envelopes: Option<Vec<String>>,
+    /// The placeholders from `[[init]]` or `[values]` whose values must not occur in data files or logs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+}
+
+/// The query for the version of the key that encrypts new data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ActiveKey {
+    pub ask: NodeQuery,
+    /// A JSON pointer to the version.
+    pub version: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -383,4 +465,12 @@ impl Members {
 
 fn five_seconds() -> Duration {
     Duration::from_secs(5)
+}
+
+fn default_start_timeout() -> Duration {
+    START_TIMEOUT
+}
+
+fn is_default_start_timeout(timeout: &Duration) -> bool {
+    *timeout == START_TIMEOUT
 }

@@ -2,6 +2,7 @@
 //! [`super::members`].
 
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,7 +10,7 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::{InFlight, Maintenance, MemberRequests};
 use tokio::sync::oneshot;
 
-use super::ask::{ask, ask_notifying, part};
+use super::ask::{ask, ask_notifying, number, part};
 use super::command;
 use super::file::{Lookup, StoreFile, Task};
 use super::launch::launch;
@@ -22,8 +23,30 @@ use crate::binaries::Programs;
 const KEYS_MAX: u32 = 10_000;
 /// The timeout for a task.
 const TASK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the `active-key` query.
+const ACTIVE_KEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of characters of a task's response that are kept as evidence.
 const RESPONSE_CHARS_MAX: usize = 200;
+
+/// The placeholders that `[[init]]` has defined so far. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct InitNames(Arc<Mutex<Names>>);
+
+impl InitNames {
+    pub fn get(&self) -> Names {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub fn extend(&self, names: Names) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(names);
+    }
+}
 
 pub(super) struct FileMaintenance {
     pub file: &'static StoreFile,
@@ -31,6 +54,7 @@ pub(super) struct FileMaintenance {
     pub binaries: Programs,
     /// The template values of all nodes, as of the start of the run.
     pub nodes: Vec<NodeText>,
+    pub init_names: InitNames,
 }
 
 impl FileMaintenance {
@@ -47,12 +71,15 @@ impl FileMaintenance {
 
     /// Returns the placeholders for requests about a node.
     pub fn names(&self, node: &NodeSpec) -> Result<Names, String> {
-        names(self.file, &self.nodes, self.node_index(node)?, None).map_err(unknown)
+        let mut names =
+            names(self.file, &self.nodes, self.node_index(node)?, None).map_err(unknown)?;
+        names.extend(self.init_names.get());
+        Ok(names)
     }
 
     /// Returns the sequence number of the encryption key that a node was started with, or `None` without encryption.
     pub fn key_of(&self, node: &NodeSpec) -> Option<u32> {
-        self.file.encryption.as_ref()?;
+        self.file.key_template()?;
         let launch = &node.launch;
         let has = |key: &u32| {
             let (key, files) = (key_text(*key), launch.files.iter().map(|file| &file.text));
@@ -186,7 +213,47 @@ fn shortened(response: String) -> String {
 #[async_trait]
 impl Maintenance for FileMaintenance {
     fn has_keys(&self) -> bool {
-        self.file.encryption.is_some()
+        self.file.key_template().is_some() || self.rotates_online()
+    }
+
+    fn rotates_online(&self) -> bool {
+        self.file.rotation().is_some()
+    }
+
+    async fn rotate(&self, node: &NodeSpec, flight: &InFlight) -> Result<String, String> {
+        let task = self.file.rotation().ok_or("[encryption] has no `rotate`")?;
+        self.run_task(task, node, self.names(node)?, flight).await
+    }
+
+    fn has_active_key(&self) -> bool {
+        self.file.active_key().is_some()
+    }
+
+    async fn active_key(&self, node: &NodeSpec) -> Result<u32, String> {
+        let query = self
+            .file
+            .active_key()
+            .ok_or("[encryption] has no `active-key`")?;
+        let (names, port) = (self.names(node)?, &self.file.ports[0]);
+        let response = ask(
+            &query.ask,
+            self.file,
+            port,
+            node,
+            &names,
+            ACTIVE_KEY_TIMEOUT,
+        )
+        .await
+        .map_err(|error| error.text)?;
+        number(&response, &query.version, &names)
+            .and_then(|version| u32::try_from(version).ok())
+            .ok_or_else(|| {
+                let response = shortened(response.to_string());
+                format!(
+                    "the response has no 32-bit key version at {}: {response}",
+                    query.version
+                )
+            })
     }
 
     fn with_next_key(&self, node: &NodeSpec) -> Result<NodeSpec, String> {
@@ -290,6 +357,7 @@ mod tests {
                 file,
                 store: *store.unwrap(),
                 binaries,
+                init_names: InitNames::default(),
                 nodes,
             },
             spec,

@@ -9,6 +9,8 @@ mod ask;
 mod check;
 mod command;
 mod file;
+mod hooks;
+mod keys;
 mod launch;
 mod maintenance;
 mod members;
@@ -27,22 +29,27 @@ use std::time::Duration;
 use async_trait::async_trait;
 use elle_rs::history::{Action, Key};
 use futures_util::future::join_all;
-use keyquake_cluster::{NetworkKind, NodeSpec};
+use keyquake_cluster::{Cluster, NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
 use keyquake_operator::{Maintenance, Operator, UNNAMED_RELEASE};
 use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
 use keyquake_workloads::{Capabilities, ClientError, Completion, Connect, ObjectAction, Protocol};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use self::adapter::{Adapter, AdapterConnect};
 use self::file::{Can, Changes, Clients, Reads, Speaks, StoreFile};
+use self::hooks::Hooks;
+use self::maintenance::{FileMaintenance, InitNames};
 use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::binaries::Programs;
 use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
-use crate::{addresses, aws, errors, etcd, nats, resp};
+use crate::{addresses, aws, errors, etcd, nats, resp, vault};
 
+pub use keys::KeyInspector;
+pub use names::key_text as store_key;
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
 
@@ -63,6 +70,8 @@ pub(crate) struct DescribedSystem {
     nodes: Mutex<Vec<NodeSpec>>,
     /// The number of initial cluster members. They come first in `nodes`, followed by the spares.
     members: AtomicU16,
+    init_names: InitNames,
+    hooks: OnceLock<Arc<Hooks>>,
 }
 
 impl DescribedSystem {
@@ -73,6 +82,8 @@ impl DescribedSystem {
             adapter: OnceLock::new(),
             nodes: Mutex::default(),
             members: AtomicU16::new(u16::MAX),
+            init_names: InitNames::default(),
+            hooks: OnceLock::new(),
         }
     }
 
@@ -109,7 +120,19 @@ impl DescribedSystem {
         let texts = self.texts(&nodes);
         let index = nodes.iter().position(|one| one.id == node.id);
         let names = index.map(|index| names::names(self.file(), &texts, index, None));
-        names.and_then(Result::ok).unwrap_or_default()
+        let mut names = names.and_then(Result::ok).unwrap_or_default();
+        names.extend(self.init_names.get());
+        names
+    }
+
+    fn file_maintenance(&self, nodes: &[NodeSpec]) -> FileMaintenance {
+        FileMaintenance {
+            file: self.file(),
+            store: self.store,
+            binaries: self.binaries.clone(),
+            nodes: self.texts(nodes),
+            init_names: self.init_names.clone(),
+        }
     }
 
     fn make_adapter(&self, command: &Option<Vec<String>>, nodes: &[NodeSpec]) -> Arc<Adapter> {
@@ -174,8 +197,12 @@ impl DescribedSystem {
         connected.is_err_and(|error| error.kind == ConnectionRefused)
     }
 
-    /// Checks that a node reports being ready, if the store file defines a readiness query.
+    /// Checks that a node's hooks have succeeded and that it reports being ready, if the store file defines a readiness query.
     async fn check_reports_ready(&self, node: &NodeSpec) -> Result<(), ClientError> {
+        let pending = self.hooks.get().map(|hooks| hooks.pending(node.index));
+        if let Some(pending) = pending.filter(|pending| !pending.is_empty()) {
+            return Err(Rejected("not-ready").with(pending.join("; ")));
+        }
         let Some(ready) = &self.file().ready else {
             return Ok(());
         };
@@ -202,16 +229,17 @@ impl DescribedSystem {
             QUERY_TIMEOUT,
         )
         .await?;
-        if ready
+        let mismatches: Option<Vec<String>> = ready
             .any
             .iter()
-            .any(|pairs| ask::all_same(pairs, &response, &names))
-        {
-            Ok(())
-        } else {
-            Err(Rejected("not-ready").with(format!(
-                "the response to the [ready] query does not have the expected values: {response}"
-            )))
+            .map(|pairs| ask::mismatch(pairs, &response, &names))
+            .collect();
+        match mismatches {
+            None => Ok(()),
+            Some(mismatches) => Err(Rejected("not-ready").with(format!(
+                "the response to the [ready] query does not have the expected values: {response} ({})",
+                mismatches.join("; ")
+            ))),
         }
     }
 }
@@ -284,6 +312,23 @@ impl System for DescribedSystem {
             .unwrap_or_else(PoisonError::into_inner)
             .clone_from(&specs);
         Ok(specs)
+    }
+
+    fn start_hooks(&self, cluster: &Arc<Cluster>) -> Result<JoinSet<()>, SystemError> {
+        let nodes = self.all_nodes();
+        if let Some(shared) = nodes.first().map(|node| NodeText::of(node).shared_dir()) {
+            std::fs::create_dir_all(&shared).map_err(|source| SystemError::Io {
+                what: format!("create {}", shared.display()),
+                source,
+            })?;
+        }
+        let (hooks, tasks) = Hooks::start(self.file_maintenance(&nodes), cluster, nodes);
+        self.hooks.get_or_init(|| hooks);
+        Ok(tasks)
+    }
+
+    fn start_timeout(&self) -> Duration {
+        self.file().start.timeout
     }
 
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
@@ -365,7 +410,7 @@ impl System for DescribedSystem {
             let term = leader
                 .term
                 .as_deref()
-                .and_then(|term| ask::number(response, term))
+                .and_then(|term| ask::number(response, term, &names[index]))
                 .unwrap_or_default();
             let reported_leader: Option<usize> = match (&leader.itself, &leader.names) {
                 (Some(pairs), _) => ask::all_same(pairs, response, &names[index]).then_some(index),
@@ -409,6 +454,15 @@ impl System for DescribedSystem {
             (Some(Speaks::Redis), _) => resp::connector(addresses, canary, capabilities),
             (Some(Speaks::Nats), _) => nats::connector(addresses, canary, capabilities),
             (Some(Speaks::Etcd), _) => etcd::connector(addresses, canary, capabilities),
+            (Some(Speaks::Vault), _) => {
+                let headers = |node: &NodeSpec| ask::headers(self.file(), &self.names(node));
+                vault::connector(
+                    addresses,
+                    nodes.iter().map(headers).collect(),
+                    canary,
+                    capabilities,
+                )
+            }
             (Some(speaks), _) if let Some(service) = speaks.service() => {
                 aws::connector(service, addresses, canary, capabilities)
             }
@@ -430,6 +484,7 @@ impl System for DescribedSystem {
             Some(Speaks::Redis) => resp::CAPABILITIES,
             Some(Speaks::Nats) => nats::CAPABILITIES,
             Some(Speaks::Etcd) => etcd::CAPABILITIES,
+            Some(Speaks::Vault) => vault::CAPABILITIES,
             Some(speaks) if let Some(service) = speaks.service() => service.capabilities(),
             _ => Capabilities {
                 registers: true,
@@ -478,6 +533,15 @@ impl System for DescribedSystem {
         self.file().encryption.is_some()
     }
 
+    fn always_encrypts(&self) -> bool {
+        self.has_encryption() && self.file().key_template().is_none()
+    }
+
+    fn key_inspector(&self, nodes: &[NodeSpec]) -> Option<KeyInspector> {
+        self.has_encryption()
+            .then(|| KeyInspector(Arc::new(self.file_maintenance(nodes))))
+    }
+
     fn takes_snapshots(&self) -> bool {
         false
     }
@@ -499,11 +563,6 @@ impl System for DescribedSystem {
     }
 
     fn maintenance(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Maintenance>> {
-        Some(Arc::new(maintenance::FileMaintenance {
-            file: self.file(),
-            store: self.store,
-            binaries: self.binaries.clone(),
-            nodes: self.texts(nodes),
-        }))
+        Some(Arc::new(self.file_maintenance(nodes)))
     }
 }

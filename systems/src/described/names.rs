@@ -1,6 +1,7 @@
 //! The placeholders that a store file can use, and their values for a node.
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use keyquake_cluster::{NodeAddresses, NodeSpec};
 use sha2::{Digest, Sha256};
@@ -11,7 +12,11 @@ use super::text::{Names, fill};
 /// The subdirectory of a run that contains the files written for the nodes.
 pub(super) const FILES: &str = "files";
 
-/// The placeholders that keyquake defines for every store file.
+/// The path of this binary. It is read once, because the kernel's answer changes if the file is replaced.
+static OWN_BINARY: LazyLock<PathBuf> =
+    LazyLock::new(|| std::env::current_exe().unwrap_or_else(|_| "keyquake".into()));
+
+/// The placeholders that a store file cannot redefine.
 pub(super) const BUILT_IN_NAMES: &[&str] = &[
     "id",
     "number",
@@ -51,6 +56,11 @@ impl NodeText {
             program: spec.launch.program.clone(),
             is_member: true,
         }
+    }
+
+    /// Returns the directory that all nodes and commands of the run share.
+    pub fn shared_dir(&self) -> PathBuf {
+        self.files.with_file_name("shared")
     }
 
     /// Returns this node's placeholders for use in other nodes' templates, with `prefix` added to their names, as in
@@ -114,12 +124,18 @@ pub(super) fn names(
     ] {
         names.insert(name.to_owned(), path.display().to_string());
     }
+    // Released store files may already use these two names for their own placeholders.
+    for (name, path) in [("shared", &node.shared_dir()), ("keyquake", &*OWN_BINARY)] {
+        names
+            .entry(name.to_owned())
+            .or_insert_with(|| path.display().to_string());
+    }
     names.insert(
         "majority".to_owned(),
         (members().count() / 2 + 1).to_string(),
     );
-    let encryption = match (&file.encryption, key) {
-        (Some(encrypted_by), Some(number)) => {
+    let encryption = match (file.key_template(), key) {
+        (Some(template), Some(number)) => {
             let mut names = names.clone();
             let previous = number.checked_sub(1).filter(|previous| *previous > 0);
             names.insert("key".to_owned(), key_text(number));
@@ -127,7 +143,7 @@ pub(super) fn names(
                 "previous-key".to_owned(),
                 previous.map(key_text).unwrap_or_default(),
             );
-            fill(&encrypted_by.text, &names)?
+            fill(template, &names)?
         }
         _ => String::new(),
     };
@@ -137,7 +153,7 @@ pub(super) fn names(
 
 /// Returns the encryption key with this number as 64 hex digits. All runs use the same keys, because they only encrypt
 /// test data.
-pub(super) fn key_text(number: u32) -> String {
+pub fn key_text(number: u32) -> String {
     let digest = Sha256::digest(format!("key {number} of a test"));
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }

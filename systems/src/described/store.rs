@@ -18,6 +18,7 @@ const BUILT_IN: &[&str] = &[
     include_str!("redis-sentinel.toml"),
     include_str!("nats.toml"),
     include_str!("etcd.toml"),
+    include_str!("vault.toml"),
 ];
 
 static STORES: LazyLock<Vec<Store>> = LazyLock::new(|| {
@@ -53,9 +54,11 @@ impl Store {
         let mut file: StoreFile = toml::from_str(text)
             .map_err(|error| text_file::with_short_lines(&error.to_string()))?;
         check(&file, Some(text))?;
-        if let Some(dir) =
-            dir.filter(|_| file.clients.command.is_some() || has_query_commands(&file))
-        {
+        if let Some(dir) = dir.filter(|_| {
+            file.clients.command.is_some()
+                || file.envelopes().is_some()
+                || has_query_commands(&file)
+        }) {
             file.folder = Some(dir.to_owned());
         }
         Ok(Store::keep(file))

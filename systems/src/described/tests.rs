@@ -137,3 +137,43 @@ fn variants_survive_embedding_in_a_plan() {
     let text = toml::to_string(&name).unwrap();
     assert_eq!(toml::from_str::<SystemName>(&text).unwrap(), name);
 }
+
+const VAULT: &str = include_str!("vault.toml");
+
+#[test]
+fn hooks_and_encryption_survive_embedding_in_a_plan() {
+    let name = parse(&VAULT.replace("name = \"vault\"", "name = \"mine\"")).unwrap();
+    let text = toml::to_string(&name).unwrap();
+    assert_eq!(toml::from_str::<SystemName>(&text).unwrap(), name);
+    assert!(system(name).always_encrypts());
+    assert!(!system("nats".parse().unwrap()).always_encrypts());
+}
+
+#[test]
+fn rejects_invalid_hooks_and_encryption() {
+    for (right, wrong, expected) in [
+        ("{copy}", "{cpy}", "unknown placeholder {cpy}"),
+        ("{token}", "{tokn}", "unknown placeholder {tokn}"),
+        ("\"server\"", "\"{token}\"", "unknown placeholder {token}"),
+        ("sys/init", "{token}", "unknown placeholder {token}"),
+        ("\"/term\"", "\"term\"", "must be a JSON pointer"),
+        ("active-key =", "# ", "needs `active-key`"),
+        ("[\"unseal-key\"]", "[\"kek\"]", "the secret `kek`"),
+        ("token =", "data =", "`data` in [[init]] is already"),
+        ("X-Vault-Token", "\"X Vault\"", "not a valid HTTP header"),
+        ("timeout = \"60s\"", "timeout = \"0s\"", "from 1s to 1h"),
+    ] {
+        let error = parse(&VAULT.replace(right, wrong)).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn own_values_take_precedence_over_the_shared_directory() {
+    let argument = |text: String| specs(parse(&text).unwrap())[1].launch.args[0].clone();
+    assert_eq!(
+        argument(STORE.replace("{sync}", "{shared}")),
+        "--sync=/run/files/shared"
+    );
+    assert_eq!(argument(STORE.replace("sync", "shared")), "--shared=always");
+}

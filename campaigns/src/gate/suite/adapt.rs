@@ -51,7 +51,10 @@ pub(super) fn plan(
     cluster.extend(with_release(&template.cluster, release));
     let mut cluster: ClusterPlan = cluster.try_into()?;
     let is_encryption_missing = cluster.encryption > highest_encryption(store, stage);
-    cluster.encryption = cluster.encryption.min(highest_encryption(store, stage));
+    cluster.encryption = cluster
+        .encryption
+        .min(highest_encryption(store, stage))
+        .for_store(options.system);
 
     let entries = template
         .faults
@@ -79,9 +82,13 @@ pub(super) fn plan(
         return Ok(None);
     }
 
+    let has_envelopes = store
+        .key_inspector(&[])
+        .is_some_and(|keys| keys.has_envelopes());
     let is_checked = |id: &&str| match stage {
         Some(_) => !(is_encryption_missing && id.starts_with("ENC-")),
         None if *id == Invariant::EncPlain.as_str() => cluster.encryption != Encryption::Off,
+        None if template.store_file && has_envelopes => true,
         // The other disk checks need to parse the store's files.
         None => !id.starts_with("ENC-") && *id != Invariant::Conv.as_str(),
     };

@@ -70,6 +70,7 @@ pub(super) const SOURCES: &[(&str, &str)] = &[
     source!("kms-outage"),
     source!("key-lifecycle"),
     source!("rotate-key"),
+    source!("rotate-key-online"),
     source!("task"),
     source!("watch"),
 ];

@@ -113,6 +113,8 @@ fn store_files_get_only_their_own_steps() {
         ("etcd", "rotate-key", false),
         ("etcd", "startup-guards", false),
         ("nats", "rotate-key", true),
+        ("nats", "rotate-key-online", false),
+        ("vault", "rotate-key-online", true),
         ("nats", "membership", false),
         ("redis-sentinel", "partition", false),
     ] {

@@ -3,8 +3,10 @@
 
 mod exit_log;
 mod interruption;
+mod key_change;
 mod member;
 mod restart;
+mod rotate;
 mod task;
 
 use async_trait::async_trait;
@@ -18,7 +20,7 @@ use crate::rollout::Rollout;
 
 pub use exit_log::{exit_line, find_exit_line, is_go_segfault, log_until};
 pub use member::MemberRequests;
-pub use restart::ROTATE_KEY;
+pub use rotate::ROTATE_KEY;
 pub use task::TASK;
 
 /// The maintenance operations of a store defined by a store file.
@@ -26,6 +28,26 @@ pub use task::TASK;
 pub trait Maintenance: Send + Sync {
     /// Checks whether the store has keys that can be rotated.
     fn has_keys(&self) -> bool;
+
+    /// Checks whether a request rotates the key. Otherwise, the nodes are restarted with their next key.
+    fn rotates_online(&self) -> bool {
+        false
+    }
+
+    /// Sends the request that rotates the key, and returns the response.
+    async fn rotate(&self, _node: &NodeSpec, _flight: &InFlight) -> Result<String, String> {
+        Err("this store cannot rotate its key online".to_owned())
+    }
+
+    /// Checks whether the store reports the version of its active key.
+    fn has_active_key(&self) -> bool {
+        false
+    }
+
+    /// Queries a node once for the version of its active key.
+    async fn active_key(&self, _node: &NodeSpec) -> Result<u32, String> {
+        Err("this store does not report its key version".to_owned())
+    }
 
     /// Returns the spec for starting a node with the next key. The node keeps the current key so that it can read old
     /// data.
@@ -88,6 +110,9 @@ impl Supervisor for Maintained<'_> {
                 let change = Change::Release(restart::rolled_release(planned)?);
                 Ok(restart::make(self, change, nodes))
             }
+            _ if self.maintenance.rotates_online() => {
+                Ok(rotate::make(self.maintenance, nodes, flight))
+            }
             _ => Ok(restart::make(self, Change::NextKey, nodes)),
         }
     }
@@ -111,7 +136,7 @@ pub fn check_step(
             member::check(step, maintenance.membership())
         }
         Some(maintenance) if kind == &TASK => task::check(step, &maintenance.tasks()),
-        Some(maintenance) if is_maintenance => restart::check_keys(maintenance),
+        Some(maintenance) if is_maintenance => rotate::check(step, maintenance),
         Some(_) if Roll::of(step).is_some() => restart::rolled_release(step).map(drop),
         Some(_) => Err(format!(
             "this store does not support `{kind}`; a store defined by a store file supports `roll`, \

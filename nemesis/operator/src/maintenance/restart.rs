@@ -7,45 +7,17 @@ use std::time::Instant;
 use async_trait::async_trait;
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
-    Context, Fault, FaultKind, HEAL_WITHIN, NO_LOG_LINE, OutcomeRecord, PlannedFault, Target,
-    Targets, ensure_serving, join,
+    Context, Fault, HEAL_WITHIN, NO_LOG_LINE, OutcomeRecord, PlannedFault, ensure_serving, join,
 };
-use keyquake_record::{OutcomeFacts, StepSubject};
+use keyquake_record::{OutcomeFacts, RotationFacts, StepSubject};
 use keyquake_rollout::Outcome;
 
-use super::{Maintained, Maintenance, exit_log};
+use super::key_change::KeyVersions;
+use super::{Maintained, exit_log};
 use crate::request::Roll;
 
 /// The invariant that a restarted node must serve requests again.
 const RESTART: Invariant = Invariant::RolRestart;
-
-pub static ROTATE_KEY: FaultKind = FaultKind {
-    name: "rotate-key",
-    does: "restarts nodes with a new encryption key, one at a time, waiting until each serves requests; the nodes keep \
-        the previous key to read older data",
-    needs: "must be scheduled in a plan; the store file must have an [encryption] section",
-    proves: "each node serves requests with the new key; a node that fails to do so is reported as a finding",
-    // Accept every exit status here, because the step checks and reports the exits of its nodes itself.
-    explains: |_| true,
-    targets: Targets {
-        fits: |target| *target == Target::All,
-        all: "\"all\"",
-        ..Targets::NODES
-    },
-    ..FaultKind::STEP
-};
-
-/// Rejects `rotate-key` if the store has no keys.
-pub(super) fn check_keys(maintenance: &dyn Maintenance) -> Result<(), String> {
-    if maintenance.has_keys() {
-        Ok(())
-    } else {
-        Err(
-            "this store has no key to rotate: its store file has no [encryption] section"
-                .to_owned(),
-        )
-    }
-}
 
 /// Returns the release of a `roll` step, which is all that it can change in a store defined by a store file.
 pub(super) fn rolled_release(step: &PlannedFault) -> Result<String, String> {
@@ -76,6 +48,8 @@ struct RollingRestart<'a> {
     nodes: Vec<u16>,
     /// The nodes that failed to restart or exited unexpectedly.
     lost: Vec<u16>,
+    /// The key versions around a rotation, if the store reports them.
+    versions: Option<KeyVersions>,
 }
 
 pub(super) fn make<'a>(
@@ -88,6 +62,7 @@ pub(super) fn make<'a>(
         change,
         nodes,
         lost: Vec::new(),
+        versions: None,
     })
 }
 
@@ -192,7 +167,15 @@ impl Fault for RollingRestart<'_> {
         self.nodes.clone()
     }
 
+    fn rotation(&self) -> Option<RotationFacts> {
+        self.versions.as_ref().map(KeyVersions::facts)
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
+        let store = self.store.maintenance;
+        if matches!(self.change, Change::NextKey) && store.has_active_key() {
+            self.versions = Some(KeyVersions::before(store, context).await?.0);
+        }
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
             seen.push(self.restart(context, node).await?);
@@ -201,6 +184,9 @@ impl Fault for RollingRestart<'_> {
                 seen.push("the remaining nodes were skipped".to_owned());
                 break;
             }
+        }
+        if let Some(versions) = self.versions.as_mut().filter(|_| self.lost.is_empty()) {
+            seen.push(versions.confirm(store, context, true).await?);
         }
         Ok(seen.join("; "))
     }

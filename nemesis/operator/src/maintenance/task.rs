@@ -15,7 +15,7 @@ pub static TASK: FaultKind = FaultKind {
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],
     describe: |details| name(details).map(str::to_owned),
-    call_field: Some("name"),
+    call: |details, _| name(details).ok(),
     ..FaultKind::STEP
 };
 

@@ -45,7 +45,7 @@ pub static ADMIN: FaultKind = FaultKind {
         EXPECT,
     ],
     describe: CallRequest::describe,
-    call_field: Some("call"),
+    call: |details, _| details.get("call")?.as_str(),
     ..FaultKind::STEP
 };
 

@@ -163,7 +163,11 @@ impl Rotation {
             landed: seen.kill_point(key_changed),
         };
         let kills = self.kills().iter().map(kill).collect();
-        RotationFacts { key_changed, kills }
+        RotationFacts {
+            key_changed,
+            active_key: None,
+            kills,
+        }
     }
 
     fn is_kill_pending(&self, context: &StepContext<'_>) -> bool {

@@ -1,10 +1,11 @@
 //! Builds the plan of a built-in scenario.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use humantime::format_duration;
-use keyquake_operator::Scenario;
-use keyquake_systems::SystemName;
-use keyquake_workloads::{APPEND, REGISTER, Workload, WorkloadOptions};
+use keyquake_invariants::Invariant;
+use keyquake_operator::{Scenario, UNNAMED_RELEASE};
+use keyquake_systems::{System, SystemName};
+use keyquake_workloads::{APPEND, REGISTER, Target, Workload, WorkloadOptions};
 
 use super::PlanOptions;
 use crate::{ClusterPlan, Encryption, FORMAT, Plan};
@@ -24,14 +25,25 @@ pub fn plan(
     shape: &PlanOptions,
 ) -> anyhow::Result<Plan> {
     let cluster = &shape.cluster;
-    ensure!(
-        keyquake_systems::system(cluster.system).has_rollout(),
-        "scenario {} needs a store with the staged encryption rollout, which {} does not have; \
-         choose another --system, such as {}",
-        scenario.name,
-        cluster.system,
-        SystemName::Reference,
-    );
+    let store = keyquake_systems::system(cluster.system);
+    let scenario = match scenario.with_online_rotation() {
+        _ if store.has_rollout() => scenario,
+        Some(online)
+            if store
+                .maintenance(&[])
+                .is_some_and(|store| store.rotates_online()) =>
+        {
+            online
+        }
+        online => bail!(
+            "scenario {} needs a store with the staged encryption rollout{}, which {} does not have; \
+             choose another --system, such as {}",
+            scenario.name,
+            online.map_or("", |_| " or with `rotate` in [encryption]"),
+            cluster.system,
+            SystemName::Reference,
+        ),
+    };
     ensure!(
         cluster.kms.is_none() || scenario.starts_encrypted,
         "scenario {} starts without keys, so it cannot use a KMS; remove --kms, or use --scenario rotation or \
@@ -56,7 +68,7 @@ pub fn plan(
         }
         options
     });
-    let plan = Plan {
+    let mut plan = Plan {
         format: FORMAT,
         seed,
         time,
@@ -82,6 +94,32 @@ pub fn plan(
         faults: scenario.schedule(seed, time, cluster.kms.is_some()),
         must: None,
     };
+    if !store.has_rollout() {
+        fit_to_store_file(&mut plan, &*store);
+    }
     plan.check()?;
     Ok(plan)
+}
+
+/// Limits a plan to what a store file supports, and requires every check for which the file has the facts.
+fn fit_to_store_file(plan: &mut Plan, store: &dyn System) {
+    UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);
+    plan.cluster.encryption = Encryption::Storage;
+    plan.workloads.retain_mut(|workload| {
+        let capabilities = store.capabilities(workload.protocol);
+        workload.cas = workload.name == &REGISTER && capabilities.compare_and_set;
+        // One write may take several log entries, and the audit lists them all in every disk copy.
+        workload.rate /= 2.0;
+        if store.reads_late_at_followers() || store.changes_at_leader_only() {
+            workload.target = Target::Leader;
+        }
+        workload.check_against(capabilities).is_ok()
+    });
+    if store
+        .key_inspector(&[])
+        .is_some_and(|keys| keys.has_envelopes())
+    {
+        plan.require
+            .extend([Invariant::EncNonce, Invariant::EncRotate].map(|id| id.as_str().to_owned()));
+    }
 }

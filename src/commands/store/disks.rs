@@ -1,0 +1,137 @@
+//! Checks the parts of a store file that the disk audit depends on.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use elle_rs::history::Key;
+use keyquake_audit::{Canaries, Canary, ClearAllowed, Needles, files_below};
+use keyquake_cluster::NodeSpec;
+use keyquake_operator::InFlight;
+use keyquake_workloads::Protocol;
+
+use super::cluster::TestCluster;
+
+const KEY: Key = 5;
+/// How long a store may take to report the new key after it has acknowledged a rotation.
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(2);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Rotates the key, writes a value, kills the nodes and reads their files. Calls `passed` after each check.
+pub(super) async fn check(
+    three: &TestCluster,
+    is_encrypted: bool,
+    passed: impl Fn(Instant, &str),
+) -> anyhow::Result<()> {
+    let leader = &three.specs[usize::from(three.serves().await?)];
+    let keys = three
+        .system
+        .key_inspector(&three.specs)
+        .filter(|_| is_encrypted);
+    if keys.is_some() {
+        check_rotation(three, leader, &passed).await?;
+    }
+    if !three.system.capabilities(Protocol::Resp).registers {
+        return Ok(());
+    }
+    let started = Instant::now();
+    three.write(leader.index, KEY).await?;
+    // The files must not change while they are read.
+    for node in &three.specs {
+        three.cluster.kill(node.index).await?;
+    }
+    passed(started, scan(&three.specs, is_encrypted)?);
+    if let Some(keys) = keys.filter(keyquake_systems::KeyInspector::has_envelopes) {
+        let started = Instant::now();
+        let listing = keys
+            .envelopes(leader, &leader.data_dir, LISTING_TIMEOUT)
+            .await
+            .map_err(|error| {
+                anyhow!("`envelopes` failed on the files of {}: {error}", leader.id)
+            })?;
+        ensure!(
+            !listing.is_empty(),
+            "`envelopes` lists no ciphertext in the files of {}",
+            leader.id
+        );
+        passed(started, "`envelopes` lists ciphertexts");
+    }
+    Ok(())
+}
+
+/// Checks that the key can be rotated, because encrypted runs do that by default. Returns the active key version, if
+/// the store reports it.
+async fn check_rotation(
+    three: &TestCluster,
+    leader: &NodeSpec,
+    passed: &impl Fn(Instant, &str),
+) -> anyhow::Result<Option<u32>> {
+    let started = Instant::now();
+    let Some(store) = three.system.maintenance(&three.specs) else {
+        return Ok(None);
+    };
+    ensure!(
+        !store.has_keys() || store.rotates_online() || store.with_next_key(leader).is_ok(),
+        "the key cannot be rotated; the store file must use the placeholder {{key}} in [encryption], and the \
+         placeholder {{encryption}} in the command or in [files]"
+    );
+    if !store.has_active_key() {
+        return Ok(None);
+    }
+    let query_failed = |error| anyhow!("`active-key` failed on {}: {error}", leader.id);
+    let before = store.active_key(leader).await.map_err(query_failed)?;
+    if !store.rotates_online() {
+        passed(started, &format!("`active-key` reports version {before}"));
+        return Ok(Some(before));
+    }
+    store
+        .rotate(leader, &InFlight::default())
+        .await
+        .map_err(|error| anyhow!("`rotate` failed on {}: {error}", leader.id))?;
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
+    loop {
+        let after = store.active_key(leader).await.map_err(query_failed)?;
+        if after > before {
+            passed(
+                started,
+                &format!("`rotate` raises the key version from {before} to {after}"),
+            );
+            return Ok(Some(after));
+        }
+        ensure!(
+            Instant::now() < deadline,
+            "`rotate` succeeded, but `active-key` reported version {before} before it and {after} after it"
+        );
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Searches the nodes' files for the written value.
+fn scan(nodes: &[NodeSpec], is_encrypted: bool) -> anyhow::Result<&'static str> {
+    let mut canaries = Canaries::new(Canary::of_seed(0));
+    canaries.plant(KEY, 1, ClearAllowed::Anywhere);
+    let needles = Needles::new(Some(&canaries), Vec::new());
+    let (mut found, mut bytes) = (None, 0);
+    for node in nodes {
+        for path in files_below(&node.data_dir)? {
+            bytes += needles
+                .each_in_file(&path, |_, _| found = Some(path.clone()))
+                .with_context(|| format!("failed to read {}", path.display()))?;
+        }
+    }
+    ensure!(
+        bytes > 0,
+        "the data directories are empty; make the store write its data to {{data}}"
+    );
+    match (found, is_encrypted) {
+        (Some(_), false) => Ok("the disk scan finds a written value"),
+        (None, true) => Ok("the disk scan finds no plaintext"),
+        (Some(path), true) => bail!(
+            "the store should encrypt its data, but {} contains a value in plaintext",
+            path.display()
+        ),
+        (None, false) => bail!(
+            "the disk scan cannot find a written value, so runs would be inconclusive; disable compression, or add \
+             an [encryption] section without `text` if the store always encrypts"
+        ),
+    }
+}
