@@ -14,6 +14,7 @@ mod cli;
 mod commands;
 #[doc(hidden)]
 pub mod entry;
+mod envelopes;
 mod exit;
 mod out_of_memory;
 mod progress;
@@ -34,12 +35,12 @@ pub use keyquake_runner::{
     StepEvent, StopToken, exact, heal, host, journal_dir, run, with_causes,
 };
 
-/// Runs a reference store node, a container agent, or the process inside an emulated VM, if this process was started
-/// as one of them. Otherwise returns `None`.
+/// Runs a reference store node, a container agent, an envelope listing, or the process inside an emulated VM, if this
+/// process was started as one of them. Otherwise returns `None`.
 ///
 /// [`run`] starts all of these by re-executing the current binary, so `main` must call this function first. `args`
-/// are the command-line arguments. The role is selected by a first argument of `node`, `agent` or `emulated`, or by a
-/// binary named `keyquake-node-RELEASE`.
+/// are the command-line arguments. The role is selected by a first argument of `node`, `agent`, `envelopes` or
+/// `emulated`, or by a binary named `keyquake-node-RELEASE`.
 pub fn serve(mut args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     // The store uses Go-style flags, which clap cannot parse.
     let binary = args.next()?;
@@ -53,6 +54,7 @@ pub fn serve(mut args: impl Iterator<Item = OsString>) -> Option<ExitCode> {
         Some("node") => Some(keyquake_node::main(args)),
         Some(keyquake_emulator::SUBCOMMAND) => Some(exact::inside::main(args)),
         Some("agent") => Some(keyquake_docker::agent::main(args)),
+        Some("envelopes") => Some(envelopes::main(args)),
         _ => None,
     }
 }

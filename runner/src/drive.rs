@@ -161,6 +161,12 @@ async fn phases(
             counted(reads.keys_unread.len() as u64, "key")
         ));
     }
+    if running.operator.is_none() && running.plan.needs_keys() {
+        let serving = (0..setup.nodes).filter(|node| {
+            running.cluster.status(*node).is_up() && !running.active.is_damaged(*node)
+        });
+        keyquake_workloads::reread(&setup, &summary, &reads, &Vec::from_iter(serving)).await?;
+    }
     scripts.run(&setup, Pass::AfterFaults).await?;
     let settled = wait_for_catch_up(&running).await;
     let host_load = delays.load();
@@ -191,10 +197,11 @@ async fn phases(
 async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, Option<Evidence>)> {
     let cluster = environment.start_cluster().await?;
     environment.end_phase("start");
-    let evidence = match environment.info.encryption {
-        Some(_) => Some(Evidence::start(environment, &cluster)?),
-        None => None,
-    };
+    let evidence = environment
+        .plan
+        .needs_keys()
+        .then(|| Evidence::start(environment, &cluster))
+        .transpose()?;
     environment.encrypt().await?;
     Ok((cluster, evidence))
 }

@@ -240,5 +240,9 @@ async fn session(
         driven => driven.and(cleared),
     };
     recorded.map_err(|error| RunError::of(environment.folder.path(), error))?;
+    // A warning is enough, because the checks that need the listings are inconclusive without them.
+    if let Err(error) = evidence::list_envelopes(&environment).await {
+        options.observer.warn(&error);
+    }
     Ok(environment.end())
 }

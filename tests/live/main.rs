@@ -27,6 +27,7 @@ mod operator_schedules;
 mod output;
 mod reworded;
 mod scenarios;
+mod store_encryption;
 mod stored;
 mod stores;
 mod trials;

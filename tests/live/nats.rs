@@ -74,7 +74,14 @@ fn run_with_encryption(encryption: &str) -> (i32, serde_json::Value) {
 fn encrypted_disks_are_valid() {
     let (code, result) = run_with_encryption(r#"cipher: chacha, key: "{key}""#);
     assert_eq!(code, 0, "{result}");
-    for id in ["LIN", "SSER", "DUR", "ENC-PLAIN", "SELF-NONEMPTY"] {
+    for id in [
+        "LIN",
+        "SSER",
+        "DUR",
+        "ENC-PLAIN",
+        "ENC-KEYS-SECRET",
+        "SELF-NONEMPTY",
+    ] {
         assert_eq!(verdict_of(&result, id), "valid", "{id}");
     }
 }

@@ -1,6 +1,6 @@
 //! Reads back every key of every workload after all faults have healed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub struct FinalSummary {
     pub keys_read: u64,
     /// The keys without an `ok` read, each with the index of its workload.
     pub keys_unread: Vec<(u16, Key)>,
+    /// The keys that were read, but not through every node, as the workload's index, the key and a node that failed.
+    pub partly_read: Vec<(u16, Key, u16)>,
 }
 
 /// Reads every key of every workload through every node, for at most `limit`.
@@ -75,6 +77,11 @@ pub async fn final_reads(
     for (position, queue) in queues {
         let state = queue.lock();
         total.reads += state.reads;
+        for &(key, node) in &state.failed {
+            if leader.is_none() && state.read[queue.index(key)] {
+                total.partly_read.push((position, key, node));
+            }
+        }
         for (key, read) in queue.keys.clone().zip(&state.read) {
             if *read {
                 total.keys_read += 1;
@@ -150,6 +157,8 @@ struct State {
     again: VecDeque<(Key, u16)>,
     under_way: u64,
     read: Vec<bool>,
+    /// The keys whose last read through a node failed, with that node.
+    failed: BTreeSet<(Key, u16)>,
     reads: u64,
 }
 
@@ -177,6 +186,7 @@ impl ReadQueue {
                 again: VecDeque::new(),
                 under_way: 0,
                 read: vec![false; count],
+                failed: BTreeSet::new(),
                 reads: 0,
             }),
         }
@@ -248,6 +258,11 @@ impl ReadQueue {
         state.under_way -= 1;
         let index = self.index(key);
         state.read[index] |= ok;
+        if ok {
+            state.failed.remove(&(key, node));
+        } else {
+            state.failed.insert((key, node));
+        }
         if !state.read[index] {
             state.again.push_back((key, (node + 1) % self.nodes));
         }

@@ -22,6 +22,7 @@ mod options;
 mod quitters;
 mod readers;
 mod recorder;
+mod rereads;
 mod revision_log;
 mod runner;
 mod script;
@@ -52,6 +53,7 @@ pub use recorder::{
     HISTORIES, Invocation, KindLive, Latency, Live, OpName, RecordError, Recorder, Summary,
     WorkloadLive, object_history,
 };
+pub use rereads::reread;
 pub use revision_log::RevisionLog;
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
 pub use script::{Pass, Script, ScriptLine, ScriptSession};

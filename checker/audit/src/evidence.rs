@@ -33,6 +33,22 @@ pub struct RunEvidence {
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,
     /// For each KEK rotation, a time by which the KMS had created the new version.
     pub kek_rotations: Vec<u64>,
+    /// The `rotate-key` steps that changed the key version.
+    pub rotations: Vec<ConfirmedRotation>,
+    /// When the first fault that corrupts data started.
+    pub corrupted_ns: Option<u64>,
+    /// When each write to a register or list was acknowledged. Needed only if the evidence has envelope listings.
+    pub acknowledged_ns: Vec<u64>,
+}
+
+/// A rotation after which the leader reported a new key version.
+#[derive(Clone, Debug)]
+pub struct ConfirmedRotation {
+    /// The step's first target.
+    pub node: String,
+    pub started_ns: u64,
+    pub confirmed_ns: u64,
+    pub version: u32,
 }
 
 /// The kind of an admin request, classified by the log entry that it creates.

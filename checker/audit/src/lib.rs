@@ -8,6 +8,7 @@
 //! - `disk` parses the file formats.
 //! - `inspect` decrypts the parsed files into disk snapshots. A disk snapshot is the view of one node's files at one
 //!   time, and is unrelated to Raft snapshots.
+//! - `listing` is the format in which a store file's command lists the ciphertexts of any other store.
 //! - `scan` searches the raw bytes.
 //! - `checks` contains the invariant checkers, one per file.
 //! - `nonces` tracks nonces across audits.
@@ -26,6 +27,7 @@ mod evidence;
 mod finding;
 mod inspect;
 mod keyring;
+mod listing;
 pub mod nonces;
 mod report;
 mod scan;
@@ -38,13 +40,16 @@ pub use canaries::{Canaries, ClearAllowed};
 pub use checks::{audit, audit_with_nonces, audited_invariants};
 pub use contents::Contents;
 pub use disk::sparse::{checksum as checksum_sparse, copy as copy_sparse, punch_holes};
+pub use disk::vault::vault_envelopes;
 pub use disk::{DiskError, files as files_below};
 pub use evidence::{
-    CallKind, CatchUp, Collection, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
-    MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, RunEvidence, SidecarCopy,
+    CallKind, CatchUp, Collection, ConfirmedRotation, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex,
+    KeyCall, LeaderChange, MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress,
+    RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_judge::{Finding, Location, Place, Verdict};
+pub use listing::ListedEnvelope;
 pub use report::{
     Audit, CanaryCounts, EnvelopeCounts, EvidenceCounts, NeverStored, NodeAudit, Scanned,
 };

@@ -110,8 +110,10 @@ pub struct Audit {
     pub nodes: Vec<NodeAudit>,
     /// Where the canaries were found, or `None` if the written values are unknown.
     pub canaries: Option<CanaryCounts>,
-    /// The number of distinct (key, nonce) pairs among the decrypted envelopes.
+    /// The number of distinct (key, nonce) pairs among the decrypted or listed envelopes.
     pub nonces: u64,
+    /// Whether the envelopes come from a store file's command, so that their keys are known only by version.
+    pub is_listed: bool,
     /// How much data was scanned for canaries and unwrapped keys.
     pub scanned: Scanned,
     /// Descriptions of files that end in a torn record, as is normal after a kill or a power loss. The torn tail is
@@ -234,10 +236,12 @@ pub(crate) fn total(nodes: &[NodeAudit], place: Place) -> EnvelopeCounts {
 /// Formats a table of counts, then each invariant with its first findings, and finally the overall verdict.
 impl fmt::Display for Audit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "node  location    envelopes  decrypted   failed  plaintext: allowed  leaked  metadata"
-        )?;
+        if !self.nodes.is_empty() {
+            writeln!(
+                f,
+                "node  location    envelopes  decrypted   failed  plaintext: allowed  leaked  metadata"
+            )?;
+        }
         for node in &self.nodes {
             for (place, counts) in &node.places {
                 let failed: u64 = counts.failed.values().sum();
@@ -273,7 +277,13 @@ impl fmt::Display for Audit {
         for cut in &self.cuts {
             writeln!(f, "truncated: {cut}")?;
         }
-        if let Some(evidence) = &self.evidence {
+        if let Some(evidence) = self.evidence.as_ref().filter(|_| self.nodes.is_empty()) {
+            writeln!(
+                f,
+                "collected during the run: {}",
+                counted(evidence.copies, "disk copy")
+            )?;
+        } else if let Some(evidence) = &self.evidence {
             writeln!(
                 f,
                 "collected during the run: {} with {}, {}, {}, {}",

@@ -16,6 +16,10 @@ pub struct Secret {
 
 /// Returns every encoding of a key.
 pub fn spellings(name: &str, key: &[u8; 32]) -> Vec<Secret> {
+    encodings(name, key)
+}
+
+fn encodings(name: &str, key: &[u8]) -> Vec<Secret> {
     let mut all: Vec<Secret> = Vec::new();
     let mut add = |spelling, bytes: Vec<u8>| {
         // Different encodings can produce the same bytes, for example the two base64 alphabets.
@@ -41,6 +45,20 @@ pub fn spellings(name: &str, key: &[u8; 32]) -> Vec<Secret> {
     for between in [",", ", "] {
         let numbers: Vec<String> = key.iter().map(u8::to_string).collect();
         add("a list of numbers", numbers.join(between).into_bytes());
+    }
+    all
+}
+
+/// Returns every encoding of a key that is given as text. A store may use the text itself, or decode it first.
+pub(crate) fn spellings_of_text(name: &str, text: &str) -> Vec<Secret> {
+    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    let of_hex: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+    let decoded = of_hex.or_else(|| STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok());
+    let mut all = decoded.map_or_else(Vec::new, |key| encodings(name, &key));
+    for secret in encodings(name, text.as_bytes()) {
+        if all.iter().all(|known| known.bytes != secret.bytes) {
+            all.push(secret);
+        }
     }
     all
 }
@@ -147,7 +165,7 @@ mod tests {
 
     #[test]
     fn finds_base64_key_at_any_offset() {
-        let key = std::array::from_fn(|i| i as u8 * 7 + 3);
+        let key: [u8; 32] = std::array::from_fn(|i| i as u8 * 7 + 3);
         let all = spellings("KEK", &key);
         for before in 0..7 {
             for after in 0..4 {

@@ -60,7 +60,7 @@ pub struct Subject {
     /// The values that were written, or `None` if they are unknown.
     pub canaries: Option<Canaries>,
     /// Whether the store encrypts all of its files in a format that the audit does not know. In that case nothing is
-    /// decrypted, and the audit only checks that no value appears in plaintext.
+    /// decrypted, and the keys and ciphertexts are known only from the evidence.
     pub encrypts_itself: bool,
     /// The evidence of the run, or `None` if the disks do not belong to a run.
     pub evidence: Option<RunEvidence>,

@@ -1,4 +1,4 @@
-//! Formats lists for messages.
+//! Formats lists and times for messages.
 
 use std::fmt::Display;
 
@@ -9,6 +9,10 @@ pub(crate) fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
         Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
         _ => items.concat(),
     }
+}
+
+pub(crate) fn seconds(time_ns: u64) -> String {
+    format!("{:.1} s", time_ns as f64 / 1e9)
 }
 
 #[cfg(test)]

@@ -90,6 +90,7 @@ named_enum! {
         KeyInTheClear = "key-in-the-clear",
         KeyMissingHere = "key-missing-here",
         KeyUnknown = "key-unknown",
+        KeyVersionRegressed = "key-version-goes-back",
         KeysDiffer = "keys-differ",
         KeysReplaced = "keys-replaced",
         LastSeenRegressed = "last-seen-goes-back",

@@ -14,6 +14,7 @@ use keyquake_record::{changes, counted, grouped};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
+use crate::every_node;
 use crate::expectations::Expectations;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Checker, Operation, Run, anomalies, inconclusive, seconds, valid, violated};
@@ -27,7 +28,8 @@ const ID: Invariant = Invariant::Dur;
 pub(crate) struct DurabilityCheck {
     findings: Vec<(Object, Finding)>,
     acknowledged: usize,
-    keys: usize,
+    /// The keys with a successful final read, each with the time of its last acknowledged write.
+    read: Vec<(Object, u64)>,
     /// The keys without a successful final read.
     unread: Vec<Object>,
     final_reads: FinalReads,
@@ -95,13 +97,29 @@ impl DurabilityCheck {
     }
 
     fn conclude(mut self, expectations: &Expectations) -> InvariantVerdict {
+        self.read.sort();
+        let of_nodes = every_node::verdict(&self.final_reads, &self.read, expectations);
+        let mut result = self.check_losses(expectations);
+        if let Some(of_nodes) = of_nodes.filter(|one| one.verdict >= result.verdict) {
+            result.reason = if of_nodes.verdict == result.verdict {
+                format!("{}; {}", result.reason, of_nodes.reason)
+            } else {
+                of_nodes.reason
+            };
+            result.verdict = of_nodes.verdict;
+            result.findings.extend(of_nodes.findings);
+        }
+        result
+    }
+
+    fn check_losses(mut self, expectations: &Expectations) -> InvariantVerdict {
         self.findings.sort_by_key(|&(object, _)| object);
         self.unread.sort();
         let findings: Vec<Finding> = self.findings.into_iter().map(|(_, found)| found).collect();
         let summary = format!(
             "{} on {}",
             counted(self.acknowledged, "acknowledged write"),
-            counted(self.keys, "key")
+            counted(self.read.len(), "key")
         );
         let unread = self.final_reads.verdict(&self.unread, expectations);
         if !findings.is_empty() {
@@ -117,7 +135,7 @@ impl DurabilityCheck {
             unread.reason += &format!("; no writes to the other keys were lost ({summary})");
             return unread;
         }
-        if self.keys == 0 {
+        if self.read.is_empty() {
             return inconclusive(
                 ID,
                 "No write was acknowledged, so none could be lost".to_owned(),
@@ -167,7 +185,11 @@ fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
             seen.unread.push(Object::List(*key));
             continue;
         };
-        seen.keys += 1;
+        let written_ns = list
+            .appends
+            .last()
+            .map_or(0, |(_, pair)| run.time_at(pair.invoke));
+        seen.read.push((Object::List(*key), written_ns));
         // An append that was still incomplete when the first final read started may be missing from that read.
         let due = || {
             let before = |pair: &Pair| pair.complete.is_some_and(|at| at < first.invoke);
@@ -253,7 +275,8 @@ fn registers(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
             seen.unread.push(Object::Register(*key));
             continue;
         }
-        seen.keys += 1;
+        seen.read
+            .push((Object::Register(*key), run.time_at(last.invoke)));
         seen.acknowledged += register.acknowledged;
         // A value is old if its write had completed before the last write started.
         let is_old = |value: &Option<Value>| match value {

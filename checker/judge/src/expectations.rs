@@ -44,6 +44,8 @@ pub struct Expectations {
     /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
     pub key_groups: KeyGroups,
+    /// When the encryption key changed. `None` unless the store encrypts in its own format.
+    pub key_rotations_ns: Option<Vec<u64>>,
 }
 
 /// The bounds and guarantees of a store.
@@ -179,6 +181,7 @@ impl Expectations {
             members: None,
             member_changes: BTreeMap::new(),
             key_groups: KeyGroups::default(),
+            key_rotations_ns: None,
         }
     }
 }

@@ -211,6 +211,17 @@ pub struct Stats {
     /// The statistics of each workload, such as `register` or `append`.
     pub workloads: BTreeMap<String, WorkloadStats>,
     pub faults: FaultStats,
+    /// What the audit covered, if the run had encryption keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<EncryptionStats>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EncryptionStats {
+    /// The number of ciphertexts that were read. All those with the same key and nonce count as one.
+    pub ciphertexts: u64,
+    /// The IDs of the `ENC-*` invariants that have no verdict.
+    pub not_applicable: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -27,6 +27,7 @@ mod deletions;
 mod duplicate_writes;
 mod duplicates;
 mod durability;
+mod every_node;
 mod expectations;
 mod expiry;
 mod finding;
@@ -73,7 +74,8 @@ pub use expectations::{
 };
 pub use finding::{Finding, Location};
 pub use judgement::{
-    Consequence, FaultStats, InvariantVerdict, Judgement, RootCause, Stats, Verdict, WorkloadStats,
+    Consequence, EncryptionStats, FaultStats, InvariantVerdict, Judgement, RootCause, Stats,
+    Verdict, WorkloadStats,
 };
 pub use objects::{ObjectHistory, ObjectVerdicts};
 pub use pipeline::{DiskResults, check, check_events, check_file, check_objects};

@@ -71,6 +71,7 @@ impl Counter {
             torn: torn.copied(),
             workloads,
             faults,
+            encryption: None,
         }
     }
 }

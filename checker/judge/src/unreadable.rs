@@ -28,7 +28,7 @@ const DATA_ERRORS: [&str; 6] = [
     "no-resource",
 ];
 /// How long the errors must persist.
-const PERSISTS_NS: u64 = 5_000_000_000;
+pub(crate) const PERSISTS_NS: u64 = 5_000_000_000;
 
 /// What a final read asks for. Findings are sorted in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +43,7 @@ pub(crate) enum Object {
 }
 
 impl Object {
-    fn key(self) -> Option<Key> {
+    pub fn key(self) -> Option<Key> {
         match self {
             Object::List(key) | Object::Register(key) | Object::Other(key) => Some(key),
             Object::Accounts => None,
@@ -76,7 +76,7 @@ pub(crate) struct FinalRead {
 
 impl FinalRead {
     /// Returns the store's message, if the error may concern the stored data.
-    fn data_error(&self) -> Option<&str> {
+    pub fn data_error(&self) -> Option<&str> {
         let (class, text) = self.error.as_ref()?.split_once(": ")?;
         DATA_ERRORS.contains(&class).then_some(text)
     }
@@ -91,7 +91,11 @@ impl FinalReads {
         self.0.entry(object).or_default().push(read);
     }
 
-    fn of(&self, object: Object) -> &[FinalRead] {
+    pub fn all(&self) -> impl Iterator<Item = &FinalRead> {
+        self.0.values().flatten()
+    }
+
+    pub fn of(&self, object: Object) -> &[FinalRead] {
         self.0.get(&object).map_or(&[], Vec::as_slice)
     }
 

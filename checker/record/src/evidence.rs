@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cpu_load::CpuLoad;
 use crate::probes::ProbeLog;
+use crate::store_keys::StoreKeys;
 
 /// The path of the index, relative to the run directory.
 pub const EVIDENCE_FILE: &str = "evidence/evidence.json";
@@ -52,6 +53,9 @@ pub struct EvidenceIndex {
     /// The results of the availability probe, if the run had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probes: Option<ProbeLog>,
+    /// The keys and ciphertexts of a store with its own encryption format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_keys: Option<StoreKeys>,
 }
 
 /// A change of leader, as reported by the nodes themselves.
@@ -164,6 +168,9 @@ pub struct Collection {
     /// The nodes whose files were copied.
     pub nodes: Vec<NodeCopy>,
     pub answers: Vec<NodeResponse>,
+    /// The rotated key version on which all running nodes had settled, if every node's files were then copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_version: Option<u32>,
 }
 
 /// The files of one node in a collection.

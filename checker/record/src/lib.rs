@@ -22,6 +22,7 @@ mod revisions;
 mod rotation;
 mod run;
 mod starved;
+mod store_keys;
 mod subject;
 mod timeline;
 mod wording;
@@ -52,6 +53,7 @@ pub use revisions::{
 pub use rotation::{KillPoint, RotationFacts, RotationKill};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use starved::StarvedTime;
+pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};
 pub use wording::{counted, fault_number, grouped};

@@ -9,7 +9,7 @@ use std::iter;
 use elle_rs::history::Key;
 use keyquake_audit::Audit;
 use keyquake_invariants::Invariant;
-use keyquake_judge::{DiskResults, Finding, InvariantVerdict, Location, Verdict};
+use keyquake_judge::{DiskResults, EncryptionStats, Finding, InvariantVerdict, Location, Verdict};
 
 use super::StoredRun;
 
@@ -22,6 +22,21 @@ pub fn audit(run: &StoredRun) -> (DiskResults, Option<Audit>) {
     match audited {
         Ok(audit) => (results(run, &audit), Some(audit)),
         Err(reason) => (unreadable(run, &reason), None),
+    }
+}
+
+/// Returns what the audit of an encrypted run covered.
+pub fn encryption_stats(audit: &Audit) -> EncryptionStats {
+    use Invariant::{EncKeysSecret, EncNonce, EncPlain, EncRotate};
+    let mut absent =
+        Vec::from_iter(keyquake_audit::audited_invariants().filter(|id| {
+            id.as_str().starts_with("ENC-") && audit.invariant(id.as_str()).is_none()
+        }));
+    // Start with the checks that any store can get, because a short summary omits the end of the list.
+    absent.sort_by_key(|id| !matches!(id, EncPlain | EncNonce | EncKeysSecret | EncRotate));
+    EncryptionStats {
+        ciphertexts: audit.nonces,
+        not_applicable: absent.into_iter().map(String::from).collect(),
     }
 }
 

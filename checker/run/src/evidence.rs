@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::FaultStep;
-use keyquake_audit::{CallKind, EvidenceIndex, KeyCall, RunEvidence};
+use keyquake_audit::{CallKind, ConfirmedRotation, EvidenceIndex, KeyCall, RunEvidence};
 use keyquake_cluster::node_name;
-use keyquake_nemesis::{POWER_LOSS, PlannedFault};
+use keyquake_nemesis::{BIT_FLIP, FILE_DAMAGE, POWER_LOSS, PlannedFault};
 use keyquake_operator::{
     Call, CallRequest, Member, MemberChange, Outcome, ROTATE_KEK, Roll, Send, Tamper,
 };
@@ -52,7 +52,29 @@ pub fn of_run(
             .filter(|(_, planned, _)| *planned.kind == ROTATE_KEK)
             .filter_map(|(_, _, step)| step.time_of(FaultStep::Effective))
             .collect(),
+        rotations: timeline
+            .faults
+            .values()
+            .filter_map(confirmed_rotation)
+            .collect(),
+        corrupted_ns: started(plan, timeline)
+            .into_iter()
+            .find(|(_, planned, _)| *planned.kind == BIT_FLIP || *planned.kind == FILE_DAMAGE)
+            .map(|(_, _, fault)| fault.start_ns()),
+        acknowledged_ns: Vec::new(),
     }
+}
+
+fn confirmed_rotation(step: &FaultInterval) -> Option<ConfirmedRotation> {
+    let rotation = step.facts.rotation.as_ref()?;
+    Some(ConfirmedRotation {
+        node: node_name(*step.nodes.first()?),
+        started_ns: step.start_ns(),
+        confirmed_ns: step.time_of(FaultStep::Effective)?,
+        version: rotation
+            .active_key
+            .filter(|_| rotation.key_changed == Some(true))?,
+    })
 }
 
 /// Discards the final service check of each member that may be unable to serve. A fault that was not healed exempts its

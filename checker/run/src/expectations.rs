@@ -10,7 +10,7 @@ use keyquake_judge::{
     WrongClock,
 };
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, planned_clock_change};
-use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
+use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, ROTATE_KEY, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, RecordedRun, Timeline};
 use keyquake_results::{RunDir, RunInfo};
@@ -110,8 +110,27 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
             .unwrap_or(0),
         wrong_clocks: wrong_clocks(plan, &run.timeline),
         damaged_nodes: damaged_nodes(&run.timeline),
+        key_rotations_ns: (plan.needs_keys() && !system.has_rollout())
+            .then(|| key_rotations_ns(&run.timeline)),
         ..general
     }
+}
+
+/// Returns when each `rotate-key` step took effect, unless it left the key unchanged.
+fn key_rotations_ns(timeline: &Timeline) -> Vec<u64> {
+    let steps = timeline
+        .faults
+        .values()
+        .filter(|step| step.facts.kind == ROTATE_KEY.name);
+    steps
+        .filter(|step| {
+            step.facts
+                .rotation
+                .as_ref()
+                .is_none_or(|one| one.key_changed == Some(true))
+        })
+        .filter_map(|step| step.time_of(FaultStep::Effective))
+        .collect()
 }
 
 /// Returns the periods in which the load backed off.

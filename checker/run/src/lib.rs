@@ -111,6 +111,9 @@ impl StoredRun {
             };
             keyquake_judge::check(&self.history, &objects, disks, &expectations)
         })?;
+        if self.plan.needs_keys() {
+            checked.judgement.stats.encryption = audit.as_ref().map(audit::encryption_stats);
+        }
         checked.judgement.require(&self.plan.require);
         self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.dir.logs());

@@ -95,12 +95,20 @@ pub fn build(
     let plan_toml = dir
         .read_plan()
         .context("failed to read the plan for the report")?;
+    let system = keyquake_systems::system(plan.cluster.configured_system());
+    let rotates_online = system
+        .maintenance(&[])
+        .is_some_and(|store| store.rotates_online());
     let sources = ReportSources {
         objects: object_histories(dir, plan),
         // The verdict already reports unreadable evidence, and the rest of the report is still useful.
         evidence: history.0.evidence.take().unwrap_or_default(),
         facts: history.facts.clone(),
-        effects: plan.faults.iter().map(effect).collect(),
+        effects: plan
+            .faults
+            .iter()
+            .map(|planned| effect(planned, rotates_online))
+            .collect(),
         spares: plan.cluster.spares,
     };
     let build = |events: &mut dyn Iterator<Item = Event>| {
@@ -125,7 +133,7 @@ pub fn build(
 }
 
 /// Classifies an entry of the schedule for the report's timeline.
-fn effect(planned: &PlannedFault) -> PlannedEffect {
+fn effect(planned: &PlannedFault, rotates_online: bool) -> PlannedEffect {
     let start = |Roll { release, .. }| PlannedEffect::Start { release };
     // A duplicate of an earlier request changes no key.
     if let Some(request) = CallRequest::of(planned).filter(|request| !request.send.is_earlier()) {
@@ -139,6 +147,7 @@ fn effect(planned: &PlannedFault) -> PlannedEffect {
         };
     }
     match planned.kind {
+        kind if *kind == ROTATE_KEY && rotates_online => PlannedEffect::OnlineRotation,
         kind if *kind == ROTATE_KEY => PlannedEffect::NextKey,
         kind if kind.step => Roll::of(planned).map_or(PlannedEffect::OtherStep, start),
         kind if *kind == RESTART => PlannedEffect::Shutdown,

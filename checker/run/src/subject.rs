@@ -1,6 +1,6 @@
 //! Prepares a run for the disk audit.
 
-use elle_rs::history::{FaultStep, Op};
+use elle_rs::history::{Event, FaultStep, Kind, Op};
 use keyquake_audit::{
     Canaries, Canary, ClearAllowed, EvidenceIndex, NodePaths, ReportedCutovers, Subject,
 };
@@ -8,7 +8,7 @@ use keyquake_cluster::{KMS_RECORD_FILE, node_name};
 use keyquake_nemesis::may_be_hit;
 use keyquake_operator::{Call, CallRequest, Outcome};
 use keyquake_plan::{Encryption, Plan};
-use keyquake_record::node_position;
+use keyquake_record::{changes, node_position};
 use keyquake_results::RunInfo;
 use keyquake_systems::{KeyFiles, colliding_id};
 
@@ -75,6 +75,16 @@ impl StoredRun {
         };
         let mut evidence = evidence::of_run(run, info, evidence, plan, &history.timeline, raft_id);
         evidence.damaged_files.extend(integrity.messages());
+        if encrypts_itself {
+            history.each(|event| {
+                if let Event::Op(op) = event
+                    && op.kind == Kind::Ok
+                    && changes(&op.action)
+                {
+                    evidence.acknowledged_ns.push(op.time_ns);
+                }
+            })?;
+        }
         Ok(Subject {
             kek: has_known_keys.then(|| files.kek()),
             kms_record: cluster.kms.map(|_| run.path().join(KMS_RECORD_FILE)),

@@ -498,6 +498,9 @@ impl Encryption {
         let Some((Purpose::Storage, cipher)) = held.keys.get(&key_id) else {
             return Err(EnvelopeError::UnknownKey(key_id));
         };
+        if super::seeded::is_evicted(&held.keys, &held.registered, key_id) {
+            return Err(EnvelopeError::UnknownKey(key_id));
+        }
         let aad = envelope::storage_aad(form, key_id, header, super::seeded::bound_key(row_key));
         let opened = super::seeded::exposed_block(sealed)
             .map_or_else(|| envelope::open(cipher, sealed, &aad), Ok);

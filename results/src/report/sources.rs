@@ -34,6 +34,8 @@ pub enum PlannedEffect {
     },
     /// A step that restarts nodes with their next key.
     NextKey,
+    /// A step that rotates the key of running nodes.
+    OnlineRotation,
     /// A step that removes a member and stops it.
     Remove,
     OtherStep,

@@ -1,6 +1,8 @@
 //! How verdicts are marked and counted. An invariant that was not exercised is never presented as passed.
 
-use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
+use keyquake_invariants::label;
+use keyquake_judge::{EncryptionStats, InvariantVerdict, Judgement, Verdict};
+use keyquake_record::counted;
 
 /// Returns a symbol that identifies the verdict without color.
 pub fn symbol(verdict: Verdict) -> char {
@@ -33,4 +35,17 @@ pub fn tally(judgement: &Judgement) -> String {
     ];
     let parts = counts.into_iter().filter(|(count, _)| *count > 0);
     Vec::from_iter(parts.map(|(count, status)| format!("{count} {status}"))).join(", ")
+}
+
+/// Describes how many ciphertexts the audit read, and which encryption checks did not apply.
+pub fn encryption_coverage(stats: &EncryptionStats) -> String {
+    let read = format!(
+        "The audit read {}.",
+        counted(stats.ciphertexts, "ciphertext")
+    );
+    if stats.not_applicable.is_empty() {
+        return read;
+    }
+    let labels = Vec::from_iter(stats.not_applicable.iter().map(|id| label(id)));
+    format!("{read} Not applicable: {}.", labels.join(", "))
 }

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use keyquake_judge::{Judgement, RootCause, Verdict, WorkloadStats};
+use keyquake_judge::{EncryptionStats, Judgement, RootCause, Verdict, WorkloadStats};
 
 use super::counted;
 use super::describe::{consequences, grouped, shortened, title_of};
-use super::status::{invariant_symbol, tally};
+use super::status::{encryption_coverage, invariant_symbol, tally};
 use crate::escape::visible;
 use crate::invariant_name;
 use crate::run_info::RunInfo;
@@ -36,6 +36,7 @@ pub struct Summary {
     pub invariants: Vec<InvariantLine>,
     /// The number of invariants with each status, formatted.
     pub tally: String,
+    pub encryption: Option<EncryptionStats>,
     pub ended_early: Option<String>,
     /// The path of `report.html`, if the run has one.
     pub report: Option<PathBuf>,
@@ -114,6 +115,7 @@ impl Summary {
             causes: judgement.causes.iter().map(cause).collect(),
             invariants,
             tally: tally(judgement),
+            encryption: judgement.stats.encryption.clone(),
             ended_early: None,
             report: None,
             command: String::new(),
@@ -191,6 +193,9 @@ impl fmt::Display for Summary {
             }
         }
         writeln!(f)?;
+        if let Some(stats) = &self.encryption {
+            writeln!(f, "{}\n", one_line(&encryption_coverage(stats)))?;
+        }
         if let Some(path) = &self.report {
             writeln!(f, "report  {}", path.display())?;
         }

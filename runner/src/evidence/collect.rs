@@ -39,6 +39,8 @@ struct CollectionJob {
     simultaneous: bool,
     /// Whether the nodes are also queried.
     queries_nodes: bool,
+    /// The key version on which the nodes have settled.
+    key_version: Option<u32>,
     last: bool,
 }
 
@@ -93,6 +95,10 @@ impl Collector {
                     job.simultaneous = true;
                     Some(format!("finding: {what}"))
                 }
+                Reason::KeySettled(version) => {
+                    job.key_version = Some(version);
+                    Some(format!("key version {version}"))
+                }
                 Reason::End => {
                     // The reason becomes part of the collection's directory name.
                     job.last = true;
@@ -128,6 +134,9 @@ impl Collector {
         } else {
             self.one_by_one(job, &dir).await
         };
+        let has_files =
+            |node: &&u16| !matches!(self.shared.cluster.status(**node), NodeStatus::NeverStarted);
+        let is_complete = nodes.len() == job.nodes.iter().filter(has_files).count();
         let bytes = self.copier().bytes;
         let mut index = self.shared.index();
         index.bytes = bytes;
@@ -138,6 +147,7 @@ impl Collector {
             operations,
             nodes,
             answers: responses,
+            key_version: job.key_version.filter(|_| is_complete),
         });
         drop(index);
         self.shared.save();
@@ -243,13 +253,14 @@ impl Collector {
     async fn copy_files(&self, node: u16, status: NodeStatus, to: PathBuf) -> Result<(), String> {
         let spec = &self.shared.specs[usize::from(node)];
         let (copier, data) = (self.copier.clone(), spec.data_dir.clone());
-        let keys = self.shared.key_file(node);
-        let keys = keys.parent().unwrap_or(&keys).to_owned();
+        let key_file = self.shared.key_file(node);
         let name = raft_id(&data);
         let work = move || {
             let mut copier = copier.lock().unwrap_or_else(PoisonError::into_inner);
             copier.dir(&data, &to.join("data").join(name))?;
-            copier.dir(&keys, &to.join("keys"))?;
+            if let Some(keys) = key_file.as_deref().and_then(Path::parent) {
+                copier.dir(keys, &to.join("keys"))?;
+            }
             if let Some(pid) = status.pid() {
                 copier.deleted(pid, &data, &to.join("deleted"))?;
             }
@@ -267,13 +278,16 @@ impl Collector {
 
     /// Queries all running nodes concurrently.
     async fn query_nodes(&self, job: &CollectionJob, dir: &Path) -> Vec<NodeResponse> {
+        let Some(operator) = &self.shared.operator else {
+            return Vec::new();
+        };
         let status = |node: &u16| self.shared.cluster.status(*node);
         let running = job
             .nodes
             .iter()
             .filter(|node| matches!(status(node), NodeStatus::Running { .. }));
         let queries = running.map(|&node| {
-            let (operator, time_ns) = (&self.shared.operator, self.shared.now_ns());
+            let time_ns = self.shared.now_ns();
             async move { (node, time_ns, operator.raw_responses(node).await) }
         });
         let mut responses = Vec::new();

@@ -3,12 +3,15 @@
 //! [`Evidence`] is the handle that the run holds. [`watch`] polls the sidecars and processes every few milliseconds.
 //! [`collect`] copies the nodes' files after every fault, when a node goes down, on a finding, and at the end of the
 //! run. A node is paused during the copy, so the files are exactly what a kill at that time would leave behind.
+//! A store with its own encryption format has no sidecars, so [`key_versions`] and [`listings`] observe its keys.
 //!
 //! The amount of evidence is limited. If evidence is dropped because of a limit, the loss is recorded, and invariants
 //! that need evidence from the entire run become inconclusive.
 
 mod collect;
 mod copy;
+mod key_versions;
+mod listings;
 mod requests;
 mod watch;
 
@@ -21,11 +24,14 @@ use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
+use keyquake_record::StoreKeys;
 use keyquake_results::RunDir;
+use keyquake_systems::KeyInspector;
 use keyquake_workloads::Recorder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+pub use self::listings::list_envelopes;
 pub use self::requests::Requests;
 
 use self::collect::Collector;
@@ -35,7 +41,9 @@ use crate::observer::Observer;
 #[derive(Clone)]
 struct Shared {
     cluster: Arc<Cluster>,
-    operator: Arc<dyn Operator>,
+    /// `None` for a store with its own encryption format, which has an `inspector` instead.
+    operator: Option<Arc<dyn Operator>>,
+    inspector: Option<KeyInspector>,
     /// The key file of each node, relative to the run directory.
     key_files: Vec<PathBuf>,
     specs: Vec<NodeSpec>,
@@ -53,9 +61,34 @@ impl Shared {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn key_file(&self, node: u16) -> PathBuf {
-        let file = self.key_files.get(usize::from(node));
-        self.run.join(file.cloned().unwrap_or_default())
+    fn key_file(&self, node: u16) -> Option<PathBuf> {
+        Some(self.run.join(self.key_files.get(usize::from(node))?))
+    }
+
+    fn store_keys<T>(&self, access: impl FnOnce(&mut StoreKeys) -> T) -> T {
+        access(self.index().store_keys.get_or_insert_default())
+    }
+
+    /// Records the keys that these nodes were given, and those that the store has revealed.
+    fn record_secrets(&self, inspector: &KeyInspector, specs: &[NodeSpec]) {
+        let given = specs
+            .iter()
+            .map(|spec| inspector.given_keys(spec))
+            .max_by_key(Vec::len);
+        let numbered = (1..).zip(given.unwrap_or_default());
+        self.store_keys(|keys| {
+            keys.secrets = numbered
+                .map(|(number, key)| (format!("encryption key {number}"), key))
+                .collect();
+            let revealed = inspector.secrets();
+            keys.secrets_error = revealed.as_ref().err().cloned();
+            keys.secrets.extend(
+                revealed
+                    .into_iter()
+                    .flatten()
+                    .map(|(name, text)| (format!("secret `{name}`"), text)),
+            );
+        });
     }
 
     /// Returns the current time on the history's clock.
@@ -97,6 +130,7 @@ pub struct Evidence {
     requests: Requests,
     shared: Shared,
     watcher: JoinHandle<()>,
+    version_watcher: Option<JoinHandle<()>>,
     collector: JoinHandle<()>,
 }
 
@@ -105,11 +139,10 @@ impl Evidence {
     pub fn start(environment: &Environment, cluster: &Arc<Cluster>) -> anyhow::Result<Evidence> {
         let keys = environment.info.encryption.iter();
         let key_files = keys.flat_map(|keys| &keys.sidecars);
-        let operator = environment.operator.clone();
         let shared = Shared {
             cluster: cluster.clone(),
-            operator: operator
-                .context("encryption keys require a store that supports operator steps")?,
+            operator: environment.operator.clone(),
+            inspector: environment.system.key_inspector(&environment.specs),
             key_files: key_files.map(PathBuf::from).collect(),
             specs: environment.specs.clone(),
             recorder: environment.recorder.clone(),
@@ -125,7 +158,25 @@ impl Evidence {
         let (sender, receiver) = mpsc::unbounded_channel();
         let requests = Requests(sender);
         let collector = Collector::new(shared.clone())?;
+        if let Some(inspector) = &shared.inspector {
+            shared.record_secrets(inspector, &shared.specs);
+            shared.store_keys(|keys| {
+                keys.versions = inspector.has_active_key().then(Vec::new);
+                keys.listings = inspector.has_envelopes().then(Vec::new);
+            });
+        }
+        let polled = shared
+            .inspector
+            .clone()
+            .filter(KeyInspector::has_active_key);
         Ok(Evidence {
+            version_watcher: polled.map(|inspector| {
+                tokio::spawn(key_versions::watch(
+                    shared.clone(),
+                    inspector,
+                    requests.clone(),
+                ))
+            }),
             watcher: tokio::spawn(watch::watch(shared.clone(), requests.clone())),
             collector: tokio::spawn(collector.work(receiver)),
             requests,
@@ -140,6 +191,21 @@ impl Evidence {
     /// Collects evidence one last time and writes the evidence index. `known` is the evidence that the caller gathered
     /// at the end of the run.
     pub async fn finish(self, known: EvidenceIndex) -> anyhow::Result<()> {
+        if let Some(inspector) = &self.shared.inspector {
+            if let Some(watcher) = self.version_watcher {
+                watcher.abort();
+                let _ = watcher.await;
+                key_versions::finish(&self.shared, inspector).await;
+            }
+            let mut specs = Vec::new();
+            for spec in &self.shared.specs {
+                specs.extend(
+                    self.shared
+                        .or_lost(self.shared.cluster.spec(spec.index).await),
+                );
+            }
+            self.shared.record_secrets(inspector, &specs);
+        }
         self.requests.end();
         let collected = self.collector.await;
         self.watcher.abort();

@@ -11,6 +11,8 @@ pub enum Reason {
     Down(u16),
     /// An invariant or an expectation appears to be violated.
     Finding(String),
+    /// All running nodes have reported at least this key version for a while, with no fault active.
+    KeySettled(u32),
     /// The run is over.
     End,
 }

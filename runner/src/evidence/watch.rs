@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keyquake_audit::{NodeProcess, SidecarCopy};
 use keyquake_cluster::{Ending, NodeStatus};
-use keyquake_operator::Setup;
+use keyquake_operator::{Operator, Setup};
 
 use super::Shared;
 use super::requests::{Reason, Requests};
@@ -36,7 +36,7 @@ pub async fn watch(shared: Shared, requests: Requests) {
         .iter()
         .map(|spec| WatchedNode {
             id: spec.id.clone(),
-            sidecar: shared.key_file(spec.index),
+            sidecar: shared.key_file(spec.index).unwrap_or_default(),
             version: None,
             polled_ns: 0,
             pid: None,
@@ -49,7 +49,9 @@ pub async fn watch(shared: Shared, requests: Requests) {
         ticks.tick().await;
         for (position, node) in nodes.iter_mut().enumerate() {
             process(&shared, &requests, position as u16, node).await;
-            sidecar(&shared, position as u16, node);
+            if let Some(operator) = &shared.operator {
+                sidecar(&shared, &**operator, position as u16, node);
+            }
         }
     }
 }
@@ -81,11 +83,12 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
         requests.send(Reason::Down(position));
     }
     node.pid = pid;
-    if let Some(pid) = pid {
+    // Only the checks of the encryption rollout need the processes.
+    if let (Some(pid), Some(operator)) = (pid, &shared.operator) {
         let Ok(spec) = shared.cluster.spec(position).await else {
             return;
         };
-        let setup = shared.operator.setup(&spec).ok();
+        let setup = operator.setup(&spec).ok();
         let mut index = shared.index();
         if index.loads.len() >= LOADS_MAX {
             drop(index);
@@ -113,7 +116,7 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
 async fn add_log_line(shared: Shared, node: u16, started_ns: u64, code: i32) {
     let spec = &shared.specs[usize::from(node)];
     let log = exit_log(spec, Ending::Code(code)).await;
-    let reason = log.and_then(|log| exit_reason::of_exit(Some(&*shared.operator), &log));
+    let reason = log.and_then(|log| exit_reason::of_exit(shared.operator.as_deref(), &log));
     let mut index = shared.index();
     if let Some(process) = index
         .loads
@@ -148,7 +151,7 @@ fn flags(setup: &Setup) -> String {
     parts.join(", ")
 }
 
-fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
+fn sidecar(shared: &Shared, operator: &dyn Operator, position: u16, node: &mut WatchedNode) {
     // Read the clock before reading the file, so that the observed version is no older than the timestamp.
     let now = shared.now_ns();
     let about = std::fs::metadata(&node.sidecar).ok();
@@ -178,7 +181,7 @@ fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
     if kept.is_none() && !is_up() {
         return;
     }
-    let read = (kept.as_ref()).and_then(|copy| shared.operator.read_keys(copy));
+    let read = (kept.as_ref()).and_then(|copy| operator.read_keys(copy));
     let (keys, epoch) = read.unwrap_or_default();
     shared.index().sidecars.push(SidecarCopy {
         node: node.id.clone(),

@@ -78,6 +78,7 @@ pub fn detailed(mut screen: Screen, summary: &Summary, footer: &[FooterLine]) ->
         screen.hanging(2, &[mark(line, line.status), id], text);
         findings(&mut screen, line);
     }
+    not_applicable(&mut screen, summary, usize::MAX);
     end(&mut screen, summary, footer);
     screen
 }
@@ -126,13 +127,32 @@ fn groups(screen: &mut Screen, summary: &Summary, area_lines: usize, unexercised
         group(screen, heading, &of_area, area_lines);
     }
     group(screen, "Not exercised", &unexercised, unexercised_lines);
+    not_applicable(screen, summary, unexercised_lines);
+}
+
+/// Adds the encryption checks that did not apply to an encrypted run.
+fn not_applicable(screen: &mut Screen, summary: &Summary, lines_max: usize) {
+    let ids = summary
+        .encryption
+        .iter()
+        .flat_map(|stats| &stats.not_applicable);
+    names(
+        screen,
+        "– Not applicable".into(),
+        &Vec::from_iter(ids.map(String::as_str)),
+        lines_max,
+    );
 }
 
 fn group(screen: &mut Screen, heading: &str, members: &[&InvariantLine], lines_max: usize) {
     let Some(first) = members.first() else { return };
     let ids = Vec::from_iter(members.iter().map(|line| line.id.as_str()));
-    let mut labels = [mark(first, heading)];
-    for text in listed(&ids, screen.width_after(2, &labels), lines_max) {
+    names(screen, mark(first, heading), &ids, lines_max);
+}
+
+fn names(screen: &mut Screen, label: TonedText, ids: &[&str], lines_max: usize) {
+    let mut labels = [label];
+    for text in listed(ids, screen.width_after(2, &labels), lines_max) {
         screen.hanging(2, &labels, text);
         labels = [" ".repeat(MARK_WIDTH).into()];
     }
@@ -140,7 +160,11 @@ fn group(screen: &mut Screen, heading: &str, members: &[&InvariantLine], lines_m
 
 fn end(screen: &mut Screen, summary: &Summary, footer: &[FooterLine]) {
     screen.blank();
-    screen.unwrapped(0, "checks ", &summary.tally);
+    let mut tally = summary.tally.clone();
+    if let Some(stats) = &summary.encryption {
+        tally += &format!("; {} read", counted(stats.ciphertexts, "ciphertext"));
+    }
+    screen.unwrapped(0, "checks ", &tally);
     for (label, text) in footer {
         screen.unwrapped(0, &format!("{label:<7}"), text);
     }

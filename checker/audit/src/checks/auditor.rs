@@ -88,6 +88,7 @@ impl<'a> Auditor<'a> {
         if let Some(evidence) = known.evidence() {
             self.copies(evidence);
             self.answers(evidence);
+            self.listings(evidence);
             let lost = evidence.index.lost.iter().cloned();
             self.reader.tally.copies.gaps.extend(lost);
             self.reader
@@ -202,6 +203,25 @@ impl<'a> Auditor<'a> {
         }
     }
 
+    fn listings(&mut self, evidence: &RunEvidence) {
+        let keys = evidence.index.store_keys.as_ref();
+        let all = keys
+            .and_then(|keys| keys.listings.as_deref())
+            .unwrap_or_default();
+        for listings in all.chunk_by(|one, next| one.collection == next.collection) {
+            if let Some(round) =
+                self.reader
+                    .tally
+                    .listings
+                    .read(evidence, listings, self.reader.nonces)
+            {
+                for checker in &mut self.checkers {
+                    checker.listed(&round, &mut self.findings);
+                }
+            }
+        }
+    }
+
     /// Scans the admin responses that were collected during the run.
     fn answers(&mut self, evidence: &RunEvidence) {
         let known = self.reader.known;
@@ -223,6 +243,10 @@ impl<'a> Auditor<'a> {
     /// Reads the Raft logs in a data directory and records the timestamps of their entries, so that rows can later be
     /// mapped to log indexes.
     fn read_times(&mut self, data_dir: &Path, ring: &Keyring) -> Groups {
+        // The files of such a store are only scanned, even if their names resemble those of a known format.
+        if self.reader.known.subject.encrypts_itself {
+            return Groups::new();
+        }
         let groups = read_initial(data_dir);
         for (group, _, found) in &groups {
             self.reader.clock(*group).read(&found.logs, ring);

@@ -1,15 +1,17 @@
-//! Checks ENC-KEYS-SECRET: neither the KEK nor any unwrapped DEK appears in any file.
+//! Checks ENC-KEYS-SECRET: no KEK, unwrapped DEK or key of a store file appears in any file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::counted;
+use keyquake_record::{StoreKeys, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::evidence::SidecarCopy;
 use crate::finding::{Findings, finding};
 use crate::inspect::{Known, Need, Needle, Occurrence};
+use crate::report::Scanned;
+use crate::scan::SHORTEST_BYTES;
 use crate::{Location, Place};
 
 const ID: Invariant = Invariant::EncKeysSecret;
@@ -42,6 +44,9 @@ impl InvariantChecker for KeysSecret {
             accessible_sidecars(&evidence.index.sidecars, &mut all.findings);
         }
         let scanned = &all.tally.scanned;
+        if let Some(keys) = all.known.store_keys() {
+            return of_store_file(keys, scanned);
+        }
         (all.known.kek.is_some() || all.tally.missing.has_no_kek()).then(|| {
             let keys = keys_in_use(all.known);
             if scanned.bytes == 0 {
@@ -55,6 +60,29 @@ impl InvariantChecker for KeysSecret {
             Basis::optional(keys, "No node ran with encryption enabled", summary)
         })
     }
+}
+
+/// Returns `None` if keyquake knows none of the store's keys.
+fn of_store_file(keys: &StoreKeys, scanned: &Scanned) -> Option<Basis> {
+    let short = keys
+        .secrets
+        .iter()
+        .find(|(_, text)| text.len() < SHORTEST_BYTES);
+    let reason = match (&keys.secrets_error, short) {
+        (Some(error), _) => Err(format!("The store's secrets are unknown: {error}")),
+        (_, Some((name, _))) => Err(format!(
+            "The {name} is too short to search for; it needs {SHORTEST_BYTES} characters"
+        )),
+        _ if keys.secrets.is_empty() => return None,
+        _ if scanned.bytes == 0 => Err("There were no bytes to scan".to_owned()),
+        _ => Ok(format!(
+            "No key exposed: scanned {} in {} for {}",
+            counted(scanned.bytes, "byte"),
+            counted(scanned.files, "file"),
+            counted(keys.secrets.len(), "known key")
+        )),
+    };
+    Some(Basis::new(keys.secrets.len() as u64, reason))
 }
 
 /// Returns the number of keys that the nodes could have exposed: the DEKs, and the KEK if any node loaded it.

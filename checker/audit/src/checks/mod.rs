@@ -14,6 +14,7 @@ mod converged;
 mod differences;
 mod epoch;
 mod facts;
+mod key_versions;
 mod keys_secret;
 pub(crate) mod nonce;
 mod nonce_form;
@@ -31,6 +32,7 @@ mod rewrite;
 mod rollback;
 mod rollout;
 mod rotate;
+mod rotate_listed;
 mod sidecar_durable;
 mod sidecar_mono;
 mod versions;
@@ -43,7 +45,9 @@ use keyquake_judge::{InvariantVerdict, Place, Verdict};
 use keyquake_record::counted;
 
 use crate::finding::Findings;
-use crate::inspect::{Clock, DiskSnapshot, Known, Missing, Need, Occurrence, Reader, Tally};
+use crate::inspect::{
+    Clock, DiskSnapshot, Known, ListedRound, Missing, Need, Occurrence, Reader, Tally,
+};
 use crate::nonces::NonceSet;
 use crate::report::{Audit, EvidenceCounts};
 use crate::scan::Needles;
@@ -100,6 +104,9 @@ struct DiskInvariant {
 trait InvariantChecker {
     /// Processes the next disk snapshot.
     fn see(&mut self, _disk: &DiskSnapshot<'_>, _findings: &mut Findings) {}
+
+    /// Processes the next envelope listings, which replace the disk snapshots if the store has its own format.
+    fn listed(&mut self, _round: &ListedRound<'_>, _findings: &mut Findings) {}
 
     /// Processes a canary or an unwrapped key that the scan found in a forbidden location.
     fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
@@ -183,6 +190,7 @@ fn conclude(
         findings_total: all.findings.totals(),
         canaries: canaries.map(|_| tally.canary_counts(known)),
         nonces: all.nonces,
+        is_listed: all.check_listings().is_some(),
         evidence: all.evidence_counts(),
         never_stored: tally.never_stored(known),
         written_twice: versions.written_twice(known.planted()),
@@ -252,6 +260,12 @@ impl AuditState<'_> {
         let totals = places.map(|place| self.tally.total(place));
         let envelopes = totals.iter().map(|counts| counts.envelopes).sum();
         (envelopes, totals.iter().map(|counts| counts.opened).sum())
+    }
+
+    /// Checks that the envelope listings are complete. Returns `None` if the store has no command that lists them.
+    fn check_listings(&self) -> Option<Result<(), String>> {
+        self.known.store_keys()?.listings.as_ref()?;
+        Some(self.tally.listings.check(self.known))
     }
 
     /// Returns whether the cluster has encrypted any data, or is expected to have done so.

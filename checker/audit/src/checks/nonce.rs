@@ -1,11 +1,12 @@
 //! Checks ENC-NONCE: no (key, nonce) pair is used for two different encryptions.
 
 use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::Location;
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
-use crate::inspect::{Content, DiskSnapshot, Need};
+use crate::inspect::{Content, DiskSnapshot, ListedRound, Need};
 use crate::nonces::SetReuse;
 
 pub(crate) const ID: Invariant = Invariant::EncNonce;
@@ -40,7 +41,40 @@ impl InvariantChecker for Nonce {
         }
     }
 
+    fn listed(&mut self, round: &ListedRound<'_>, findings: &mut Findings) {
+        for disk in &round.disks {
+            for (envelope, first) in &disk.envelopes {
+                if let Some(first) = first {
+                    let text = explanation(envelope.key_id, &envelope.nonce, first);
+                    findings.add_by_cause(
+                        ID,
+                        Anomaly::NonceReused,
+                        envelope.key_id,
+                        disk.location(envelope),
+                        text,
+                    );
+                }
+            }
+        }
+    }
+
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
+        if let Some(result) = all.check_listings() {
+            let listings = &all.tally.listings;
+            let mut summary = format!(
+                "No nonce reused: checked {} under {} in {}",
+                counted(all.nonces, "distinct ciphertext"),
+                counted(listings.key_ids.len(), "key version"),
+                counted(listings.disks, "listing")
+            );
+            if listings.ignored > 0 {
+                summary += &format!(
+                    "; ignored {} after a fault corrupted data",
+                    counted(listings.ignored, "listing")
+                );
+            }
+            return Some(Basis::new(all.nonces, result.map(|()| summary)));
+        }
         let (_, opened) = all.envelopes();
         all.is_encrypting().then(|| {
             Basis::required(
@@ -58,10 +92,12 @@ impl InvariantChecker for Nonce {
 
 fn report(reuse: SetReuse, findings: &mut Findings) {
     let (pair, first) = (reuse.pair, reuse.first);
-    let text = format!(
-        "key {} encrypted two different messages with the same nonce ({}); the other message is at {first}",
-        pair.key_id,
-        pair.nonce()
-    );
+    let text = explanation(pair.key_id, &pair.nonce().to_string(), &first);
     findings.add_by_cause(ID, Anomaly::NonceReused, pair.cause(), reuse.again, text);
+}
+
+fn explanation(key_id: u32, nonce: &str, first: &Location) -> String {
+    format!(
+        "key {key_id} encrypted two different messages with the same nonce ({nonce}); the other message is at {first}"
+    )
 }

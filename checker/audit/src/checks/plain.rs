@@ -83,7 +83,8 @@ impl InvariantChecker for Plain {
             }
             if all.known.subject.encrypts_itself {
                 let planted = counted(all.known.planted().len(), "canary");
-                let none = |text| format!("No plaintext leak: scanned for {planted}; {text}");
+                let copies = counted(all.tally.evidence.copies, "disk copy");
+                let none = |text| format!("No plaintext leak: scanned the final disks and {copies} for {planted}; {text}");
                 return Basis::new(all.known.planted().len() as u64, all.check_size_for_values().map(none));
             }
             if all.known.storage_cutover == 0 {

@@ -13,6 +13,7 @@ use keyquake_judge::{Location, Place};
 use keyquake_record::{counted, grouped};
 
 use super::rollout::committed;
+use super::rotate_listed::ListedRotations;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::KeyEntry;
 use crate::finding::Findings;
@@ -22,7 +23,13 @@ const ID: Invariant = Invariant::EncRotate;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
     needs: &[Need::Copies, Need::Disks, Need::Kek],
-    new_checker: |_, _| Box::new(Rotations::default()),
+    new_checker: |known, _| {
+        if known.subject.encrypts_itself {
+            Box::new(ListedRotations::default())
+        } else {
+            Box::new(Rotations::default())
+        }
+    },
 };
 
 /// Returns the grace period, in log entries, between a registration and the first use of the new key.

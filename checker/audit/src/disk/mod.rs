@@ -2,8 +2,9 @@
 //!
 //! The rest of the audit uses [`DiskContents`], which is the same for every store. `reference` and `elastickv`
 //! implement each store's directory layout. `database` reads the reference store's engine, and `pebble` and `etcd`
-//! read elastickv's.
+//! read elastickv's. `vault` only lists ciphertexts, with the help of `bbolt` and `msgpack`.
 
+mod bbolt;
 mod bytes;
 pub(crate) mod command;
 mod database;
@@ -13,11 +14,13 @@ mod etcd;
 mod groups;
 mod journal;
 pub(crate) mod key_entry;
+mod msgpack;
 mod pebble;
 mod reference;
 pub(crate) mod registry;
 mod snapshot;
 pub(crate) mod sparse;
+pub(crate) mod vault;
 
 use std::fs::{self, File};
 use std::io;

@@ -11,6 +11,7 @@ use keyquake_formats::keys::{Kek, WrappedDek};
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_formats::sidecar::{Sidecar, SidecarError};
 use keyquake_judge::{Location, Place};
+use keyquake_record::StoreKeys;
 
 use super::missing::Missing;
 use super::sidecar_states::SidecarStates;
@@ -20,6 +21,7 @@ use crate::disk::DEFAULT_GROUP;
 use crate::evidence::RunEvidence;
 use crate::keyring::Keyring;
 use crate::nonces::SetReuse;
+use crate::scan::SHORTEST_BYTES;
 use crate::secrets::{self, Secret};
 use crate::subject::{NodePaths, Subject};
 
@@ -183,6 +185,10 @@ impl<'a> Known<'a> {
         self.subject.evidence.as_ref()
     }
 
+    pub(crate) fn store_keys(&self) -> Option<&'a StoreKeys> {
+        self.evidence()?.index.store_keys.as_ref()
+    }
+
     pub(crate) fn is_retired(&self, key_id: u32) -> bool {
         self.states.retired.contains_key(&key_id)
     }
@@ -286,8 +292,8 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Returns the byte strings that must not appear on any disk, which are the encodings of the KEK and of every
-    /// DEK.
+    /// Returns the byte strings that must not appear on any disk, which are the encodings of the KEK, of every
+    /// DEK, and of the keys of a store file.
     pub(crate) fn secrets(&self) -> Vec<Secret> {
         let mut names = BTreeMap::new();
         let rings = self.rings.iter().chain([&self.ever]);
@@ -299,7 +305,13 @@ impl<'a> Known<'a> {
             .iter()
             .flat_map(|((_, key), name)| secrets::spellings(name, key));
         let kek = self.kek.into_iter();
+        let texts = self
+            .store_keys()
+            .into_iter()
+            .flat_map(|keys| &keys.secrets)
+            .filter(|(_, text)| text.len() >= SHORTEST_BYTES);
         keys.chain(kek.flat_map(|kek| secrets::spellings("KEK", kek.expose())))
+            .chain(texts.flat_map(|(name, text)| secrets::spellings_of_text(name, text)))
             .collect()
     }
 }

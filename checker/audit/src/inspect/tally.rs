@@ -6,6 +6,7 @@ use std::fmt::Display;
 use keyquake_judge::Place;
 use keyquake_record::counted;
 
+use super::listings::ListingTally;
 use super::missing::Missing;
 use super::unknown_formats::UnknownFormats;
 use super::{Known, Need, Node};
@@ -43,6 +44,7 @@ pub(crate) struct Tally {
     pub(crate) end: Counted,
     pub(crate) copies: Counted,
     pub(crate) evidence: EvidenceCounts,
+    pub(crate) listings: ListingTally,
     pub(crate) scanned: Scanned,
     /// The size of the final data directories in bytes, excluding holes.
     pub(crate) data_bytes: u64,
@@ -57,7 +59,7 @@ impl Tally {
         Tally {
             missing,
             canary_presence: vec![CanaryPresence::default(); known.planted().len()],
-            versions_since_ms: Some(0),
+            versions_since_ms: (!known.subject.encrypts_itself).then_some(0),
             ..Tally::default()
         }
     }

@@ -1,7 +1,7 @@
 //! Checks an audit's nonces against those of earlier runs in a nonce registry, and updates the ENC-NONCE verdict.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Location, Place, Verdict};
+use keyquake_judge::{InvariantVerdict, Location, Place, Verdict};
 use keyquake_record::counted;
 
 use super::occurrence::{Added, NonceOccurrence, Reuse};
@@ -23,9 +23,38 @@ impl Audit {
         run: &str,
         set: &NonceSet,
     ) -> Result<Added, RegistryError> {
+        if set.is_empty() {
+            self.fail_comparison(
+                "The audit read no nonce, so there was nothing to compare with earlier runs",
+            );
+            return Ok(Added::default());
+        }
+        if self.is_listed {
+            self.fail_comparison(
+                "Nonces cannot be compared across runs, because the `envelopes` command identifies keys only by version",
+            );
+            return Ok(Added::default());
+        }
         let added = registry.add(run, set)?;
         self.add_reuse_findings(set, &registry.reuses_under(set.keys())?);
         Ok(added)
+    }
+
+    /// Makes ENC-NONCE inconclusive, unless it is already inconclusive or violated.
+    fn fail_comparison(&mut self, reason: &str) {
+        let undecided = InvariantVerdict {
+            id: ID.into(),
+            verdict: Verdict::Inconclusive,
+            reason: reason.to_owned(),
+            findings: Vec::new(),
+            exercised: Some(0),
+        };
+        match self.invariants.iter_mut().find(|one| one.id == ID) {
+            Some(one) if one.verdict == Verdict::Valid => *one = undecided,
+            Some(_) => {}
+            None => self.invariants.push(undecided),
+        }
+        self.verdict = self.verdict.max(Verdict::Inconclusive);
     }
 
     /// Adds a finding for each nonce reuse that the registry found for the keys in `set`. Skips the reuses that occur

@@ -29,7 +29,7 @@ const STRIDE_BYTES: usize = 24;
 /// The number of candidate matches that are verified in one batch.
 const NOTED_MAX: usize = 256;
 /// The minimum length of a needle.
-const SHORTEST_BYTES: usize = STRIDE_BYTES + WINDOW_BYTES;
+pub(crate) const SHORTEST_BYTES: usize = STRIDE_BYTES + WINDOW_BYTES;
 
 /// The canaries and unwrapped keys to search for.
 pub struct Needles {
@@ -49,7 +49,7 @@ impl Needles {
     /// Prepares a search for all canaries of a run and for the given key encodings.
     pub fn new(canaries: Option<&Canaries>, secrets: Vec<Secret>) -> Needles {
         let canaries = canaries.into_iter().flat_map(Canaries::needles).collect();
-        // The length filter removes nothing in practice, because no encoding of a 32-byte key is shorter than the key.
+        // Only a secret from a store file can have an encoding that is too short to search for.
         let long = |secret: &Secret| secret.bytes.len() >= SHORTEST_BYTES;
         let secrets: Vec<Secret> = secrets.into_iter().filter(long).collect();
         Needles {

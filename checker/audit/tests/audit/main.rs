@@ -10,6 +10,7 @@ mod evidence;
 mod exercised;
 mod fixture;
 mod lifecycle;
+mod listings;
 mod masking;
 mod newer_formats;
 mod nonces;

@@ -28,6 +28,7 @@ pub fn of_anomaly(invariant: &str, anomaly: &str) -> String {
         Some(A::RewriteChangedRow) => "The rewrite job changes a value or its expiry",
         Some(A::RewriteRestoredRow) => "The rewrite job restores a deleted version",
         Some(A::OldKeyUsed) => "A node encrypts with the old key after a rotation",
+        Some(A::KeyVersionRegressed) => "The active key version decreases",
         Some(A::KeyMissingHere) => "A node is missing a key that its data needs",
         Some(A::KeyDoesNotUnwrap) => "A stored key can't be unwrapped with the KEK",
         Some(A::DoesNotDecompress) => "A stored value can't be decompressed",

@@ -144,3 +144,28 @@ fn check_unreadable(
         assert!(durability.reason.contains("ERR key 7"), "{durability}");
     }
 }
+
+#[test]
+fn an_encrypted_store_must_return_its_data_through_every_serving_node() {
+    let check = |on_n2: fn(u32) -> [Option<&'static str>; 2]| {
+        let expectations = Expectations {
+            key_rotations_ns: Some(Vec::new()),
+            ..small_expectations()
+        };
+        read_back(|second, node| if node == 1 { on_n2(second) } else { [None; 2] })
+            .check_with(&expectations)
+    };
+    assert_violated(&check(|_| [NO_KEY, None]), "DUR", &["unreadable"; 2]);
+    assert_eq!(
+        on(&check(|_| [TIMEOUT, None]), "DUR").verdict,
+        Verdict::Inconclusive
+    );
+    // The node is down, recovers too late for its errors to persist, or finally returns the data.
+    for result in [
+        check(|_| [NO_KEY; 2]),
+        check(|second| [NO_KEY, NO_KEY.filter(|_| second < 7)]),
+        check(|second| [NO_KEY.filter(|_| second < 9), None]),
+    ] {
+        assert_eq!(on(&result, "DUR").verdict, Verdict::Valid);
+    }
+}

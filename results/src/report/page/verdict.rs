@@ -32,6 +32,7 @@ pub fn header(view: &View) -> Markup {
             (nodes::section(view))
             (caveats(view))
             (figures(view))
+            @if let Some(stats) = &view.judgement.stats.encryption { p { (status::encryption_coverage(stats)) } }
             @if let Some(backoff) = describe_backoff(&run.backoff) { p { "Reduced load: " (backoff) } }
             pre { (run.command) }
             nav aria-label="Sections of this report" {

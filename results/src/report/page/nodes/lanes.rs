@@ -85,7 +85,7 @@ fn cluster_mark(view: &View, fault: &FaultInterval) -> Option<LaneMark> {
     let (symbol, labels): (_, &[&str]) = match view.sources.effect(fault) {
         PlannedEffect::Call(Call::RotateStorage) => (rotation, &["rotate storage key", "storage"]),
         PlannedEffect::Call(Call::RotateRaft) => (rotation, &["rotate Raft key", "Raft"]),
-        PlannedEffect::NextKey => (rotation, &["rotate key"]),
+        PlannedEffect::NextKey | PlannedEffect::OnlineRotation => (rotation, &["rotate key"]),
         PlannedEffect::Call(Call::EnableStorageEnvelope) => {
             (LaneSymbol::Call, &["encrypt storage"])
         }
@@ -245,6 +245,30 @@ fn key_rows(view: &View, node: u16) -> Vec<(&'static str, Vec<LaneBar>)> {
     if !view.sources.evidence.sidecars.is_empty() {
         let row = |(purpose, active)| (purpose, sidecar_keys(view, node, purpose, active));
         return PURPOSES.map(row).into();
+    }
+    let store_keys = view.sources.evidence.store_keys.as_ref();
+    if let Some(versions) = store_keys.and_then(|keys| keys.versions.as_ref()) {
+        let name = view.run.node_name(node);
+        let mut reports = Vec::from_iter(versions.iter().filter(|one| one.node == name));
+        reports.dedup_by_key(|one| one.version);
+        let ends = reports
+            .iter()
+            .skip(1)
+            .map(|one| one.from_ns)
+            .chain([view.collected.end_ns]);
+        let bars = reports
+            .iter()
+            .zip(ends)
+            .filter(|(one, until_ns)| one.from_ns < *until_ns)
+            .map(|(one, until_ns)| {
+                key_bar(
+                    &name,
+                    one.from_ns..until_ns,
+                    one.version,
+                    one.version as usize,
+                )
+            });
+        return vec![("key", bars.collect())];
     }
     if !view.sources.effects.contains(&PlannedEffect::NextKey) {
         return Vec::new();
