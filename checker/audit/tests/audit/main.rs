@@ -22,3 +22,4 @@ mod rotation;
 mod scan;
 mod tampered;
 mod unknown_format;
+mod vault;
