@@ -184,16 +184,13 @@ impl Runner<'_> {
 
     async fn ready_when(&self, number: usize, when: &When) -> ReadyEntry<'_> {
         self.progress.wait_for_group(number).await;
-        // If the trigger waits for a call, resolve the target before the call is sent, so that the injection is not
-        // delayed. For other triggers, resolve it later, because they may take a long time to fire and the leader may
-        // change in the meantime.
-        let mut resolved = match when.trigger.call() {
-            Some(_) => Some(self.resolve_target(number).await),
-            None => None,
-        };
+        let mut resolved = None;
+        if when.trigger.resolves_target_early() {
+            resolved = Some(self.resolve_target(number).await);
+        }
         let flight = self.progress.flight_of_call(number);
         let target = resolved.iter().flatten().find_map(|(_, _, first)| *first);
-        let target = target.and_then(|node| Some((node, self.context.supervisor.sidecar(node)?)));
+        let target = target.map(|node| (node, self.context.supervisor.sidecar(node)));
         let armed =
             ArmedTrigger::arm(when, self.context.cluster, target, self.watcher, &flight).await;
         self.progress.set_state(number, EntryState::Armed);

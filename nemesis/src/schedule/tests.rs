@@ -280,7 +280,6 @@ fn parses_and_validates_file_triggers() {
         assert_eq!(parse(&to_toml(&schedule)).unwrap(), schedule, "{when}");
     }
     for (when, more, reason) in [
-        ("file = \"*\"", "", "requires `node`"),
         ("file = \"\", node = \"n1\"", "", "a path suffix"),
         (
             "file = \"*\", event = \"read\", node = \"n1\"",

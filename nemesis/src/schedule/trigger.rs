@@ -101,7 +101,6 @@ impl WrittenTrigger {
                 self.before.as_deref(),
                 self.number,
             )?;
-            let node = node.ok_or("`file` requires `node`: the node that owns the file")?;
             Ok(Trigger::File { step, node })
         });
         let triggers = [

@@ -40,18 +40,18 @@ enum Kind<'a> {
         question: &'static str,
         of: Vec<PolledNode>,
     },
-    /// The file operation and its node, with either the handle that blocks the process in that operation or the reason
+    /// The file operation, with either its node and the handle that blocks the process in that operation, or the reason
     /// why it cannot be blocked.
-    File(&'a StepPattern, u16, Result<HeldStep, String>),
+    File(&'a StepPattern, Result<(u16, HeldStep), String>),
 }
 
 impl<'a> ArmedTrigger<'a> {
     /// Arms a trigger. `flight` tracks the call to which the trigger refers, and `target` is the entry's node
-    /// with its sidecar.
+    /// with its sidecar, if it has one.
     pub(crate) async fn arm(
         when: &'a When,
         cluster: &Cluster,
-        target: Option<(u16, PathBuf)>,
+        target: Option<(u16, Option<PathBuf>)>,
         watcher: &'a dyn Watcher,
         flight: &InFlight,
     ) -> Self {
@@ -75,7 +75,7 @@ impl<'a> ArmedTrigger<'a> {
             Trigger::Applying(call) => {
                 let trap = async {
                     let (node, sidecar) = target?;
-                    Some((node, cluster.trap_write(node, &sidecar).await?))
+                    Some((node, cluster.trap_write(node, &sidecar?).await?))
                 };
                 Kind::Applying(flight.clone(), call, trap.await)
             }
@@ -101,8 +101,16 @@ impl<'a> ArmedTrigger<'a> {
                 of: baseline_responses(watcher, cluster, query, &nodes).await,
             },
             Trigger::File { step, node } => {
-                let held = cluster.hold_at(*node, step.clone());
-                Kind::File(step, *node, held.map_err(|error| error.to_string()))
+                let held = match node.or(target.map(|(node, _)| node)) {
+                    Some(node) => cluster
+                        .hold_at(node, step.clone())
+                        .map(|held| (node, held))
+                        .map_err(|error| error.to_string()),
+                    None => Err(format!(
+                        "{step}: the target did not resolve to a node; set `node` in `when`"
+                    )),
+                };
+                Kind::File(step, held)
             }
         };
         Self {
@@ -147,7 +155,7 @@ impl<'a> ArmedTrigger<'a> {
                 of,
             } => answer(watcher, query, of, deadline).await?,
             // The node is blocked in this file operation, so there is no delay to wait for.
-            Kind::File(step, node, held) => return file(step, node, held?, deadline).await,
+            Kind::File(step, held) => return file(step, held?, deadline).await,
         };
         tokio::time::sleep_until((reached.since + after).into()).await;
         Ok(reached)
@@ -258,8 +266,7 @@ async fn log(
 
 async fn file(
     wanted: &StepPattern,
-    node: u16,
-    mut held: HeldStep,
+    (node, mut held): (u16, HeldStep),
     deadline: Instant,
 ) -> Result<Fired, String> {
     let reached = tokio::time::timeout_at(deadline.into(), held.reached()).await;

@@ -60,7 +60,11 @@ pub enum Trigger {
     },
     /// `{ file = "sidecar.json", event = "renamed", node = "n1" }`: a node modifies one of its files. Its process is
     /// blocked in that operation until the fault has been applied.
-    File { step: StepPattern, node: u16 },
+    File {
+        step: StepPattern,
+        /// `None` stands for the first node of the entry's target.
+        node: Option<u16>,
+    },
 }
 
 pub(crate) struct Fired {
@@ -133,10 +137,18 @@ impl Trigger {
         }
     }
 
+    /// Returns whether the entry's target is resolved before the trigger is armed. That is the case if the trigger
+    /// watches the target, or waits for a call that leaves no time to find the leader. Other triggers may take a long
+    /// time to fire, and the leader may change in the meantime.
+    pub(crate) fn resolves_target_early(&self) -> bool {
+        self.call().is_some() || matches!(self, Trigger::File { node: None, .. })
+    }
+
     pub(crate) fn node(&self) -> Option<u16> {
         match self {
-            Trigger::Log { node, .. } | Trigger::Answer { node, .. } => *node,
-            Trigger::File { node, .. } => Some(*node),
+            Trigger::Log { node, .. }
+            | Trigger::Answer { node, .. }
+            | Trigger::File { node, .. } => *node,
             _ => None,
         }
     }
@@ -156,7 +168,10 @@ impl fmt::Display for Trigger {
                 question: query,
                 node,
             } => write!(f, "{query} of {} changed", of(node)),
-            Trigger::File { step, node } => write!(f, "{} performed `{step}`", node_name(*node)),
+            Trigger::File { step, node } => {
+                let node = node.map_or_else(|| "the target".to_owned(), node_name);
+                write!(f, "{node} performed `{step}`")
+            }
         }
     }
 }
