@@ -1,8 +1,8 @@
 //! The extra watchers of the `watch` workload, and the client that writes, deletes and compacts their keys.
 //!
-//! There are two kinds of watcher. Each node has a "resident" watcher, which keeps its stream open during faults until
+//! There are three kinds of watcher. Each node has a "resident" watcher, which keeps its stream open during faults until
 //! the node closes it. "Roaming" watchers repeatedly open new streams, each with a random node, start revision and
-//! `WatchStyle`.
+//! `WatchStyle`. One slow watcher reads less than is written, so that it stays behind for the whole run.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,8 +28,11 @@ const KEYS: u64 = 6;
 /// a few seconds.
 const VALUE_BYTES: usize = 2_048;
 const STALL_MAX_MS: u64 = 8_000;
-/// The average number of transactions between two compactions.
-const COMPACTION_EVERY: u64 = 100;
+/// The time that the slow watcher takes for each response.
+const SLOW_READ: Duration = Duration::from_millis(150);
+/// The choices for the average number of transactions between two compactions. With the shortest interval, a run
+/// compacts at the revisions of writes, deletions and mixed transactions many times each.
+const COMPACTION_EVERY: [u64; 3] = [100, 100, 8];
 /// The number of transactions after which the writer switches nodes.
 const TRANSACTIONS_PER_NODE: u32 = 50;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -73,7 +76,12 @@ impl ExtraWatchers {
         for _ in 0..ROAMING_WATCHERS {
             roaming.push(self.roam());
         }
-        tokio::join!(join_all(resident), join_all(roaming), self.write());
+        tokio::join!(
+            join_all(resident),
+            join_all(roaming),
+            self.write(),
+            self.lag()
+        );
     }
 
     fn below(&self, bound: u64) -> u64 {
@@ -108,6 +116,18 @@ impl ExtraWatchers {
         }
     }
 
+    async fn lag(&self) {
+        let style = WatchStyle {
+            read_delay: SLOW_READ,
+            ..WatchStyle::default()
+        };
+        let mut next = 1;
+        loop {
+            self.watch(self.any_node(), &mut next, style).await;
+            sleep(PAUSE).await;
+        }
+    }
+
     async fn roam(&self) {
         let mut next = 1;
         loop {
@@ -120,8 +140,8 @@ impl ExtraWatchers {
                 _ => {}
             }
             let mut style = WatchStyle {
-                stall: Duration::ZERO,
                 requests_progress: self.one_in(2),
+                ..WatchStyle::default()
             };
             if self.one_in(5) {
                 style.stall = Duration::from_millis(self.below(STALL_MAX_MS));
@@ -153,13 +173,14 @@ impl ExtraWatchers {
         let log = self.log.of_node(node as u16);
         let opened = Connection::open(self.nodes[node].address, log).await;
         let mut connection = opened.ok()?;
+        let compaction_every = COMPACTION_EVERY[self.below(COMPACTION_EVERY.len() as u64) as usize];
         for _ in 0..TRANSACTIONS_PER_NODE {
             self.writes.notified().await;
             let written = connection.transaction(Vec::new(), self.steps());
             timeout(REQUEST_TIMEOUT, written).await.ok()?.ok()?;
             let latest = connection.revision();
             self.latest.store(latest, Ordering::Relaxed);
-            if compacts && self.one_in(COMPACTION_EVERY) {
+            if compacts && self.one_in(compaction_every) {
                 // Give the workload's watchers time to receive this revision before it is compacted.
                 sleep(PAUSE).await;
                 let compacted = connection.compact(self.compaction_revision(latest));

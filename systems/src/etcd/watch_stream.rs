@@ -33,6 +33,8 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 pub(super) struct WatchStyle {
     /// How long the client waits after the watch is created before it starts reading.
     pub stall: Duration,
+    /// How long the client waits after each later response.
+    pub read_delay: Duration,
     pub requests_progress: bool,
 }
 
@@ -83,6 +85,8 @@ pub(super) async fn follow(
         }
         if response.created {
             (is_created, read_from) = (true, Instant::now() + style.stall);
+        } else if !style.read_delay.is_zero() {
+            read_from = Instant::now() + style.read_delay;
         }
     }
 }
