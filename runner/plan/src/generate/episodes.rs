@@ -7,9 +7,9 @@ use keyquake_nemesis::generate::{HOLD, target};
 use keyquake_nemesis::{
     DISK_SLOW, FILE_DAMAGE, FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When,
 };
-use keyquake_operator::TASK;
+use keyquake_operator::ROTATE_KEY;
 
-use super::maintenance::{MaintenanceSteps, TAKES};
+use super::maintenance::{MaintenanceSteps, TAKES, is_task};
 
 /// The range of brief fault durations, most of which are too short for an election.
 pub const BRIEF: (u64, u64) = (300, 900);
@@ -22,6 +22,7 @@ const FAILOVER: (u64, u64) = (2_500, 5_500);
 const SOON: (u64, u64) = (0, 500);
 /// The time reserved for a maintenance task that the store file defines.
 const TASK_TAKES: u64 = 1_000;
+const TASKS_IN_SERIES: u64 = 5;
 /// The delay between a fault and the task that it overlaps. It is short, because a node may soon exit under the fault.
 const TASK_DELAY: Duration = Duration::from_millis(100);
 /// The time reserved for starting a node whose files are damaged. Such a start may fail only after a timeout.
@@ -51,7 +52,7 @@ pub fn healed_at(episode: &[PlannedFault]) -> u64 {
     let (mut start, mut end) = (Duration::ZERO, Duration::ZERO);
     for entry in episode {
         let takes = match entry.kind {
-            kind if kind == &TASK => Duration::from_millis(TASK_TAKES),
+            _ if is_task(entry) => Duration::from_millis(TASK_TAKES),
             kind if kind == &FILE_DAMAGE => entry.hold + DAMAGED_START_TAKES,
             kind if kind.step => TAKES,
             _ => entry.hold,
@@ -185,13 +186,24 @@ impl Episodes {
             at: Duration::from_millis(at),
             ..steps.step(&mut self.rng, &mut self.has_spare)
         };
-        if step.kind != &TASK {
+        if !is_task(&step) {
             return vec![step];
         }
         match self.kind_that(|kind| can_accompany(kind, &step)) {
             Some(kind) => self.task_with_fault(at, &step, kind),
             None => vec![step],
         }
+    }
+
+    /// Returns random tasks in quick succession, or nothing if the store has none.
+    pub fn task_series(&mut self, at: u64, steps: &MaintenanceSteps) -> Vec<PlannedFault> {
+        let task = |index| {
+            let node = self.rng.below(self.nodes.into()) as u16;
+            let task = self.rng.one_of(&mut steps.tasks(node).collect())?;
+            let at = Duration::from_millis(at + index * TASK_TAKES);
+            Some(PlannedFault { at, ..task })
+        };
+        (0..TASKS_IN_SERIES).filter_map(task).collect()
     }
 
     /// Returns every combination of a task and a kind of fault that can accompany it, in random order.
@@ -223,6 +235,15 @@ impl Episodes {
         if leaves_node_up(kind) {
             let at = step.at + TASK_DELAY;
             return vec![fault, PlannedFault { at, ..step }];
+        }
+        if step.kind == &ROTATE_KEY && kind.is_crash && self.rng.once_in(2) {
+            // The leader then has a key that its peers may not know yet.
+            fault.at = Duration::ZERO;
+            fault.when = Some(When {
+                trigger: Trigger::Applying(ROTATE_KEY.name),
+                within: None,
+            });
+            return vec![step, fault];
         }
         // Use a `sent` trigger. Tasks take between a millisecond and a second, and a `during` trigger is missed if the
         // task finishes first.

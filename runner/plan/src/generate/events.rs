@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, Target};
-use keyquake_operator::{MEMBER, Member, ROLL, Roll, SAVE, TASK, TRANSFER};
+use keyquake_operator::{MEMBER, Member, ROLL, ROTATE_KEY, Roll, SAVE, TASK, TRANSFER};
 
 use crate::{Encryption, Plan};
 
@@ -80,7 +80,9 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
     for planned in &plan.faults {
         let (hit, leader) = nodes_hit(planned, nodes);
         let kind = planned.kind;
-        let call = planned.call().filter(|_| kind != &TASK);
+        let call = planned
+            .call()
+            .filter(|_| kind != &TASK && kind != &ROTATE_KEY);
         if kind.step {
             events.steps_in_faults += f64::from(u8::from(planned.at < fault_until));
             if call.is_some_and(changes_keys) && planned.at < away.0 {

@@ -29,7 +29,13 @@ pub struct MaintenanceSteps {
     spare: Option<u16>,
     replaces: bool,
     tasks: Vec<String>,
-    has_keys: bool,
+    /// The step that rotates the key, if the cluster has one.
+    pub rotation: Option<PlannedFault>,
+}
+
+/// Checks whether a generated step is a single request: a task, or an online key rotation.
+pub fn is_task(step: &PlannedFault) -> bool {
+    step.kind == &TASK || step.kind == &ROTATE_KEY && step.target == Target::Leader
 }
 
 impl MaintenanceSteps {
@@ -44,16 +50,22 @@ impl MaintenanceSteps {
                 .is_some_and(|members| members.has(change))
         };
         let can_remove = has(MemberChange::Remove) && has(MemberChange::AddVoter);
+        let has_keys = store.has_keys() && cluster.encryption != Encryption::Off;
+        let rotated = if store.rotates_online() {
+            Target::Leader
+        } else {
+            Target::All
+        };
         let maintenance_steps = MaintenanceSteps {
             nodes: cluster.nodes,
             spare: (can_remove && spares(cluster.nodes) > 0).then_some(cluster.nodes),
             // With only two members, removing one would leave no majority.
             replaces: can_remove && cluster.nodes > 2,
             tasks: store.tasks().into_iter().map(str::to_owned).collect(),
-            has_keys: store.has_keys() && cluster.encryption != Encryption::Off,
+            rotation: has_keys.then(|| PlannedFault::held(0, 0, &ROTATE_KEY, rotated)),
         };
         ensure!(
-            can_remove || maintenance_steps.has_keys || !maintenance_steps.tasks.is_empty(),
+            can_remove || has_keys || !maintenance_steps.tasks.is_empty(),
             "{} has no operator steps, because its store file has neither [tasks] nor [members]; remove \
              `{OPERATOR}` from --faults",
             cluster.system
@@ -61,12 +73,18 @@ impl MaintenanceSteps {
         Ok(maintenance_steps)
     }
 
-    /// Returns one step for each task, on this node.
+    /// Returns one step for each task on this node, and the key rotation if it is online.
     pub fn tasks(&self, node: u16) -> impl Iterator<Item = PlannedFault> {
-        self.tasks.iter().map(move |task| {
+        let tasks = self.tasks.iter().map(move |task| {
             let details = Table::from_iter([("name".to_owned(), task.as_str().into())]);
             planned(0, &TASK, Target::Nodes(vec![node]), &details)
-        })
+        });
+        tasks.chain(self.rotation.clone().filter(is_task))
+    }
+
+    /// Returns the key rotation if it restarts the nodes.
+    pub fn rolling_rotation(&self) -> Option<PlannedFault> {
+        self.rotation.clone().filter(|step| !is_task(step))
     }
 
     pub fn spares(&self) -> u16 {
@@ -122,9 +140,7 @@ impl MaintenanceSteps {
             steps.push(member(node, MemberChange::Replace));
         }
         steps.extend(self.tasks(node));
-        if self.has_keys {
-            steps.push(PlannedFault::held(0, 0, &ROTATE_KEY, Target::All));
-        }
+        steps.extend(self.rolling_rotation());
         let chosen = steps.swap_remove(rng.below(steps.len() as u64) as usize);
         *is_added ^= self.spare.is_some() && chosen.target.named() == [self.nodes];
         chosen

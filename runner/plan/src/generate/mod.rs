@@ -1,6 +1,8 @@
 //! Generates a plan from a seed, subject to the given options.
 
 mod clocks;
+mod crash_points;
+mod empty;
 mod episodes;
 mod events;
 mod groups;
@@ -39,6 +41,7 @@ pub use self::events::expected_events;
 pub use self::length::plan;
 use self::maintenance::MaintenanceSteps;
 pub use self::options::{PlanOptions, TrialSchedule};
+pub use self::state::FULL_SPEED;
 pub use self::sustained::sustained_time;
 
 /// The number of candidate schedules from which a run's schedule is chosen.
@@ -175,6 +178,7 @@ fn plan_with_duration(
                 .then_some(DiskSize::for_logs(logs)),
             bugs: list("--bug", &cluster.bugs)?,
             releases,
+            encryption: cluster.encryption.for_store(system),
             ..cluster.clone()
         },
         workloads: workloads(shape, seed, time)?,
@@ -306,6 +310,13 @@ fn plan_with_duration(
         state::keep_steady(&mut plan);
     } else if is_swarm {
         state::vary(&mut plan, shape);
+        match (shape.schedule, maintenance_steps.as_ref()) {
+            (TrialSchedule::Empty, steps) => empty::restart_first(&mut plan, &enabled, steps),
+            (TrialSchedule::CrashPoints, Some(steps)) if power => {
+                crash_points::replace_schedule(&mut plan, &enabled, steps);
+            }
+            _ => {}
+        }
     }
     if fault_args.is_empty() && next_key::can_rotate_key(&plan) {
         next_key::append_rotation(&mut plan);
@@ -468,121 +479,4 @@ fn list(option: &str, args: &[String]) -> anyhow::Result<Vec<String>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
-        let shape = PlanOptions {
-            seed: Some(seed),
-            faults: vec![fault.to_owned()],
-            ..PlanOptions::new(cluster)
-        };
-        let host = HostCapabilities {
-            network: None,
-            power: true,
-        };
-        plan(&shape, &Programs::default(), host).unwrap().plan
-    }
-
-    #[test]
-    fn values_are_smaller_if_faults_slow_down_disks_or_links() {
-        let longest = |fault: &str| {
-            let cluster = ClusterPlan::new(SystemName::Reference, 3);
-            let plans = (0..16).map(|seed| plan_with(fault, seed, cluster.clone()));
-            let large = plans
-                .flat_map(|plan| plan.workloads)
-                .filter(|one| one.large_values);
-            large.map(|one| one.longest_value).max().unwrap()
-        };
-        assert!(longest("kill") > variety::LONGEST_SLOW);
-        for fault in ["power-loss", "network-hold", "network-degraded"] {
-            assert_eq!(longest(fault), variety::LONGEST_SLOW, "{fault}");
-        }
-    }
-
-    fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
-        let host = HostCapabilities {
-            network: None,
-            power: true,
-        };
-        let trial = |seed| {
-            let shape = PlanOptions {
-                seed: Some(seed),
-                faults: faults.split(',').map(str::to_owned).collect(),
-                schedule,
-                ..PlanOptions::new(ClusterPlan::new("etcd".parse().unwrap(), nodes))
-            };
-            let plan =
-                candidate_plan(&shape, &Programs::default(), host, &BTreeMap::new()).unwrap();
-            plan.check().unwrap();
-            plan
-        };
-        (0..30).map(trial).collect()
-    }
-
-    #[test]
-    fn late_crashes_follow_the_largest_values() {
-        for plan in etcd_trials(TrialSchedule::LateCrashes, 1, "kill,restart") {
-            let large = plan.workloads.iter().find(|one| one.large_values).unwrap();
-            assert!(large.longest_value > variety::LONGEST_SLOW);
-            assert!(plan.faults[0].at >= plan.time / 2);
-        }
-    }
-
-    #[test]
-    fn follower_lags_under_full_load_with_all_workloads() {
-        for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
-            assert!(plan.workloads.iter().any(|one| one.rate >= 5_000.0));
-            assert!(plan.workloads.iter().all(|one| !one.backoff));
-            assert!(plan.workloads.iter().any(|one| one.extra_watchers));
-        }
-    }
-
-    #[test]
-    fn load_does_not_rise_on_a_saturated_store() {
-        for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
-            assert!(plan.workloads.iter().all(|one| one.load != Load::Ramp));
-        }
-    }
-
-    #[test]
-    fn task_trials_combine_each_task_with_each_fault() {
-        for plan in etcd_trials(TrialSchedule::Tasks, 3, "kill,full-disk,operator") {
-            let pairs = plan
-                .faults
-                .chunks(2)
-                .map(|pair| [pair[0].title(), pair[1].title()]);
-            // The last of the six combinations does not always fit.
-            assert!(BTreeSet::from_iter(pairs).len() >= 5, "{}", plan.seed);
-        }
-    }
-
-    #[test]
-    fn default_disk_has_space_for_the_log_of_each_group() {
-        let size = |system: &str, groups| {
-            let cluster = ClusterPlan {
-                groups,
-                ..ClusterPlan::new(system.parse().unwrap(), 3)
-            };
-            let plan = plan_with("full-disk", 1, cluster);
-            plan.cluster.disk.unwrap().to_string()
-        };
-        assert_eq!(size("elastickv", 1), "256MiB");
-        assert_eq!(size("elastickv", 3), "512MiB");
-        assert_eq!(size("reference", 3), "256MiB");
-    }
-
-    #[test]
-    fn list_allows_blanks_and_trailing_comma_but_not_empty() {
-        let list = |text: &str| {
-            let args: Vec<_> = text.split(',').map(str::to_owned).collect();
-            super::list("--faults", &args)
-        };
-        assert_eq!(list("kill, pause ,").expect("two"), ["kill", "pause"]);
-        for nothing in ["", " ", ",", " , "] {
-            let error = list(nothing).expect_err("nothing").to_string();
-            assert!(error.starts_with("--faults is empty"), "{error}");
-        }
-        assert!(super::list("--faults", &[]).expect("not given").is_empty());
-    }
-}
+mod tests;

@@ -59,6 +59,12 @@ pub enum TrialSchedule {
     Lag,
     /// Each fault interrupts or overlaps a maintenance task.
     Tasks,
+    /// Nodes crash at the disk operations of maintenance tasks and key rotations.
+    CrashPoints,
+    /// Nodes restart and keys rotate before the first write.
+    Empty,
+    /// Any one workload runs as fast as the store allows, while maintenance tasks follow each other.
+    FullSpeed,
 }
 
 impl PlanOptions {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, SeededRng};
-use keyquake_workloads::{APPEND, Load, REGISTER, WATCH, WorkloadOptions};
+use keyquake_workloads::{APPEND, COMMANDS, Load, REGISTER, WATCH, WorkloadOptions};
 
 use super::variety::LARGE_RATE;
 use super::{PlanOptions, TrialSchedule};
@@ -15,12 +15,12 @@ const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
 const WORKLOADS_MAX: u64 = 3;
 /// In trials shorter than this, the workloads are left unchanged, because they would otherwise complete too few
 /// operations to check.
-const LONG_ENOUGH: Duration = Duration::from_secs(20);
+pub const LONG_ENOUGH: Duration = Duration::from_secs(20);
 /// The maximum factor by which a workload's rate is raised. At higher rates, contended transactions starve each other.
 const RATE_FACTOR_MAX: f64 = 3.0;
 /// The rate of a workload that saturates the store, in operations per second. Few stores reach it on a test host, so
 /// the number of clients limits the throughput.
-const FULL_SPEED: f64 = 5_000.0;
+pub const FULL_SPEED: f64 = 5_000.0;
 const FULL_SPEED_CLIENTS: u32 = 32;
 
 /// Changes the workloads of a plan, except for the settings that the user chose in `shape`.
@@ -33,14 +33,24 @@ pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
     if shape.workload.is_empty() && shape.schedule != TrialSchedule::Lag {
         concentrate(plan, &mut rng, shape);
     }
-    if shape.schedule == TrialSchedule::LateCrashes {
+    match shape.schedule {
         // The largest value is written only after about a hundred others.
-        return keep_steady(plan);
+        TrialSchedule::LateCrashes => return keep_steady(plan),
+        TrialSchedule::Empty | TrialSchedule::CrashPoints => return,
+        TrialSchedule::FullSpeed if shape.rate.is_none() => {
+            // Large values would stall a store that is under full load.
+            if shape.workload.is_empty() && plan.workloads.iter().any(|one| !one.large_values) {
+                plan.workloads.retain(|one| !one.large_values);
+            }
+            plan.workloads = rng.shuffled(&plan.workloads);
+            return saturate(plan, |one| !one.large_values && one.name != &COMMANDS);
+        }
+        _ => {}
     }
     let state = rng.below(5);
     if state == 1 || needs_full_load(shape) {
         if shape.rate.is_none() {
-            saturate(plan);
+            saturate(plan, is_register_or_append);
         }
     } else if state == 0 {
         start_late(plan);
@@ -77,7 +87,7 @@ fn concentrate(plan: &mut Plan, rng: &mut SeededRng, shape: &PlanOptions) {
     plan.workloads = rng.shuffled(&plan.workloads);
     if plan.cluster.encryption != Encryption::Off || needs_full_load(shape) {
         // Always keep a register or list workload. The disk audit needs values that remain on disk until the end, and
-        // only these workloads run at full speed.
+        // these workloads produce a backlog fastest.
         let lasting = plan.workloads.iter().position(is_register_or_append);
         plan.workloads.swap(0, lasting.unwrap_or_default());
     }
@@ -112,16 +122,19 @@ fn start_late(plan: &mut Plan) {
     }
 }
 
-/// Runs one workload of small writes as fast as the store allows.
-fn saturate(plan: &mut Plan) {
+/// Runs the first suitable workload as fast as the store allows.
+fn saturate(plan: &mut Plan, suits: fn(&WorkloadOptions) -> bool) {
     let mut workloads = plan.workloads.iter_mut();
-    let Some(workload) = workloads.find(|one| is_register_or_append(one)) else {
+    let Some(workload) = workloads.find(|one| suits(one)) else {
         return;
     };
     workload.rate = FULL_SPEED;
-    workload.clients = FULL_SPEED_CLIENTS;
-    // Use at least one key per client, because concurrent operations on the same key are expensive to check.
-    workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
+    // The other workloads keep their clients, because their operations span keys and would mostly conflict.
+    if is_register_or_append(workload) {
+        workload.clients = FULL_SPEED_CLIENTS;
+        // Use at least one key per client, because concurrent operations on the same key are expensive to check.
+        workload.keys = workload.keys.max(FULL_SPEED_CLIENTS);
+    }
     workload.load = Load::Steady;
     workload.readers = 0;
     for other in &mut plan.workloads {

@@ -15,7 +15,7 @@ use keyquake_operator::ROTATE_KEY;
 
 use super::TrialSchedule;
 use super::episodes::{BRIEF, Episodes, Pattern, healed_at};
-use super::maintenance::MaintenanceSteps;
+use super::maintenance::{MaintenanceSteps, is_task};
 
 const KEY: [u8; 32] = *b"keyquake swarm   ________ plan 1";
 /// The range of start times of the first episode, in milliseconds.
@@ -86,6 +86,11 @@ pub fn generate(
             _ if let Some((task, kind)) = task_pairs.next() => {
                 episodes.task_with_fault(at, task, kind)
             }
+            (Some(steps), _)
+                if focus == TrialSchedule::FullSpeed && steps.tasks(0).next().is_some() =>
+            {
+                episodes.task_series(at, steps)
+            }
             (Some(steps), _) => episodes.step(at, steps),
             (None, true) => break,
             (None, false) => {
@@ -101,8 +106,12 @@ pub fn generate(
                     .unwrap_or_else(|| episodes.single(at, kind))
             }
         };
-        // Allow only one key rotation. It restarts every node, so a second one would leave little time for faults.
-        let rotates = |entries: &[PlannedFault]| entries.iter().any(|one| one.kind == &ROTATE_KEY);
+        // Allow only one key rotation that restarts every node, because a second one would leave little time for faults.
+        let rotates = |entries: &[PlannedFault]| {
+            entries
+                .iter()
+                .any(|one| one.kind == &ROTATE_KEY && !is_task(one))
+        };
         if healed_at(&episode) > end || rotates(&episode) && rotates(&schedule) {
             episodes.has_spare = had_spare;
             continue;
@@ -124,6 +133,7 @@ fn patterns(
         TrialSchedule::Crashes | TrialSchedule::LateCrashes => {
             vec![Pattern::Recovery, Pattern::Burst]
         }
+        TrialSchedule::FullSpeed => vec![Pattern::Single],
         TrialSchedule::Failover => vec![Pattern::Failover],
         _ => {
             let mut patterns = rng.shuffled(&PATTERNS);
