@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use keyquake_campaigns::campaign::available::Available;
+use keyquake_campaigns::campaign::avoidance::Avoidance;
 use keyquake_campaigns::campaign::backoff::FailureBackoff;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::example::CAMPAIGN;
@@ -33,7 +34,7 @@ use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
 use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
-use keyquake_trials::{Coverage, Features, Shard, TrialRecord, clock};
+use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
 
 use super::campaign_preview::{coverage, dry_run, example, surveyed};
 use super::sharding::{share_options, shared_job};
@@ -172,7 +173,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         until_found: args.until_found,
         has_found: false,
         open: 0,
-        avoid: Features::default(),
+        avoidance: Avoidance::default(),
         command,
         store,
         results,

@@ -105,6 +105,8 @@ impl Available {
         let encryption = if store.has_rollout() {
             use Encryption::{Keys, Off, Raft, Storage};
             vec![Off, Keys, Storage, Raft]
+        } else if store.always_encrypts() {
+            vec![Encryption::Storage]
         } else if store.has_encryption() {
             vec![Encryption::Off, Encryption::Storage]
         } else {
@@ -160,7 +162,12 @@ impl Available {
         let faults = self.faults.iter().filter(|kind| !kinds.contains(kind));
         let is_operator_unused =
             self.has_operator && !combine.faults.iter().any(|name| name == OPERATOR);
-        let encryption = missing(&self.encryption, &combine.encryption, Encryption::default());
+        // A store with a single level always uses it.
+        let default_level = match self.encryption[..] {
+            [only] => only,
+            _ => Encryption::default(),
+        };
+        let encryption = missing(&self.encryption, &combine.encryption, default_level);
         let variants = missing(&self.variants, &combine.variant, DEFAULT_VARIANT.to_owned());
         // All group counts above one exercise the same code, so listing one of them covers the others.
         let has_groups = combine.groups.iter().any(|groups| *groups > 1);

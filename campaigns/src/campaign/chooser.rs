@@ -1,5 +1,6 @@
 //! Chooses the next trial by generating random plans and picking the one that adds the most coverage.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
@@ -9,9 +10,10 @@ use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
 use keyquake_trials::plan_features::features;
-use keyquake_trials::{Coverage, Features, Shard};
+use keyquake_trials::{Coverage, FeatureKind, Shard};
 use toml::{Table, Value};
 
+use super::avoidance::Avoidance;
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
 use super::focus::{FocusRound, for_lifecycle, overdue};
@@ -23,6 +25,8 @@ use super::releases::{assumed_release, warn_of_unknown_stages};
 const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
+/// One in this many trials ignores the known triggers, because other bugs may share them.
+const UNRESTRICTED_EVERY: u64 = 5;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -102,6 +106,12 @@ impl<'a> Chooser<'a> {
                 || any_build_has_kms(self.file.system, self.programs) != Some(false),
             "none of the binaries supports a KMS; use another build, or remove `kms` and the KMS faults from [combine]"
         );
+        ensure!(
+            !(keyquake_systems::system(self.file.system).always_encrypts()
+                && self.file.combine.encryption.contains(&Encryption::Off)),
+            "{} always encrypts its data; remove `off` from `encryption` in [combine]",
+            self.file.system
+        );
         let mut used = BTreeSet::new();
         let mut refused: Option<(BTreeSet<Named>, anyhow::Error)> = None;
         let lifecycle = for_lifecycle(&self.file.combine);
@@ -137,19 +147,41 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    /// Returns the next plan. Half of the plans omit the features in `avoid`, if possible.
+    /// Returns the next random plan of a gate, which depends only on the seed and on the earlier plans.
+    pub fn next_for_gate(&mut self, coverage: &mut Coverage) -> anyhow::Result<GeneratedPlan> {
+        self.choose(coverage, None)
+    }
+
+    /// Returns the next plan of a campaign. If possible, half of the plans omit the features that accepted findings
+    /// depend on, and most avoid the triggers of the bugs that keep disrupting trials.
     pub fn next(
         &mut self,
         coverage: &mut Coverage,
-        avoid: &Features,
+        avoidance: &Avoidance,
     ) -> anyhow::Result<GeneratedPlan> {
-        let mut best: Option<((bool, usize, f64), GeneratedPlan)> = None;
+        self.choose(coverage, Some(avoidance))
+    }
+
+    fn choose(
+        &mut self,
+        coverage: &mut Coverage,
+        avoidance: Option<&Avoidance>,
+    ) -> anyhow::Result<GeneratedPlan> {
+        let mut best: Option<(_, GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
         let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
-        let focus = self.round.next(&mut self.rng, has_rollout);
+        let is_campaign = avoidance.is_some();
+        let focus = self
+            .round
+            .next(&mut self.rng, has_rollout, is_campaign)
+            .within(&self.file.combine);
         let mix = FaultMix::random(&mut self.rng, focus);
-        let avoids = !avoid.is_empty() && self.rng.once_in(2);
+        let omitted = avoidance
+            .map(|one| &one.of_accepted)
+            .filter(|features| !features.is_empty() && self.rng.once_in(2));
+        let avoidance =
+            avoidance.filter(|one| one.has_triggers() && !self.rng.once_in(UNRESTRICTED_EVERY));
         let overdue = overdue(&self.file.combine, &self.planned);
         let mut narrowed = focus.narrow(&self.file.combine, &overdue);
         if has_rollout {
@@ -166,13 +198,24 @@ impl<'a> Chooser<'a> {
                 Some(_) => break,
             };
             match self.candidate(combine, mix, &tried) {
-                Ok((choice, plan)) => {
-                    let features = features(&plan);
-                    let is_free = !avoids || features.is_disjoint(avoid);
+                Ok((mut choice, mut plan)) => {
+                    let at_risk =
+                        avoidance.map_or(0, |one| self.steer(one, &mut choice, &mut plan, &tried));
+                    let mut features = features(&plan);
+                    if !is_campaign {
+                        // A gate's seed must keep selecting the same plans.
+                        features = features.without(FeatureKind::State);
+                    }
+                    let is_free = omitted.is_none_or(|omitted| features.is_disjoint(omitted));
                     // The verdict is inconclusive until every value has been tried, so prefer untried values.
                     let new = choice.named.difference(&self.planned);
                     let new = new.filter(|named| named.was_tried(&features));
-                    let worth = (is_free, new.count(), coverage.worth(&features));
+                    let worth = (
+                        Reverse(at_risk),
+                        is_free,
+                        new.count(),
+                        coverage.worth(&features),
+                    );
                     if best.as_ref().is_none_or(|(most, _)| worth > *most) {
                         let named = choice.named;
                         best = Some((worth, GeneratedPlan { plan, named }));
@@ -194,6 +237,22 @@ impl<'a> Chooser<'a> {
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
         }
+    }
+
+    /// Regenerates a plan with settings that avoid known triggers. Returns the number of entries that remain at risk.
+    fn steer(
+        &self,
+        avoidance: &Avoidance,
+        choice: &mut Choice,
+        plan: &mut Plan,
+        tried: &BTreeMap<String, u32>,
+    ) -> usize {
+        while avoidance.adjust(&mut choice.shape, plan, &self.file.combine)
+            && let Ok(adjusted) = self.plan(choice, tried)
+        {
+            *plan = adjusted;
+        }
+        avoidance.entries_at_risk(plan)
     }
 
     /// Returns a random choice and its plan. If operator steps cannot be generated, as for a release without a stage

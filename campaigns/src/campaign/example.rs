@@ -105,9 +105,12 @@ mod tests {
     use keyquake_nemesis::FaultKind;
     use keyquake_plan::generate::HostCapabilities;
     use keyquake_plan::{Plan, Programs};
-    use keyquake_trials::{Coverage, Features, Shard};
+    use keyquake_trials::plan_features::features;
+    use keyquake_trials::{Coverage, Shard};
 
     use super::*;
+    use crate::campaign::avoidance::Avoidance;
+    use crate::campaign::avoidance::tests::after_failed_restarts;
     use crate::campaign::chooser::Chooser;
     use crate::campaign::file::CampaignFile;
 
@@ -138,6 +141,10 @@ mod tests {
     }
 
     fn first_plans(file: &CampaignFile, count: usize) -> Vec<Plan> {
+        plans_avoiding(file, count, &Avoidance::default())
+    }
+
+    fn plans_avoiding(file: &CampaignFile, count: usize, avoidance: &Avoidance) -> Vec<Plan> {
         let programs = Programs::default();
         let host = HostCapabilities {
             network: None,
@@ -145,12 +152,36 @@ mod tests {
         };
         let mut chooser = Chooser::new(file, &programs, host, 1, Shard::UNSHARDED);
         let mut coverage = Coverage::default();
-        Vec::from_iter((0..count).map(|_| {
-            chooser
-                .next(&mut coverage, &Features::default())
-                .unwrap()
-                .plan
-        }))
+        Vec::from_iter((0..count).map(|_| chooser.next(&mut coverage, avoidance).unwrap().plan))
+    }
+
+    #[test]
+    fn most_trials_avoid_a_trigger_and_still_restart_encrypted_nodes() {
+        let avoidance = after_failed_restarts();
+        let mut plans = plans_avoiding(&example(SystemName::Reference), 14, &avoidance);
+        plans.retain(|plan| avoidance.entries_at_risk(plan) == 0);
+        assert!(plans.len() >= 9, "{}", plans.len());
+        assert!(
+            plans
+                .iter()
+                .any(|plan| features(plan).contains("brings many restarts with keys"))
+        );
+    }
+
+    #[test]
+    fn each_round_reaches_empty_stores_full_speed_and_disk_operations() {
+        for (store, has_plaintext) in [("nats", true), ("vault", false)] {
+            let plans = first_plans(&example(store.parse().unwrap()), 21);
+            let all = Vec::from_iter(plans.iter().map(features));
+            let has = |labels: &[&str]| {
+                all.iter()
+                    .any(|one| labels.iter().all(|label| one.contains(label)))
+            };
+            assert!(has(&["store restarted while empty", "encryption storage"]));
+            assert!(has(&["step rotate-key", "trigger file"]));
+            assert!(has(&["store at full speed"]) && has(&["store with default settings"]));
+            assert_eq!(has(&["encryption off"]), has_plaintext);
+        }
     }
 
     #[test]
@@ -159,7 +190,7 @@ mod tests {
             let long = plan.faults.iter().filter(|fault| fault.hold.as_secs() > 9);
             plan.probe && plan.cluster.nodes == 3 && long.count() == 2
         };
-        assert!(reference_plans(12).iter().any(is_sustained));
+        assert!(reference_plans(14).iter().any(is_sustained));
     }
 
     #[test]
@@ -168,7 +199,7 @@ mod tests {
         assert!(other.kms.is_empty() && !other.release.contains(&"9".to_owned()));
         assert!(other.fault_kinds().iter().all(|kind| !kind.needs_kms));
 
-        let plans = reference_plans(24);
+        let plans = reference_plans(28);
         let rewrites = |plan: &&Plan| {
             plan.faults
                 .iter()
@@ -186,7 +217,7 @@ mod tests {
             system,
             &Available::of_build(system, true, |_| None),
         );
-        let plans = first_plans(&CampaignFile::parse(&text).unwrap(), 24);
+        let plans = first_plans(&CampaignFile::parse(&text).unwrap(), 28);
         let mut during = Vec::new();
         for plan in plans.iter().filter(|plan| plan.cluster.kms.is_some()) {
             assert_eq!(plan.cluster.release, "6f");

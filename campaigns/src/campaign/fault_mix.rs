@@ -47,6 +47,9 @@ impl FaultMix {
         let is_exclusive = matches!(
             focus,
             Focus::Tasks
+                | Focus::CrashPoints
+                | Focus::Empty
+                | Focus::EmptySteps
                 | Focus::Crashes
                 | Focus::StandaloneKills
                 | Focus::StandalonePowerLosses
@@ -113,6 +116,8 @@ fn required_classes(focus: Focus) -> &'static [FaultClass] {
         Focus::Sustained => &[|kind| kind == &CLOCK],
         Focus::Links => &[|kind| kind == &NETWORK_DEGRADED],
         Focus::Tasks => &[is_crash, |kind| kind == &FULL_DISK],
+        Focus::CrashPoints => &[is_crash, is_crash],
+        Focus::Empty | Focus::EmptySteps => &[is_crash, |kind| kind == &RESTART],
         Focus::Crashes => &[is_crash, |kind| is_crash(kind) || kind == &RESTART],
         Focus::StandaloneKills => &[|kind| kind == &KILL, |kind| kind == &RESTART],
         Focus::StandalonePowerLosses => &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],

@@ -62,6 +62,16 @@ pub(super) enum Focus {
     Failover,
     /// A paused follower that falls far enough behind to need a snapshot.
     Lag,
+    /// Crashes at the disk operations of a store file's tasks and key rotations.
+    CrashPoints,
+    /// Restarts of an encrypted store before its first write.
+    Empty,
+    /// Like `Empty`, with the steps of a store file.
+    EmptySteps,
+    /// Any one workload at full speed.
+    FullSpeed,
+    /// Like `FullSpeed`, while the tasks of a store file follow each other.
+    FullSpeedTasks,
 }
 
 /// The number of trials of each kind in one round.
@@ -95,27 +105,47 @@ const STORE_FILE_ROUND: Shares = &[
     (Focus::Links, 1),
 ];
 
+/// The trials that a campaign adds to each of these rounds. A gate has time for only a few random trials.
+const ROLLOUT_CAMPAIGN: Shares = &[(Focus::Empty, 1), (Focus::FullSpeed, 1)];
+const STORE_FILE_CAMPAIGN: Shares = &[
+    (Focus::CrashPoints, 3),
+    (Focus::EmptySteps, 1),
+    (Focus::FullSpeedTasks, 2),
+];
+
 /// The kinds that remain in the current round. Unlike independent random choices, rounds give a short campaign its
 /// share of each kind.
 #[derive(Default)]
 pub(super) struct FocusRound(Vec<Focus>);
 
 impl FocusRound {
-    pub fn next(&mut self, rng: &mut SeededRng, has_rollout: bool) -> Focus {
+    pub fn next(&mut self, rng: &mut SeededRng, has_rollout: bool, is_campaign: bool) -> Focus {
         if self.0.is_empty() {
-            let shares = if has_rollout {
-                ROLLOUT_ROUND
+            let (common, added) = if has_rollout {
+                (ROLLOUT_ROUND, ROLLOUT_CAMPAIGN)
             } else {
-                STORE_FILE_ROUND
+                (STORE_FILE_ROUND, STORE_FILE_CAMPAIGN)
             };
+            let shares = common.iter().chain(added.iter().filter(|_| is_campaign));
             self.0
-                .extend(shares.iter().flat_map(|&(focus, count)| vec![focus; count]));
+                .extend(shares.flat_map(|&(focus, count)| vec![focus; count]));
         }
         rng.one_of(&mut self.0).expect("a round is not empty")
     }
 }
 
 impl Focus {
+    /// Returns the closest kind of test that `combine` allows.
+    pub fn within(self, combine: &Combine) -> Focus {
+        // File triggers need the disks that a campaign mounts only for the faults that its file lists.
+        let has_disks = combine.runtime.iter().all(|runtime| runtime.is_process())
+            && combine.fault_kinds().iter().any(|kind| kind.needs_power);
+        match self {
+            Focus::CrashPoints if !has_disks => Focus::Tasks,
+            _ => self,
+        }
+    }
+
     /// Returns whether the trial has operator steps, if the campaign file lists them.
     pub fn operates(self) -> bool {
         matches!(
@@ -127,6 +157,9 @@ impl Focus {
                 | Focus::Lifecycle
                 | Focus::GroupSteps
                 | Focus::Tasks
+                | Focus::CrashPoints
+                | Focus::EmptySteps
+                | Focus::FullSpeedTasks
         )
     }
 
@@ -141,6 +174,9 @@ impl Focus {
             Focus::StandaloneKills => TrialSchedule::LateCrashes,
             Focus::Failover => TrialSchedule::Failover,
             Focus::Lag => TrialSchedule::Lag,
+            Focus::CrashPoints => TrialSchedule::CrashPoints,
+            Focus::Empty | Focus::EmptySteps => TrialSchedule::Empty,
+            Focus::FullSpeed | Focus::FullSpeedTasks => TrialSchedule::FullSpeed,
             _ => TrialSchedule::Random,
         }
     }
@@ -174,8 +210,24 @@ impl Focus {
             | Focus::Links
             | Focus::Failover
             | Focus::Lag
+            | Focus::FullSpeed
+            | Focus::FullSpeedTasks
             | Focus::Tasks => {
                 prefer_small_cluster(&mut narrowed, overdue);
+            }
+            Focus::CrashPoints | Focus::Empty | Focus::EmptySteps => {
+                prefer(&mut narrowed.nodes, NamedKind::Nodes, overdue, |nodes| {
+                    *nodes <= TOLERANT_NODES
+                });
+                // Other trials cover the remaining levels, even if they are overdue.
+                let encrypts =
+                    |level: &Encryption| matches!(level, Encryption::Storage | Encryption::Raft);
+                prefer(
+                    &mut narrowed.encryption,
+                    NamedKind::Encryption,
+                    &BTreeSet::new(),
+                    encrypts,
+                );
             }
             Focus::Crashes | Focus::StandaloneKills | Focus::StandalonePowerLosses => {
                 let suits = |nodes: &u16| (*nodes > 1) == (self == Focus::Crashes);
@@ -317,7 +369,8 @@ mod tests {
         ]
         .repeat(2)
         {
-            let kinds = Vec::from_iter((0..trials).map(|_| round.next(&mut rng, has_rollout)));
+            let kinds =
+                Vec::from_iter((0..trials).map(|_| round.next(&mut rng, has_rollout, false)));
             for (focus, count) in shares {
                 assert_eq!(kinds.iter().filter(|one| *one == focus).count(), *count);
             }

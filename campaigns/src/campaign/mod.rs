@@ -5,9 +5,11 @@
 //! process uploads, and [`merge`] combines the results of all shards.
 
 pub mod available;
+pub mod avoidance;
 pub mod backoff;
 pub mod bug_report;
 pub mod chooser;
+mod conditions;
 pub mod dry_run;
 pub mod example;
 mod fault_mix;

@@ -14,8 +14,9 @@ use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::{log, print_timestamped};
 use keyquake_trials::title::title;
 use keyquake_trials::work_dir::keep;
-use keyquake_trials::{Coverage, Features, JobShard, TrialNote, TrialRecord, clock};
+use keyquake_trials::{Coverage, JobShard, TrialNote, TrialRecord, clock};
 
+use super::avoidance::Avoidance;
 use super::backoff::FailureBackoff;
 use super::chooser::Chooser;
 use super::file::CampaignFile;
@@ -74,9 +75,7 @@ pub struct CampaignQueue<'a> {
     pub has_found: bool,
     /// The number of findings that are not accepted.
     pub open: usize,
-    /// The plan features that appear to trigger accepted findings, because those findings have never occurred without
-    /// them. Some trials omit these features to expose other bugs.
-    pub avoid: Features,
+    pub avoidance: Avoidance,
     /// The command line that started the campaign.
     pub command: String,
     /// Trials that host load may have affected, and that will be repeated in isolation.
@@ -134,7 +133,7 @@ impl CampaignQueue<'_> {
         let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
         let known = summary.known.iter();
         let companions = known.filter_map(|one| companion(&one.finding, &trials));
-        self.avoid = companions.map(|one| one.feature).collect();
+        self.avoidance.of_accepted = companions.map(|one| one.feature).collect();
         if self.new_findings.announce(&summary, self.results) && self.until_found {
             self.has_found = true;
             self.stop.stop("a new finding");
@@ -183,7 +182,7 @@ impl CampaignQueue<'_> {
                 due.plan.clone()
             }
             None => {
-                let generated = self.chooser.next(&mut self.coverage, &self.avoid)?;
+                let generated = self.chooser.next(&mut self.coverage, &self.avoidance)?;
                 about.named = generated.named;
                 generated.plan
             }
@@ -277,6 +276,11 @@ impl TrialQueue for CampaignQueue<'_> {
         if let Some(tried) = record.tried() {
             self.notes.untried.note(&trial.about.named, tried);
         }
+        let mut new_triggers = Vec::new();
+        // A plan that runs repeatedly would make all of its conditions look necessary.
+        if record.note.counts && trial.about.fixed.is_none() && !self.is_counted(&record) {
+            new_triggers = self.avoidance.add(&trial.plan, record.disruptions.clone());
+        }
         if self.needs_repeat(&record) {
             self.repeat(&record, trial.plan, trial.about);
         }
@@ -296,6 +300,9 @@ impl TrialQueue for CampaignQueue<'_> {
             Some(_) => self.backoff.ran(),
         }
         log(format_args!("{} {}", record.id, how(&record)));
+        for message in new_triggers {
+            print_timestamped(format_args!("{message}"));
+        }
         self.write_page();
         Ok(())
     }

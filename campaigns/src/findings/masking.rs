@@ -13,7 +13,7 @@ const SURE: f64 = 0.95;
 /// An upper limit on the estimated rate of a finding, because estimates from small samples are unreliable.
 const MOST_OFTEN: f64 = 0.9;
 /// A snapshot interval, in entries, that is large enough to disable snapshots.
-const NO_SNAPSHOTS: u64 = 100_000;
+pub(crate) const NO_SNAPSHOTS: u64 = 100_000;
 
 /// Returns the plan feature that a finding most likely requires. `trials` contains the trials on the same store.
 pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<SharedFeature> {

@@ -10,7 +10,7 @@ use keyquake_plan::names::unknown;
 use keyquake_plan::version::newest;
 use keyquake_plan::{Plan, Programs, RuntimeName};
 use keyquake_trials::plan_features::features;
-use keyquake_trials::{Coverage, Features, Shard};
+use keyquake_trials::{Coverage, Shard};
 
 use super::builds::GateBuilds;
 use super::kms;
@@ -224,7 +224,7 @@ fn random(
     let mut coverage = Coverage::default();
     chooser.validate(&mut coverage)?;
     for number in 0..count * (1 + spares) {
-        let generated = chooser.next(&mut coverage, &Features::default())?;
+        let generated = chooser.next_for_gate(&mut coverage)?;
         coverage.start(&features(&generated.plan));
         if number < count {
             random.push(GatePlan::random(generated, Vec::new()));

@@ -34,6 +34,7 @@ kinds! {
     Target = "clients at",
     Values = "values",
     Load = "load",
+    State = "store",
     Fault = "fault",
     Step = "step",
     Trigger = "trigger",

@@ -16,6 +16,7 @@ extern crate keyquake_terminal;
 pub mod binaries;
 pub mod clock;
 mod coverage;
+mod disruptions;
 pub mod engine;
 pub mod examine;
 mod feature_kind;

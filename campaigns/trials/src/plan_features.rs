@@ -1,13 +1,13 @@
 //! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind of
 //! event that the plan causes. The expected outcomes of operator steps are features too, but there are too many of them
-//! to track in pairs and triples. A colon in the label marks them.
+//! to track in pairs and triples. A colon in the label marks them, and other features with many values.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, Trigger};
 use keyquake_plan::Plan;
-use keyquake_plan::generate::{expected_events, expected_outcomes};
+use keyquake_plan::generate::{FULL_SPEED, expected_events, expected_outcomes};
 use keyquake_plan::version::split_build;
 use keyquake_workloads::Load;
 
@@ -45,6 +45,14 @@ pub fn features(plan: &Plan) -> Features {
     }
     if let Some(variant) = &cluster.variant {
         add(Kind::Variant, variant);
+    } else if !keyquake_systems::system(cluster.system)
+        .variants()
+        .is_empty()
+    {
+        add(Kind::State, "with default settings");
+    }
+    if restarts_empty_store(plan) {
+        add(Kind::State, "restarted while empty");
     }
     if cluster.groups > 1 {
         add(Kind::Groups, &cluster.groups.to_string());
@@ -60,6 +68,10 @@ pub fn features(plan: &Plan) -> Features {
             &format!("{} over {}", workload.name, workload.protocol),
         );
         add(Kind::Target, &workload.target.to_string());
+        if workload.rate >= FULL_SPEED {
+            add(Kind::State, "at full speed");
+            add(Kind::State, &format!("at full speed: {}", workload.name));
+        }
         if workload.large_values {
             add(Kind::Values, "large");
         }
@@ -93,6 +105,26 @@ pub fn features(plan: &Plan) -> Features {
         }
         if plan.faults.iter().any(|step| spans(fault, step)) {
             add(Kind::StepsDuring, fault.kind.name);
+        }
+    }
+    for [task, crash] in plan.faults.array_windows() {
+        if let Some(Trigger::File { step, node: None }) =
+            crash.when.as_ref().map(|when| &when.trigger)
+        {
+            // A crash of the only node tests recovery, and one in a cluster tests failover.
+            let scope = if cluster.nodes == 1 {
+                "alone"
+            } else {
+                "in a cluster"
+            };
+            add(
+                Kind::Trigger,
+                &format!(
+                    "file: operation {} of {}, {scope}",
+                    step.number,
+                    task.title()
+                ),
+            );
         }
     }
     for (event, count) in expected_events(plan).counts() {
@@ -130,6 +162,15 @@ pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
         .iter()
         .filter(|feature| !is_of_entry(feature) || done.contains(feature));
     tried.collect()
+}
+
+fn restarts_empty_store(plan: &Plan) -> bool {
+    let first_write = plan.workloads.iter().map(|one| one.starts_at).min();
+    let mut restarts = plan
+        .faults
+        .iter()
+        .filter(|fault| fault.kind.terminates_nodes);
+    !plan.probe && restarts.any(|fault| fault.when.is_none() && Some(fault.at) < first_write)
 }
 
 /// Checks whether `step` is an operator step that is planned to start while `fault` is active.

@@ -12,6 +12,7 @@ use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_relative_paths;
 use keyquake_systems::SystemName;
 
+use super::disruptions::disruptions;
 use super::plan_features::{features, tried};
 use crate::{TrialNote, TrialRecord};
 
@@ -54,6 +55,9 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         })
         .collect();
     let unknown_format = unknown_format(run_dir);
+    let occurrences = check_ref.map_or(Vec::new(), |check_result| {
+        of_store(plan.cluster.system, defects(check_result, context))
+    });
     Ok(Some(TrialRecord {
         id: run_dir.id().to_owned(),
         started: run.started,
@@ -68,9 +72,10 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         unchecked,
         features: features(&plan),
         tried: context.map(|context| tried(&plan, &context.timeline.effective())),
-        occurrences: check_ref.map_or(Vec::new(), |check_result| {
-            of_store(plan.cluster.system, defects(check_result, context))
-        }),
+        disruptions: context
+            .map(|context| disruptions(&occurrences, context, plan.faults.len()))
+            .unwrap_or_default(),
+        occurrences,
         id_version: ID_VERSION,
         plan_s: plan.time.as_secs_f64(),
         entries: plan.faults.len(),

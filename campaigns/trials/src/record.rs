@@ -108,6 +108,10 @@ pub struct TrialRecord {
     pub tried: Option<Features>,
     #[serde(rename = "sightings")]
     pub occurrences: Vec<FindingOccurrence>,
+    /// The IDs of the findings that disrupted the rest of the trial, each with the index of the plan entry that exposed
+    /// it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disruptions: BTreeMap<String, u32>,
     /// The [`ID_VERSION`] with which the findings were grouped and named.
     #[serde(default)]
     pub id_version: u32,
