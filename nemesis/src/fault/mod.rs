@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use keyquake_cluster::{Cluster, Ending, NodeStatus};
 use keyquake_record::{RotationFacts, UnrecoveredNode};
 use toml::Table;
@@ -181,7 +182,8 @@ impl Context<'_> {
         let mut unrecovered = Vec::new();
         // A node with damaged files is allowed to fail.
         for node in nodes
-            .into_iter()
+            .iter()
+            .copied()
             .filter(|node| !self.active.is_damaged(*node) && self.supervisor.is_member(*node))
         {
             match self.cluster.status(node) {
@@ -196,9 +198,22 @@ impl Context<'_> {
                 // Without a majority, a correct node does not serve requests either.
                 NodeStatus::Running { .. } if up.len() <= down.len() => {}
                 NodeStatus::Running { .. } => {
-                    let failed = self.serves(node, Instant::now() + READY_WITHIN).await.err();
-                    unrecovered
-                        .extend(failed.map(|error| UnrecoveredNode::Running { node, error }));
+                    let deadline = Instant::now() + READY_WITHIN;
+                    let Err(mut error) = self.serves(node, deadline).await else {
+                        continue;
+                    };
+                    // The cause may be on other nodes, for example if they cannot take part in an election.
+                    let deadline = Instant::now() + READY_WITHIN;
+                    let others = up.iter().filter(|other| {
+                        !nodes.contains(other) && !self.is_held_by_another(**other)
+                    });
+                    let results =
+                        join_all(others.map(|other| self.health.wait_ready(*other, deadline)))
+                            .await;
+                    for other in results.into_iter().filter_map(Result::err) {
+                        error = format!("{error}; {other}");
+                    }
+                    unrecovered.push(UnrecoveredNode::Running { node, error });
                 }
                 NodeStatus::Paused { .. } | NodeStatus::NeverStarted => {}
             }
