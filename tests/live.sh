@@ -126,7 +126,8 @@ has moto_server || install_moto ||
     missing "test(/^aws::|^key_lifecycle::.*moto/) | ($kms_plans)" \
         "moto could not be installed (on Debian: apt-get install python3-venv)"
 has vault || conda_install vault vault=2.0.1 ||
-    missing "test(/^key_lifecycle::.*vault/) | ($kms_plans)" "vault is missing (conda install -c conda-forge vault)"
+    missing "test(/^vault::|^key_lifecycle::.*vault/) | ($kms_plans)" \
+        "vault is missing (conda install -c conda-forge vault)"
 docker_responds || start_docker ||
     missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
         "no Docker daemon responds (on Debian, as root: apt-get install docker.io)"

@@ -14,7 +14,7 @@ pub struct StoreArgs {
 pub enum StoreCommand {
     /// Write a commented store file to fill in
     New(StoreNewArgs),
-    /// Test a store file: start nodes, run each operation, and kill a node during writes
+    /// Test a store file: start nodes, run each operation, kill the leader, and scan the disks
     Check(StoreCheckArgs),
 }
 

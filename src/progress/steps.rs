@@ -125,6 +125,8 @@ impl StepLines {
                 }
                 None => format!("{call} on {nodes}: {response}"),
             }
+        } else if let Some(rotation) = &event.rotation {
+            format!("key rotation on {nodes}: {}", rotation.result())
         } else if step.kind == &TRANSFER {
             format!("{nodes} is the leader")
         } else if step.kind == &KILL {
@@ -194,6 +196,9 @@ fn timing(step: &PlannedFault, after_trigger: Option<Duration>) -> Option<String
         Trigger::During(call) => {
             let millis = after_trigger?.as_secs_f64() * 1e3;
             Some(format!(" {millis:.1} ms into the {}", name(call)?))
+        }
+        Trigger::Applying(call) if *call == keyquake_operator::ROTATE_KEY.name => {
+            Some(" as soon as the new key was visible".to_owned())
         }
         Trigger::Applying(call) => Some(format!(" while it was applying the {}", name(call)?)),
         _ => None,

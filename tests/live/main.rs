@@ -34,3 +34,4 @@ mod trials;
 mod triggers;
 mod unprivileged;
 mod valid;
+mod vault;

@@ -280,34 +280,36 @@ fn rotation(script: &mut Script) {
 
 fn online_rotation(script: &mut Script) {
     /// The time for a restart and an election, and for writes that must use the new key.
-    const AFTER_ROTATION: u64 = 9000;
-    let call = ROTATE_KEY.name;
-    let soon = Duration::from_millis(script.rng.between((200, 500)));
-    let kills = [
-        None,
-        Some((Trigger::Applying(call), Duration::ZERO, Target::Follower)),
-        Some((
-            Trigger::During(call.to_owned()),
-            Duration::ZERO,
-            Target::Leader,
-        )),
-        // A follower has to take over with a key that it has only just received.
-        Some((Trigger::Sent(call.to_owned()), soon, Target::Leader)),
-        Some((Trigger::Applying(call), Duration::ZERO, Target::Leader)),
-    ];
-    // Give the clients time to write data that is encrypted with the first key.
-    script.now += 2000;
-    for kill in kills {
+    const AFTER_ROTATION: u64 = 10_000;
+    /// How long a killed leader stays down, so that it cannot succeed itself.
+    const FAILOVER: u64 = 4000;
+    let rotate = |script: &mut Script| {
         let at = script.slot(AFTER_ROTATION);
         script
             .entries
             .push(PlannedFault::held(at, 0, &ROTATE_KEY, Target::Leader));
-        if let Some((trigger, delay, target)) = kill {
-            script.kill_when(trigger, target).at = delay;
-        }
-    }
+        at
+    };
+    let applying = || Trigger::Applying(ROTATE_KEY.name);
+    // Give the clients time to write data that is encrypted with the first key.
+    script.now += 2000;
+    rotate(script);
+
+    rotate(script);
+    script.kill_when(applying(), Target::Follower);
+
+    // A follower has to take over with a key that it has only just received.
+    let at = rotate(script) + JITTER;
+    script
+        .entries
+        .push(PlannedFault::held(at, FAILOVER, &KILL, Target::Leader));
+
+    // This kill comes last, because it is the most likely to leave the cluster unavailable.
+    rotate(script);
+    script.kill_when(applying(), Target::Leader).hold = Duration::from_millis(FAILOVER);
+
     // Every node has to load all keys from its disk.
-    let at = script.slot(AFTER_KILL * 2);
+    let at = script.slot(AFTER_ROTATION);
     script
         .entries
         .push(PlannedFault::held(at, DOWNTIME.0, &KILL, Target::All));

@@ -7,6 +7,7 @@ mod actors;
 mod in_flight;
 mod maintenance;
 mod members;
+mod online_rotation;
 mod operator;
 mod overlaps;
 #[expect(dead_code, reason = "shared with scenarios that need more of it")]
@@ -59,6 +60,18 @@ const ANYWHERE: &[Scenario] = &[
     (
         "roll_of_a_store_file_is_verified",
         maintenance::release_not_taken,
+    ),
+    (
+        "detects_online_rotation_without_effect",
+        online_rotation::acknowledged_without_effect,
+    ),
+    (
+        "a_kill_prevents_an_online_rotation",
+        online_rotation::interrupted_before_the_change,
+    ),
+    (
+        "an_interrupted_online_rotation_takes_effect",
+        online_rotation::interrupted_after_the_change,
     ),
     ("task_runs_on_each_node", maintenance::task_done),
     ("detects_failed_task", maintenance::task_failed),
