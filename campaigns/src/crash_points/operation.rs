@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use keyquake_cluster::StepPattern;
+use keyquake_invariants::Invariant;
 use keyquake_operator::{Release, UNNAMED_RELEASE};
 use keyquake_plan::Plan;
 use keyquake_systems::SystemName;
@@ -19,6 +20,9 @@ const NEVER: u32 = 1_000_000;
 
 /// The time by which a run is extended if its plan has operator steps after the crash.
 const FOLLOW_UP_TIME: Duration = Duration::from_secs(3);
+
+/// The additional time for the last client write to reach every disk before an online rotation.
+const ONLINE_ROTATION_DELAY: Duration = Duration::from_millis(500);
 
 /// A cluster operation to interrupt, and the plan that prepares the cluster and performs the operation.
 pub struct CrashedOperation {
@@ -73,6 +77,11 @@ impl CrashedOperation {
         {
             // The rotation syncs the same files as any write, so the probe's writes would shift its disk steps.
             plan.probe = false;
+            // So would queued client writes. A single client leaves none, and `require` makes its run conclusive.
+            let workload = &mut plan.workloads[0];
+            (workload.clients, workload.keys, workload.rate) = (1, 20, 12.0);
+            plan.require.push(Invariant::Dur.as_str().to_owned());
+            plan.faults[0].at += ONLINE_ROTATION_DELAY;
         } else if operation == ClusterOperation::RotateKey && cluster.is_none() {
             // Use a single node, because peers would otherwise restore any data that the node loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
