@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use elle_rs::history::Key;
-use keyquake_audit::{Canaries, Canary, ClearAllowed, Needles, files_below};
+use keyquake_audit::{Canaries, Canary, ClearAllowed, ListedEnvelope, Needles, files_below};
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::InFlight;
+use keyquake_results::counted;
+use keyquake_systems::KeyInspector;
 use keyquake_workloads::Protocol;
 
 use super::cluster::TestCluster;
@@ -27,9 +29,10 @@ pub(super) async fn check(
         .system
         .key_inspector(&three.specs)
         .filter(|_| is_encrypted);
-    if keys.is_some() {
-        check_rotation(three, leader, &passed).await?;
-    }
+    let version = match keys {
+        Some(_) => check_rotation(three, leader, &passed).await?,
+        None => None,
+    };
     if !three.system.capabilities(Protocol::Resp).registers {
         return Ok(());
     }
@@ -40,7 +43,7 @@ pub(super) async fn check(
         three.cluster.kill(node.index).await?;
     }
     passed(started, scan(&three.specs, is_encrypted)?);
-    if let Some(keys) = keys.filter(keyquake_systems::KeyInspector::has_envelopes) {
+    if let Some(keys) = keys.filter(KeyInspector::has_envelopes) {
         let started = Instant::now();
         let listing = keys
             .envelopes(leader, &leader.data_dir, LISTING_TIMEOUT)
@@ -48,14 +51,39 @@ pub(super) async fn check(
             .map_err(|error| {
                 anyhow!("`envelopes` failed on the files of {}: {error}", leader.id)
             })?;
-        ensure!(
-            !listing.is_empty(),
-            "`envelopes` lists no ciphertext in the files of {}",
-            leader.id
+        let count = check_listing(&listing, version)?;
+        passed(
+            started,
+            &format!("`envelopes` lists {}", counted(count as u64, "ciphertext")),
         );
-        passed(started, "`envelopes` lists ciphertexts");
     }
     Ok(())
+}
+
+/// Validates the output of `envelopes` after a write under the key `version`, and returns the number of ciphertexts.
+fn check_listing(listing: &str, version: Option<u32>) -> anyhow::Result<usize> {
+    let mut key_ids = Vec::new();
+    for (number, line) in (1..)
+        .zip(listing.lines())
+        .filter(|(_, line)| !line.trim().is_empty())
+    {
+        let envelope = ListedEnvelope::parse(line).map_err(|error| {
+            anyhow!("line {number} of the output of `envelopes` is invalid: {error}")
+        })?;
+        key_ids.push(envelope.key_id);
+    }
+    ensure!(
+        !key_ids.is_empty(),
+        "`envelopes` lists no ciphertext in the leader's files"
+    );
+    if let Some(version) = version {
+        ensure!(
+            key_ids.contains(&version),
+            "`envelopes` lists no ciphertext with the active key {version}; `key_id` must be the version that \
+             `active-key` reports"
+        );
+    }
+    Ok(key_ids.len())
 }
 
 /// Checks that the key can be rotated, because encrypted runs do that by default. Returns the active key version, if
@@ -133,5 +161,24 @@ fn scan(nodes: &[NodeSpec], is_encrypted: bool) -> anyhow::Result<&'static str> 
             "the disk scan cannot find a written value, so runs would be inconclusive; disable compression, or add \
              an [encryption] section without `text` if the store always encrypts"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listing_must_be_valid_and_include_the_active_key() {
+        let line = r#"{"location":"log","key_id":2,"nonce":"0a","digest":"0b"}"#;
+        assert_eq!(check_listing(line, Some(2)).unwrap(), 1);
+        for (listing, expected) in [
+            (line, "active key 3"),
+            ("", "no ciphertext in"),
+            ("{}", "line 1"),
+        ] {
+            let error = check_listing(listing, Some(3)).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }
