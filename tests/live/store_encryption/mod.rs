@@ -3,20 +3,22 @@
 use keyquake_test_support::{Scene, anomalies_of, require_binary, verdict_of};
 
 const STORE: &str = include_str!("store.toml");
+const PLAN: &str = include_str!("plan.toml");
 
 /// Writes a store file and its plan, and returns the path of the plan.
-fn prepare(scene: &Scene, store: &str) -> String {
+fn prepare(scene: &Scene, store: &str, plan: &str) -> String {
     require_binary("python3");
     let tool = scene.file("tool.py", include_str!("tool.py"));
     scene.file("store.toml", store.replace("TOOL", &tool));
-    scene.file("plan.toml", include_str!("plan.toml"))
+    scene.file("plan.toml", plan)
 }
 
-fn assert_finds(bug: &str, invariant: &str, anomaly: &str) {
+fn assert_finds(plan: &str, bug: &str, invariant: &str, anomaly: &str) {
     let scene = Scene::new();
     let plan = prepare(
         &scene,
         &STORE.replace("# BUG", &format!("\"--bug={bug}\",")),
+        plan,
     );
     let result = scene.conclusive(&["run", "--json", "--plan", &plan]).json();
     assert!(
@@ -33,7 +35,7 @@ fn assert_finds(bug: &str, invariant: &str, anomaly: &str) {
 
 #[test]
 fn python_listing_reveals_a_reused_nonce() {
-    assert_finds("nonce-counter-restarts", "ENC-NONCE", "nonce-reused");
+    assert_finds(PLAN, "nonce-counter-restarts", "ENC-NONCE", "nonce-reused");
 }
 
 mod slow {
@@ -42,7 +44,7 @@ mod slow {
     #[test]
     fn python_store_without_bugs_is_valid() {
         let scene = Scene::new();
-        let output = scene.conclusive(&["run", "--json", "--plan", &prepare(&scene, STORE)]);
+        let output = scene.conclusive(&["run", "--json", "--plan", &prepare(&scene, STORE, PLAN)]);
         assert_eq!(output.code, 0);
         let stats = &output.json()["stats"]["encryption"];
         assert!(stats["ciphertexts"].as_u64() > Some(100), "{stats}");
@@ -51,22 +53,29 @@ mod slow {
 
     #[test]
     fn python_store_leaks_a_value() {
-        assert_finds("value-in-temporary", "ENC-PLAIN", "canary-in-the-clear");
+        assert_finds(
+            PLAN,
+            "value-in-temporary",
+            "ENC-PLAIN",
+            "canary-in-the-clear",
+        );
     }
 
     #[test]
     fn python_store_leaks_its_key() {
-        assert_finds("kek-in-log", "ENC-KEYS-SECRET", "key-in-the-clear");
+        assert_finds(PLAN, "kek-in-log", "ENC-KEYS-SECRET", "key-in-the-clear");
     }
 
     #[test]
     fn python_store_keeps_using_an_old_key() {
-        assert_finds("lists-keep-key", "ENC-ROTATE", "old-key-used");
+        // The lists must keep growing after the rotations.
+        let plan = PLAN.replace("appends-per-key = 16", "appends-per-key = 1000");
+        assert_finds(&plan, "lists-keep-key", "ENC-ROTATE", "old-key-used");
     }
 
     #[test]
     fn python_store_cannot_read_old_data() {
-        assert_finds("old-keys-evicted", "DUR", "unreadable");
+        assert_finds(PLAN, "old-keys-evicted", "DUR", "unreadable");
     }
 
     #[test]
@@ -81,7 +90,7 @@ mod slow {
                 &format!("envelopes = [\"sh\", \"-c\", \"{script}\", "),
             );
             let result = scene
-                .run(&["run", "--json", "--plan", &prepare(&scene, &store)])
+                .run(&["run", "--json", "--plan", &prepare(&scene, &store, PLAN)])
                 .json();
             for id in ["ENC-NONCE", "ENC-ROTATE"] {
                 assert_eq!(verdict_of(&result, id), "inconclusive");
