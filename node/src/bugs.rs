@@ -369,7 +369,7 @@ bugs! {
         "release 9 writes V2 envelopes while a member on 6d can't read them, so that member halts after it receives a \
          snapshot",
     OldKeysEvicted "old-keys-evicted" breaks "DUR":
-        "a node can decrypt values with only its two newest storage keys, so two rotations make older data unreadable",
+        "a node decrypts list items with only its two newest storage keys, so two rotations make old lists unreadable",
 }
 
 /// The bugs that are enabled in this process.

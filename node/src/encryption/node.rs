@@ -498,7 +498,7 @@ impl Encryption {
         let Some((Purpose::Storage, cipher)) = held.keys.get(&key_id) else {
             return Err(EnvelopeError::UnknownKey(key_id));
         };
-        if super::seeded::is_evicted(&held.keys, &held.registered, key_id) {
+        if super::seeded::is_evicted(&held.keys, &held.registered, key_id, row_key) {
             return Err(EnvelopeError::UnknownKey(key_id));
         }
         let aad = envelope::storage_aad(form, key_id, header, super::seeded::bound_key(row_key));

@@ -179,14 +179,17 @@ pub(super) fn storage_cipher(keys: &Keys, key_id: u32) -> Option<&(Purpose, Aes2
     keys.get(&key_id)
 }
 
-/// For `old-keys-evicted`: returns true if the node has registered for two storage keys after this one.
-pub(super) fn is_evicted(keys: &Keys, registered: &[u32], key_id: u32) -> bool {
+/// For `old-keys-evicted`: returns true for a list item if the node has registered for two newer storage keys.
+pub(super) fn is_evicted(keys: &Keys, registered: &[u32], key_id: u32, row_key: &[u8]) -> bool {
     let newer = registered
         .iter()
         .skip_while(|id| **id != key_id)
         .skip(1)
         .filter(|id| matches!(keys.get(*id), Some((Purpose::Storage, _))));
-    bugs::on(Bug::OldKeysEvicted) && newer.count() >= 2 && bugs::acts(Bug::OldKeysEvicted)
+    bugs::on(Bug::OldKeysEvicted)
+        && row_key.starts_with(b"!lst|itm|")
+        && newer.count() >= 2
+        && bugs::acts(Bug::OldKeysEvicted)
 }
 
 /// Tries all keys after a failed decryption, because a node with the bug `wrong-key-id` must still be able to read its

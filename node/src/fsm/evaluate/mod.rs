@@ -36,7 +36,7 @@ enum StepError {
 
 impl From<FsmError> for StepError {
     fn from(error: FsmError) -> Self {
-        StepError::Broken(error)
+        seeded::error_reply(&error).map_or(StepError::Broken(error), StepError::Refused)
     }
 }
 

@@ -5,6 +5,13 @@ use crate::bugs::{self, Bug};
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::Kind;
 
+/// For `old-keys-evicted`: returns the error that a client gets for an undecryptable row, which would otherwise halt
+/// the replica.
+pub(super) fn error_reply(error: &FsmError) -> Option<&'static str> {
+    (bugs::on(Bug::OldKeysEvicted) && matches!(error, FsmError::Envelope(_)))
+        .then_some("ERR the value's key is not loaded")
+}
+
 /// For `last-member-returns`: returns true if a member's row is left behind when the member is removed.
 pub(super) fn keeps_last_member(kind: Kind, members: u64) -> bool {
     kind == Kind::Set && members == 1 && bugs::on(Bug::LastMemberReturns)
