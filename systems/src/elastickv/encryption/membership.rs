@@ -53,7 +53,7 @@ impl Membership {
     }
 
     /// Sends a membership change to the leader, and waits until it appears in a leader's configuration. The request is
-    /// retried for a bounded time, as long as it definitely had no effect and a retry may succeed.
+    /// retried for a bounded time, as long as a retry is safe and may succeed.
     pub async fn change(&self, change: MemberChange, node: u16) -> Answer {
         let Some(node) = self.nodes.get(usize::from(node)) else {
             return Answer::failed(format!("there is no node with index {node}"));
@@ -68,13 +68,25 @@ impl Membership {
                 leader.id, node.id
             ));
         }
+        let mut may_have_committed = false;
         let (leader, index) = loop {
             let (leader, result) = match leading(&self.nodes).await {
-                Some(leader) => (&leader.id, ask(leader, change, node).await),
+                Some(leader) => {
+                    let before = suffrage(leader, node).await;
+                    let result = ask(leader, change, node).await;
+                    if let (Ok(before), Err(error)) = (before, &result) {
+                        may_have_committed |= may_commit(change, before.as_deref(), error);
+                    }
+                    (&leader.id, result)
+                }
                 None => (&node.id, Err(no_leader())),
             };
             match result {
-                Ok(index) => break (leader, index),
+                Ok(index) => break (leader, Some(index)),
+                Err(AdminError::Refused {
+                    refusal: Refusal::NotALearner | Refusal::NotAMember,
+                    ..
+                }) if may_have_committed => break (leader, None),
                 Err(error) if is_retryable(&error) && Instant::now() < until => {
                     tokio::time::sleep_until(until.min(Instant::now() + RETRY_INTERVAL)).await;
                 }
@@ -92,34 +104,42 @@ impl Membership {
         self.show(change, node, leader, index).await
     }
 
-    async fn show(&self, change: MemberChange, node: &Node, leader: &str, index: u64) -> Answer {
+    async fn show(
+        &self,
+        change: MemberChange,
+        node: &Node,
+        leader: &str,
+        index: Option<u64>,
+    ) -> Answer {
+        let when = index.map_or("in an earlier attempt".to_owned(), |index| {
+            format!("at index {index}")
+        });
         let until = Instant::now() + CONFIRM_TIMEOUT;
         let mut seen = "there is no leader".to_owned();
         loop {
             if let Some(leader) = leading(&self.nodes).await
-                && let Ok(members) = leader.queries.members().await
+                && let Ok(suffrage) = suffrage(leader, node).await
             {
-                let member = members.iter().find(|member| member.id == node.id);
-                let suffrage = member.map(|member| member.suffrage.as_str());
+                let suffrage = suffrage.as_deref();
                 let shown = suffrage.unwrap_or("not a member");
                 seen = format!("{} reports {} as {shown}", leader.id, node.id);
                 if suffrage == wanted(change) {
                     return Answer {
                         outcome: Outcome::Accepted,
-                        index: Some(index),
+                        index,
                         first_index: None,
                         key_id: None,
-                        evidence: format!("at index {index}: {seen}"),
+                        evidence: format!("{when}: {seen}"),
                     };
                 }
             }
             if Instant::now() >= until {
                 return Answer {
                     outcome: Outcome::Indeterminate,
-                    index: Some(index),
+                    index,
                     first_index: None,
                     key_id: None,
-                    evidence: format!("{leader} accepted the change at index {index}, but {seen}"),
+                    evidence: format!("{leader} accepted the change {when}, but {seen}"),
                 };
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -178,6 +198,19 @@ fn wanted(change: MemberChange) -> Option<&'static str> {
         MemberChange::AddVoter | MemberChange::Promote | MemberChange::Replace => Some("voter"),
         MemberChange::Remove => None,
     }
+}
+
+/// Returns the suffrage that a leader reports for a node, or `None` if the node is not a member.
+async fn suffrage(leader: &Node, node: &Node) -> AdminResult<Option<String>> {
+    let members = leader.queries.members().await?;
+    let member = members.into_iter().find(|member| member.id == node.id);
+    Ok(member.map(|member| member.suffrage))
+}
+
+/// Returns true if a rejected request may still change a node's suffrage from `before`. A leader that steps down
+/// rejects its pending changes with the same error as a follower, and the next leader can commit them.
+fn may_commit(change: MemberChange, before: Option<&str>, error: &AdminError) -> bool {
+    before != wanted(change) && error.refusal() == Some(Refusal::NotLeader)
 }
 
 fn no_leader() -> AdminError {
@@ -283,7 +316,7 @@ async fn exchange<T>(
         .await
 }
 
-/// Returns true if the request definitely had no effect and a retry may succeed.
+/// Returns true if a retry is safe and may succeed.
 fn is_retryable(error: &AdminError) -> bool {
     match error {
         AdminError::Failed { .. } => true,
@@ -327,6 +360,47 @@ mod tests {
             AdminError::Indeterminate { text: text() },
         ] {
             assert!(!is_retryable(&last), "{last}");
+        }
+    }
+
+    #[test]
+    fn change_may_commit_after_its_leader_steps_down() {
+        for (change, before, refusal, expected) in [
+            (
+                MemberChange::Promote,
+                Some("learner"),
+                Refusal::NotLeader,
+                true,
+            ),
+            (
+                MemberChange::Remove,
+                Some("voter"),
+                Refusal::NotLeader,
+                true,
+            ),
+            (
+                MemberChange::Promote,
+                Some("voter"),
+                Refusal::NotLeader,
+                false,
+            ),
+            (MemberChange::Remove, None, Refusal::NotLeader, false),
+            (
+                MemberChange::Promote,
+                Some("learner"),
+                Refusal::NotCaughtUp,
+                false,
+            ),
+        ] {
+            let error = AdminError::Refused {
+                refusal,
+                text: String::new(),
+            };
+            assert_eq!(
+                may_commit(change, before, &error),
+                expected,
+                "{change} from {before:?}: {error}"
+            );
         }
     }
 

@@ -146,7 +146,7 @@ pub const ROWS: &[RefusalRow] = &[
     // A leader that lost or is transferring its leadership may already have committed the entry.
     row(PRECONDITION, "leadership lost", Class::Indeterminate),
     row(PRECONDITION, "leadership transfer", Class::Indeterminate),
-    refused(PRECONDITION, "rejected by raft engine: etcd raft engine is not leader", Refusal::NotLeader),
+    // A leader that steps down fails its pending proposals with "not leader", although they may still commit.
     row(PRECONDITION, "rejected by raft engine", Class::Indeterminate),
     row(NOT_IN_TIME, "encryption: propose 0x", Class::Indeterminate),
     refused(PRECONDITION, "proposer is not configured on this node", Refusal::ProposerNotConfigured),

@@ -15,7 +15,7 @@ const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
     (Code::FailedPrecondition, "encryption: LinearizableRead failed, refusing to read stale registry state: x", Class::Refused(Refusal::LeaderNotVerified)),
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine is not leader: leadership lost", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine leadership transfer is in progress", Class::Indeterminate),
-    (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine is not leader", Class::Refused(Refusal::NotLeader)),
+    (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine is not leader", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: something new", Class::Indeterminate),
     (Code::Unavailable, "encryption: propose 0x04 failed: etcd raft engine is closed", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: proposer is not configured on this node", Class::Refused(Refusal::ProposerNotConfigured)),
