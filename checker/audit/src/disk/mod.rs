@@ -247,8 +247,10 @@ pub(crate) fn read(data_dir: &Path) -> DiskContents {
     read_on(data_dir, read_initial(data_dir))
 }
 
-/// Reads a file, omitting the trailing hole of a preallocated log.
+/// Reads a file, omitting most of the trailing hole of a preallocated log.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
+    /// The last record may end with zeros, which a copy stores as part of the hole.
+    const KEPT_ZEROS: u64 = 64 << 10;
     let read = || {
         let file = File::open(path)?;
         let mut bytes = Vec::new();
@@ -257,6 +259,10 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
             let start = usize::try_from(range.start).map_err(io::Error::other)?;
             bytes.resize(end, 0);
             file.read_exact_at(&mut bytes[start..], range.start)?;
+        }
+        if !bytes.is_empty() {
+            let hole = file.metadata()?.len().saturating_sub(bytes.len() as u64);
+            bytes.resize(bytes.len() + hole.min(KEPT_ZEROS) as usize, 0);
         }
         Ok(bytes)
     };

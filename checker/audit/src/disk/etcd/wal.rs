@@ -64,8 +64,8 @@ pub(crate) struct Segments {
 /// The reason why no valid frame starts at an offset.
 struct Broken {
     what: String,
-    /// Whether the record would extend past the end of the file.
-    reaches_end: bool,
+    /// Whether the record would extend past the end of the file, or has a zeroed sector.
+    is_incomplete: bool,
 }
 
 struct Frame {
@@ -87,7 +87,7 @@ impl Segments {
                 }
                 let broken = Broken {
                     what: "a WAL record has zero length".to_owned(),
-                    reaches_end: false,
+                    is_incomplete: false,
                 };
                 let Some(next) = self.resync(file, at, broken, &mut segment) else {
                     return segment;
@@ -196,7 +196,10 @@ impl Segments {
         broken: Broken,
         segment: &mut Segment,
     ) -> Option<usize> {
-        let Broken { what, reaches_end } = broken;
+        let Broken {
+            what,
+            is_incomplete,
+        } = broken;
         let next = self.next_valid(file, at + LENGTH_BYTES, None);
         let used = file
             .iter()
@@ -204,7 +207,7 @@ impl Segments {
             .map_or(0, |last| last + 1);
         let rest = &file[at..used.max(at)];
         // A torn write is either truncated or contains zeroed sectors.
-        if next.is_none() && (reaches_end || is_torn(rest, at)) {
+        if next.is_none() && (is_incomplete || is_torn(rest, at)) {
             segment.cut = Some((at as u64, what));
             return None;
         }
@@ -268,7 +271,10 @@ impl Frame {
 /// Parses the frame at offset `at`. In its first eight bytes, the low 56 bits hold the record's length, and the low
 /// three bits of the top byte hold the length of the padding.
 fn frame(file: &[u8], at: usize) -> Result<Frame, Broken> {
-    let broken = |what, reaches_end| Broken { what, reaches_end };
+    let broken = |what, is_incomplete| Broken {
+        what,
+        is_incomplete,
+    };
     let head = file.get(at..).and_then(<[u8]>::first_chunk::<LENGTH_BYTES>);
     let head =
         head.ok_or_else(|| broken("the length of a WAL record is truncated".to_owned(), true))?;
@@ -296,7 +302,7 @@ fn frame(file: &[u8], at: usize) -> Result<Frame, Broken> {
     let (bytes, padded) = bytes.split_at(length);
     let record = RecordMessage::decode(bytes)
         .map_err(|error| format!("failed to decode a {length}-byte WAL record: {error}"));
-    let record = record.map_err(|what| broken(what, false))?;
+    let record = record.map_err(|what| broken(what, is_torn(bytes, start)))?;
     Ok(Frame {
         record,
         end,
@@ -407,6 +413,33 @@ mod tests {
             if at > 40 && at < used - 32 {
                 assert!(entries(&found).contains(&&b"third"[..]), "{at}: {found:?}");
             }
+        }
+    }
+
+    #[test]
+    fn sparse_copy_keeps_a_last_record_that_ends_with_zeros() {
+        let entry = [vec![7; 4000], vec![0; 200]].concat();
+        let mut writer = Writer::new(0);
+        writer.add(ENTRY, &entry);
+        for length in [writer.file.len(), 1 << 20] {
+            writer.file.resize(length, 0);
+            let dir = tempfile::tempdir().unwrap();
+            let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
+            std::fs::write(&original, &writer.file).unwrap();
+            crate::copy_sparse(&original, &copy).unwrap();
+            let found = Segments::default().parse(&crate::disk::read_file(&copy).unwrap());
+            assert_eq!(entries(&found), [&entry[..]], "{length}");
+        }
+    }
+
+    #[test]
+    fn record_torn_at_any_of_its_bytes_is_not_corruption() {
+        for length in 400..500 {
+            let mut writer = Writer::new(0);
+            writer.add(ENTRY, &vec![7; length]).add(ENTRY, &[7; 2000]);
+            writer.file[512..].fill(0);
+            let found = Segments::default().parse(&writer.file);
+            assert!(found.damage.is_empty(), "{length}: {found:?}");
         }
     }
 
