@@ -35,6 +35,17 @@ impl Replica {
         }
     }
 
+    /// Returns why the member does not have to catch up, if there is a reason.
+    fn excuse(&self, voters: &[u16], is_up: impl Fn(u16) -> bool) -> Option<String> {
+        if !is_up(self.index) {
+            return Some("it was down".to_owned());
+        }
+        let has_quorum = voters.iter().filter(|voter| is_up(**voter)).count() * 2 > voters.len();
+        let leaderless =
+            (!has_quorum).then(|| "too few voters were up to elect a leader".to_owned());
+        self.exemption.clone().or(leaderless)
+    }
+
     /// Checks whether the member has made progress within the last recovery bound.
     fn is_advancing(&self, now: Instant, bound: Duration) -> bool {
         self.advanced.is_some_and(|at| now < at + bound)
@@ -116,10 +127,12 @@ async fn progress(
         .filter_map(|node| node.last)
         .max()
         .unwrap_or_default();
+    let members: Vec<u16> = nodes.iter().map(|node| node.index).collect();
+    let voters = running.rollout.voters(&members);
+    let is_up = |node: u16| running.cluster.status(node).is_up();
     let excused = |node: &Replica| match &running.operator {
         None => Some("this store does not report the progress of its nodes".to_owned()),
-        Some(_) if !running.cluster.status(node.index).is_up() => Some("it was down".to_owned()),
-        Some(_) => node.exemption.clone(),
+        Some(_) => node.excuse(&voters, is_up),
     };
     let is_due =
         |node: &Replica| excused(node).is_none() && node.last.is_none_or(|applied| applied < goal);
@@ -183,6 +196,18 @@ async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_must_catch_up_only_with_a_quorum() {
+        let replica = Replica {
+            index: 0,
+            exemption: None,
+            last: None,
+            advanced: None,
+        };
+        assert_eq!(replica.excuse(&[0, 1, 2], |node| node < 2), None);
+        assert!(replica.excuse(&[0, 1, 2, 3], |node| node < 2).is_some());
+    }
 
     #[test]
     fn a_replica_that_advances_only_at_first_is_stuck() {

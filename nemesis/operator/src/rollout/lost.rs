@@ -18,6 +18,15 @@ pub struct LostNode {
 }
 
 impl Rollout {
+    /// Returns the voters, which are all `members` if the store has no rollout model.
+    pub fn voters(&self, members: &[u16]) -> Vec<u16> {
+        let state = self.state();
+        state
+            .model
+            .as_ref()
+            .map_or_else(|| members.to_vec(), Model::voters)
+    }
+
     /// Records that a node refused to start or halted. If this happens repeatedly without a successful start in
     /// between, only the first exit is kept.
     pub fn lose(&self, node: u16, fault: Option<u32>, line: &str) {
@@ -53,12 +62,12 @@ impl Rollout {
         leads: bool,
         is_changed: impl Fn(u16) -> bool,
     ) -> Option<BTreeMap<u16, LostNode>> {
+        let voters = self.voters(members);
         let state = self.state();
         if state.outage {
             return None;
         }
         let model = state.model.as_ref();
-        let voters = model.map_or_else(|| members.to_vec(), Model::voters);
         let mut lost = state.lost.clone();
         lost.retain(|node, _| voters.contains(node));
         if leads {
