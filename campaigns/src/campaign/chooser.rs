@@ -27,6 +27,8 @@ const CANDIDATES: usize = 20;
 const SAMPLES: usize = 400;
 /// One in this many trials ignores the known triggers, because other bugs may share them.
 const UNRESTRICTED_EVERY: u64 = 5;
+/// How many kinds of trial in a row are skipped because all of their plans have a known trigger.
+const SKIPS_MAX: usize = 2;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -149,7 +151,9 @@ impl<'a> Chooser<'a> {
 
     /// Returns the next random plan of a gate, which depends only on the seed and on the earlier plans.
     pub fn next_for_gate(&mut self, coverage: &mut Coverage) -> anyhow::Result<GeneratedPlan> {
-        self.choose(coverage, None)
+        self.turn += self.shard.total() as usize;
+        let chosen = self.choose(coverage, None, false)?;
+        Ok(self.mark_planned(chosen))
     }
 
     /// Returns the next plan of a campaign. If possible, half of the plans omit the features that accepted findings
@@ -159,17 +163,38 @@ impl<'a> Chooser<'a> {
         coverage: &mut Coverage,
         avoidance: &Avoidance,
     ) -> anyhow::Result<GeneratedPlan> {
-        self.choose(coverage, Some(avoidance))
+        self.turn += self.shard.total() as usize;
+        let steers = avoidance.has_triggers() && !self.rng.once_in(UNRESTRICTED_EVERY);
+        let mut chosen = self.choose(coverage, Some(avoidance), steers)?;
+        for _ in 0..SKIPS_MAX {
+            if !steers || avoidance.entries_at_risk(&chosen.plan) == 0 {
+                break;
+            }
+            chosen = self.choose(coverage, Some(avoidance), steers)?;
+        }
+        Ok(self.mark_planned(chosen))
     }
 
+    fn mark_planned(&mut self, chosen: GeneratedPlan) -> GeneratedPlan {
+        let features = features(&chosen.plan);
+        let tried = chosen
+            .named
+            .iter()
+            .filter(|named| named.was_tried(&features));
+        self.planned.extend(tried.cloned());
+        chosen
+    }
+
+    /// Returns the best plan for the round's next kind of trial. Only a campaign has an `avoidance`, whose triggers
+    /// count if the trial `steers` around them.
     fn choose(
         &mut self,
         coverage: &mut Coverage,
         avoidance: Option<&Avoidance>,
+        steers: bool,
     ) -> anyhow::Result<GeneratedPlan> {
         let mut best: Option<(_, GeneratedPlan)> = None;
         let mut refused = None;
-        self.turn += self.shard.total() as usize;
         let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
         let is_campaign = avoidance.is_some();
         let focus = self
@@ -180,8 +205,7 @@ impl<'a> Chooser<'a> {
         let omitted = avoidance
             .map(|one| &one.of_accepted)
             .filter(|features| !features.is_empty() && self.rng.once_in(2));
-        let avoidance =
-            avoidance.filter(|one| one.has_triggers() && !self.rng.once_in(UNRESTRICTED_EVERY));
+        let avoidance = avoidance.filter(|_| steers);
         let overdue = overdue(&self.file.combine, &self.planned);
         let mut narrowed = focus.narrow(&self.file.combine, &overdue);
         if has_rollout {
@@ -225,15 +249,7 @@ impl<'a> Chooser<'a> {
             }
         }
         match (best, refused) {
-            (Some((_, chosen)), _) => {
-                let features = features(&chosen.plan);
-                let named = chosen
-                    .named
-                    .iter()
-                    .filter(|named| named.was_tried(&features));
-                self.planned.extend(named.cloned());
-                Ok(chosen)
-            }
+            (Some((_, chosen)), _) => Ok(chosen),
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
         }
