@@ -11,12 +11,12 @@ require = ["ENC-NONCE", "ENC-ROTATE"]
 cluster = { system = "vault", nodes = 3 }
 workloads = [
   { name = "register", rate = 30, cas = true },
-  { name = "append", rate = 15 },
+  { name = "append", rate = 20, appends-per-key = 8 },
 ]
 faults = [
   { at = "1s", fault = "rotate-key", target = "leader" },
+  { at = "8s", fault = "rotate-key", target = "leader" },
   { when = { applying = "rotate-key" }, for = "200ms", fault = "kill", target = "follower" },
-  { at = "4s", fault = "rotate-key", target = "leader" },
 ]
 "#;
 

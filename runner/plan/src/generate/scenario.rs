@@ -110,6 +110,10 @@ fn fit_to_store_file(plan: &mut Plan, store: &dyn System) {
         workload.cas = workload.name == &REGISTER && capabilities.compare_and_set;
         // One write may take several log entries, and the audit lists them all in every disk copy.
         workload.rate /= 2.0;
+        if workload.name == &APPEND {
+            // A client may rewrite the whole list for each append, so only finished lists stay under an old key.
+            workload.appends_per_key = 8;
+        }
         if store.reads_late_at_followers() || store.changes_at_leader_only() {
             workload.target = Target::Leader;
         }
