@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use elle_rs::history::{Event, FaultEvent, OutcomeEvent};
@@ -185,6 +185,14 @@ fn rollout(environment: &Environment) -> Rollout {
 impl LeaderFinder for RunningCluster {
     async fn leader(&self) -> Option<u16> {
         self.system.leader(&self.specs).await
+    }
+
+    fn election_time(&self) -> Duration {
+        if self.operator.is_some() {
+            return Duration::ZERO;
+        }
+        // A store file states only its recovery bound, which also covers restarts and reconnections.
+        self.system.recovery_bound() / 2
     }
 
     async fn leader_of(&self, group: u16) -> Option<u16> {

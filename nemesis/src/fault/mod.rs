@@ -67,6 +67,11 @@ pub trait LeaderFinder: Send + Sync {
     /// Returns the index of the current leader.
     async fn leader(&self) -> Option<u16>;
 
+    /// Returns how long an election may take, if the store is known to need longer than faults usually wait.
+    fn election_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the index of the current leader of a Raft group.
     async fn leader_of(&self, _group: u16) -> Option<u16> {
         self.leader().await

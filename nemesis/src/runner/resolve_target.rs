@@ -24,6 +24,7 @@ impl Runner<'_> {
         } else {
             LEADER_WITHIN
         };
+        let within = within.max(self.context.leader.election_time());
         let name = |node: u16| self.context.cluster.id(node).to_owned();
         let (nodes, how) = match &planned.target {
             Target::Leader => {

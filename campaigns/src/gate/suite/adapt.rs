@@ -88,7 +88,7 @@ pub(super) fn plan(
     let is_checked = |id: &&str| match stage {
         Some(_) => !(is_encryption_missing && id.starts_with("ENC-")),
         None if *id == Invariant::EncPlain.as_str() => cluster.encryption != Encryption::Off,
-        None if template.store_file && has_envelopes => true,
+        None if template.store_file && has_envelopes && id.starts_with("ENC-") => true,
         // The other disk checks need to parse the store's files.
         None => !id.starts_with("ENC-") && *id != Invariant::Conv.as_str(),
     };
