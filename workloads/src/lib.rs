@@ -57,7 +57,7 @@ pub use rereads::reread;
 pub use revision_log::RevisionLog;
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
 pub use script::{Pass, Script, ScriptLine, ScriptSession};
-pub use sizes::{EMPTY_VALUE, LENGTH_MAX, pad_value};
+pub use sizes::{EMPTY_VALUE, LENGTH_MAX, largest_values, pad_value};
 pub use target::Target;
 pub use validated::Validated;
 pub use workload::{Generator, Workload, WorkloadOptions};

@@ -4,6 +4,8 @@
 //! history records each value as a number. That number determines the value's size, so that every byte can be verified
 //! when the value is read back.
 
+use std::ops::Range;
+
 use elle_rs::history::Value;
 
 /// The width of each range of value numbers. A number's range (`value / RANGE`) determines the size of the value. Range
@@ -61,6 +63,15 @@ pub(crate) fn xorshift(state: &mut u64) -> u64 {
 fn value_length(value: Value) -> Option<usize> {
     let (_, length) = LENGTHS.iter().find(|(range, _)| *range == value / RANGE)?;
     Some(*length as usize)
+}
+
+/// Returns the ranges of value numbers that stand for 12 MiB or more.
+pub fn largest_values() -> Vec<Range<Value>> {
+    LENGTHS
+        .iter()
+        .filter(|(_, length)| *length >= LENGTH_USUAL_MAX)
+        .map(|(range, _)| range * RANGE..(range + 1) * RANGE)
+        .collect()
 }
 
 /// Returns the value for the write with this sequence `number`. Usually this is `number` itself. Periodically, at

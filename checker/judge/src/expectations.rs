@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use elle_rs::history::Key;
+use elle_rs::history::{Key, Value};
 
 /// The thresholds for checking a run, and what is known about its plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,8 @@ pub struct Expectations {
     /// The membership change that each step makes if it is accepted, by the step's position in the plan.
     pub member_changes: BTreeMap<u32, MemberChange>,
     pub key_groups: KeyGroups,
+    /// The values that are large enough to delay other requests.
+    pub largest_values: Vec<Range<Value>>,
     /// When the encryption key changed. `None` unless the store encrypts in its own format.
     pub key_rotations_ns: Option<Vec<u64>>,
 }
@@ -181,6 +183,7 @@ impl Expectations {
             members: None,
             member_changes: BTreeMap::new(),
             key_groups: KeyGroups::default(),
+            largest_values: Vec::new(),
             key_rotations_ns: None,
         }
     }

@@ -33,6 +33,7 @@ pub fn general_expectations() -> Expectations {
         .map(|kind| (kind.name, effect(kind)));
     Expectations {
         fault_effects: effects.collect(),
+        largest_values: keyquake_workloads::largest_values(),
         ..Expectations::new(terminating)
     }
 }

@@ -72,7 +72,7 @@ impl<'a> Availability<'a> {
             workloads: BTreeMap::new(),
             rejections: BTreeMap::new(),
             expectations: expectations.clone(),
-            stalls: Stalls::new(required),
+            stalls: Stalls::new(required, expectations.largest_values.clone()),
             slowdowns: Slowdowns::new(required, run, expectations),
             is_final: false,
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use elle_rs::history::{Kind, Op, words};
+use elle_rs::history::{Action, Kind, Op, Value, words};
 use keyquake_invariants::Anomaly;
 use rustc_hash::FxHashMap;
 
@@ -185,18 +185,46 @@ pub(crate) struct Stalls<'a> {
     required: &'a Requirements,
     all: StallTracker,
     nodes: BTreeMap<u16, StallTracker>,
+    largest_values: Vec<Range<Value>>,
+    /// When such a value was in flight. The entries after it in the log have to wait.
+    large_transfers: Vec<Range<u64>>,
 }
 
 impl<'a> Stalls<'a> {
-    pub fn new(required: &'a Requirements) -> Self {
+    pub fn new(required: &'a Requirements, largest_values: Vec<Range<Value>>) -> Self {
         Stalls {
             required,
             all: StallTracker::default(),
             nodes: BTreeMap::new(),
+            largest_values,
+            large_transfers: Vec::new(),
         }
     }
 
+    fn has_large_value(&self, action: &Action) -> bool {
+        let values = match *action {
+            Action::Read { value, .. } => [value, None],
+            Action::Write { value, .. } => [Some(value), None],
+            Action::Swap { value, old, .. } => [Some(value), old],
+            Action::Cas {
+                expected, value, ..
+            } => [Some(value), Some(expected)],
+            Action::Txn { .. } => return false,
+        };
+        values.iter().flatten().any(|value| {
+            self.largest_values
+                .iter()
+                .any(|range| range.contains(value))
+        })
+    }
+
     pub fn operation(&mut self, op: &Op) {
+        if op.kind != Kind::Invoke
+            && self.has_large_value(&op.action)
+            && let Some(&invoked_ns) = self.all.open.get(&op.process)
+        {
+            self.large_transfers.push(invoked_ns..op.time_ns);
+        }
         let due = Some(self.required.at(op.time_ns))
             .filter(|period| matches!(period.demand, Demand::EachOf(_)));
         let of_node = op.node.map(|node| self.nodes.entry(node).or_default());
@@ -211,14 +239,15 @@ impl<'a> Stalls<'a> {
     }
 
     /// Returns a finding for the whole store if it stalls repeatedly, and one for each node that does so at other
-    /// times. Stalls during the `starved` times, or shortly after them, are ignored.
+    /// times. Stalls during the `starved` times or large transfers, or shortly after them, are ignored.
     pub fn findings(&self, starved: &Times) -> Vec<Finding> {
-        let starved = starved
+        let busy = starved
             .iter()
+            .chain(&self.large_transfers)
             .map(|time| time.start..time.end.saturating_add(SETTLED_NS));
         // If the whole cluster had only one request, that request may simply be expensive, such as a large write.
         let single = self.all.found.iter().filter(|stall| stall.requests == 1);
-        let explained = starved.chain(single.map(Stall::time));
+        let explained = busy.chain(single.map(Stall::time));
         let of_store = self.all.finding(None, &explained.clone().collect());
         let reported = self.all.found.iter().filter(|_| of_store.is_some());
         let ignored = explained.chain(reported.map(Stall::time)).collect();

@@ -229,8 +229,10 @@ fn detects_repeated_stalls() {
 }
 
 #[test]
-fn slow_requests_of_a_single_client_are_not_stalls() {
-    let has_stalls = |clients: u64| {
+fn expensive_requests_are_not_stalls() {
+    // One value of every 90th round is large, starting with round `first_large`.
+    let has_stalls = |clients: u64, first_large: u64| {
+        let large_rounds = (first_large..=900).step_by(90);
         let mut history = History::new();
         for round in 1..=900 {
             let pending: Vec<_> = (0..clients)
@@ -246,13 +248,15 @@ fn slow_requests_of_a_single_client_are_not_stalls() {
                 recovery_bound_ns: 5_000 * MILLISECOND,
                 ..small_promises()
             },
+            largest_values: large_rounds.map(|round| round * 2..round * 2 + 1).collect(),
             ..small_expectations()
         });
         let findings = &on(&result, "AVAIL").findings;
         findings.iter().any(|one| one.anomaly == "stalls")
     };
-    assert!(!has_stalls(1));
-    assert!(has_stalls(2));
+    assert!(!has_stalls(1, 900));
+    assert!(has_stalls(2, 900));
+    assert!(!has_stalls(2, 90));
 }
 
 #[test]
