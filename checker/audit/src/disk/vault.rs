@@ -14,8 +14,6 @@ use crate::listing::{ListedEnvelope, hex};
 
 /// The keyring is encrypted with the root key, although its header always names term 1.
 const KEYRING: &[u8] = b"core/keyring";
-/// The number of zeros that may follow the last allocated block of a sparse copy, and still belong to a page.
-const TRAILING_ZEROS: usize = 64 << 10;
 
 /// The payload of a command in the Raft log.
 #[derive(Clone, PartialEq, Message)]
@@ -55,8 +53,7 @@ pub fn vault_envelopes(dir: &Path) -> Result<Vec<ListedEnvelope>, DiskError> {
             Some("raft.db") => of_log,
             _ => continue,
         };
-        let mut bytes = read_file(&path)?;
-        bytes.resize(bytes.len() + TRAILING_ZEROS, 0);
+        let bytes = read_file(&path)?;
         let name = path
             .strip_prefix(dir)
             .unwrap_or(&path)
