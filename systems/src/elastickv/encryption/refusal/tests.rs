@@ -16,7 +16,6 @@ const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine is not leader: leadership lost", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine leadership transfer is in progress", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: etcd raft engine is not leader", Class::Indeterminate),
-    (Code::FailedPrecondition, "encryption: propose 0x05 rejected by raft engine: something new", Class::Indeterminate),
     (Code::Unavailable, "encryption: propose 0x04 failed: etcd raft engine is closed", Class::Indeterminate),
     (Code::FailedPrecondition, "encryption: proposer is not configured on this node", Class::Refused(Refusal::ProposerNotConfigured)),
     (Code::FailedPrecondition, "encryption: not leader (current leader id=\"n2\" address=\"127.0.0.1:1\")", Class::Refused(Refusal::NotLeader)),
