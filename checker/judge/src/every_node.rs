@@ -82,9 +82,10 @@ pub(crate) fn verdict(
 /// Describes one node's failed reads of an object, if they persisted while that node served other reads.
 fn persistent_failure(failed: &[&FinalRead], served: &[&FinalRead]) -> Option<String> {
     let last = failed.last()?;
+    let period = failed[0].started_ns..=last.started_ns;
     let mut others = served
         .iter()
-        .filter(|read| read.node == last.node && read.completed_ns <= last.started_ns);
+        .filter(|read| read.node == last.node && period.contains(&read.completed_ns));
     // Start at the first success, because the node may still have been recovering before.
     let serving_ns = others.clone().map(|read| read.completed_ns).min()?;
     let first = failed.iter().find(|read| read.started_ns >= serving_ns)?;
