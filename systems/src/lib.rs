@@ -17,6 +17,7 @@ mod encoding;
 mod errors;
 pub mod etcd;
 mod http;
+mod key_inspector;
 mod leader_watch;
 mod name;
 pub mod nats;
@@ -31,8 +32,9 @@ use described::DescribedSystem;
 
 pub use binaries::Programs;
 pub use build_feature::BuildFeature;
-pub use described::{KeyInspector, Store, in_directory, store_key};
+pub use described::{Store, in_directory};
 pub use elastickv::encryption::{KeyFiles, colliding_id};
+pub use key_inspector::KeyInspector;
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;
 pub use leader_watch::LeaderWatch;

@@ -275,7 +275,7 @@ pub trait System: Send + Sync {
     }
 
     /// Returns access to the keys and ciphertexts of these nodes, if a store file describes the store's encryption.
-    fn key_inspector(&self, _nodes: &[NodeSpec]) -> Option<KeyInspector> {
+    fn key_inspector(&self, _nodes: &[NodeSpec]) -> Option<Arc<dyn KeyInspector>> {
         None
     }
 

@@ -1,5 +1,6 @@
 //! Polls the key version of each node with a store file's `active-key` query.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,7 +22,7 @@ type Versions = Vec<(u32, u32)>;
 
 /// Polls all nodes until the task is aborted. After a rotation, and after each later restart, it requests a copy of
 /// the disks once the nodes have settled. The audit dates ciphertexts by these copies.
-pub async fn watch(shared: Shared, inspector: KeyInspector, requests: Requests) {
+pub async fn watch(shared: Shared, inspector: Arc<dyn KeyInspector>, requests: Requests) {
     let (mut previous, mut copied) = (None, None);
     let (mut since_ns, mut polled_ns, mut was_fault_free) = (0, 0, false);
     loop {
@@ -32,7 +33,7 @@ pub async fn watch(shared: Shared, inspector: KeyInspector, requests: Requests) 
             0
         };
         (polled_ns, was_fault_free) = (started_ns, is_fault_free);
-        let current = poll(&shared, &inspector, fault_free_ns, false).await;
+        let current = poll(&shared, &*inspector, fault_free_ns, false).await;
         if current != previous || fault_free_ns == 0 {
             (previous, since_ns) = (current, shared.now_ns());
         } else if started_ns >= since_ns + SETTLE_NS
@@ -48,7 +49,7 @@ pub async fn watch(shared: Shared, inspector: KeyInspector, requests: Requests) 
 }
 
 /// Records the versions at the end of the run.
-pub async fn finish(shared: &Shared, inspector: &KeyInspector) {
+pub async fn finish(shared: &Shared, inspector: &dyn KeyInspector) {
     for _ in 0..FINAL_ATTEMPTS {
         if poll(shared, inspector, 0, true).await.is_some() {
             return;
@@ -64,7 +65,7 @@ fn first_version(shared: &Shared) -> Option<u32> {
 /// Queries the running nodes concurrently and records their responses. Returns `None` unless all of them responded.
 async fn poll(
     shared: &Shared,
-    inspector: &KeyInspector,
+    inspector: &dyn KeyInspector,
     fault_free_ns: u64,
     is_final: bool,
 ) -> Option<Versions> {
@@ -95,7 +96,7 @@ async fn poll(
 
 async fn query(
     shared: &Shared,
-    inspector: &KeyInspector,
+    inspector: &dyn KeyInspector,
     spec: &NodeSpec,
     pid: u32,
 ) -> Option<u32> {

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// time from them.
 pub async fn list_envelopes(environment: &Environment) -> anyhow::Result<()> {
     let inspector = environment.system.key_inspector(&environment.specs);
-    let Some(inspector) = inspector.filter(KeyInspector::has_envelopes) else {
+    let Some(inspector) = inspector.filter(|keys| keys.has_envelopes()) else {
         return Ok(());
     };
     let mut index = environment.folder.read_evidence()?.unwrap_or_default();
@@ -34,7 +34,7 @@ pub async fn list_envelopes(environment: &Environment) -> anyhow::Result<()> {
     let nodes = environment
         .specs
         .iter()
-        .map(|spec| list_node(&run, &inspector, spec, &index.collections));
+        .map(|spec| list_node(&run, &*inspector, spec, &index.collections));
     let mut all = Vec::new();
     for listings in join_all(nodes).await {
         all.extend(listings?);
@@ -46,7 +46,7 @@ pub async fn list_envelopes(environment: &Environment) -> anyhow::Result<()> {
 
 async fn list_node(
     run: &Path,
-    inspector: &KeyInspector,
+    inspector: &dyn KeyInspector,
     spec: &NodeSpec,
     collections: &[Collection],
 ) -> anyhow::Result<Vec<StoredListing>> {

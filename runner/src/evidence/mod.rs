@@ -43,7 +43,7 @@ struct Shared {
     cluster: Arc<Cluster>,
     /// `None` for a store with its own encryption format, which has an `inspector` instead.
     operator: Option<Arc<dyn Operator>>,
-    inspector: Option<KeyInspector>,
+    inspector: Option<Arc<dyn KeyInspector>>,
     /// The key file of each node, relative to the run directory.
     key_files: Vec<PathBuf>,
     specs: Vec<NodeSpec>,
@@ -70,7 +70,7 @@ impl Shared {
     }
 
     /// Records the keys that these nodes were given, and those that the store has revealed.
-    fn record_secrets(&self, inspector: &KeyInspector, specs: &[NodeSpec]) {
+    fn record_secrets(&self, inspector: &dyn KeyInspector, specs: &[NodeSpec]) {
         let given = specs
             .iter()
             .map(|spec| inspector.given_keys(spec))
@@ -158,7 +158,7 @@ impl Evidence {
         let (sender, receiver) = mpsc::unbounded_channel();
         let requests = Requests(sender);
         let collector = Collector::new(shared.clone())?;
-        if let Some(inspector) = &shared.inspector {
+        if let Some(inspector) = shared.inspector.as_deref() {
             shared.record_secrets(inspector, &shared.specs);
             shared.store_keys(|keys| {
                 keys.versions = inspector.has_active_key().then(Vec::new);
@@ -168,7 +168,7 @@ impl Evidence {
         let polled = shared
             .inspector
             .clone()
-            .filter(KeyInspector::has_active_key);
+            .filter(|keys| keys.has_active_key());
         Ok(Evidence {
             version_watcher: polled.map(|inspector| {
                 tokio::spawn(key_versions::watch(
@@ -191,7 +191,7 @@ impl Evidence {
     /// Collects evidence one last time and writes the evidence index. `known` is the evidence that the caller gathered
     /// at the end of the run.
     pub async fn finish(self, known: EvidenceIndex) -> anyhow::Result<()> {
-        if let Some(inspector) = &self.shared.inspector {
+        if let Some(inspector) = self.shared.inspector.as_deref() {
             if let Some(watcher) = self.version_watcher {
                 watcher.abort();
                 let _ = watcher.await;

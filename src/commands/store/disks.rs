@@ -8,7 +8,6 @@ use keyquake_audit::{Canaries, Canary, ClearAllowed, ListedEnvelope, Needles, fi
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::InFlight;
 use keyquake_results::counted;
-use keyquake_systems::KeyInspector;
 use keyquake_workloads::Protocol;
 
 use super::cluster::TestCluster;
@@ -43,7 +42,7 @@ pub(super) async fn check(
         three.cluster.kill(node.index).await?;
     }
     passed(started, scan(&three.specs, is_encrypted)?);
-    if let Some(keys) = keys.filter(KeyInspector::has_envelopes) {
+    if let Some(keys) = keys.filter(|keys| keys.has_envelopes()) {
         let started = Instant::now();
         let listing = keys
             .envelopes(leader, &leader.data_dir, LISTING_TIMEOUT)

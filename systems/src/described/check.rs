@@ -7,9 +7,8 @@ use keyquake_operator::CATALOGUE;
 use reqwest::header::{HeaderName, HeaderValue};
 
 use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, StoreFile, Task};
-use super::keys::COPY;
 use super::launch::launch;
-use super::names::{BUILT_IN_NAMES, NodeText, names};
+use super::names::{BUILT_IN_NAMES, COPY, NodeText, names};
 use super::text::{Names, fill};
 
 /// Validates a store file. `text` is its source, which is used to find the line of an unknown placeholder.

@@ -1,40 +1,35 @@
 //! Gives the disk audit access to the facts in a store file's `[encryption]` section.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::Maintenance;
 
 use super::command;
 use super::maintenance::{FileMaintenance, unknown};
-use super::names::key_text;
+use super::names::{COPY, key_text};
 use super::text::fill;
+use crate::key_inspector::KeyInspector;
 
-/// The placeholder for the directory that the `envelopes` command reads.
-pub(super) const COPY: &str = "copy";
+pub(super) struct FileKeyInspector(pub(super) FileMaintenance);
 
-/// Queries the key versions and lists the ciphertexts of a store that a store file describes.
-#[derive(Clone)]
-pub struct KeyInspector(pub(super) Arc<FileMaintenance>);
-
-impl KeyInspector {
-    pub fn has_active_key(&self) -> bool {
+#[async_trait]
+impl KeyInspector for FileKeyInspector {
+    fn has_active_key(&self) -> bool {
         self.0.has_active_key()
     }
 
-    pub fn has_envelopes(&self) -> bool {
+    fn has_envelopes(&self) -> bool {
         self.0.file.envelopes().is_some()
     }
 
-    /// Queries a node once for the version of its active key.
-    pub async fn active_key(&self, node: &NodeSpec) -> Result<u32, String> {
+    async fn active_key(&self, node: &NodeSpec) -> Result<u32, String> {
         self.0.active_key(node).await
     }
 
-    /// Runs the `envelopes` command on a copy of a node's data directory, and returns its output.
-    pub async fn envelopes(
+    async fn envelopes(
         &self,
         node: &NodeSpec,
         copy: &Path,
@@ -51,15 +46,13 @@ impl KeyInspector {
         command::run(&argv.map_err(unknown)?, file.working_dir(), timeout).await
     }
 
-    /// Returns every key that keyquake has given to a node, up to the one in this spec.
-    pub fn given_keys(&self, node: &NodeSpec) -> Vec<String> {
+    fn given_keys(&self, node: &NodeSpec) -> Vec<String> {
         (1..=self.0.key_of(node).unwrap_or(0))
             .map(key_text)
             .collect()
     }
 
-    /// Returns the name and value of each placeholder that `secrets` lists.
-    pub fn secrets(&self) -> Result<Vec<(String, String)>, String> {
+    fn secrets(&self) -> Result<Vec<(String, String)>, String> {
         let file = self.0.file;
         let defined = self.0.init_names.get();
         file.encryption

@@ -45,11 +45,10 @@ use self::maintenance::{FileMaintenance, InitNames};
 use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::binaries::Programs;
+use crate::key_inspector::KeyInspector;
 use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
 use crate::{addresses, aws, errors, etcd, nats, resp, vault};
 
-pub use keys::KeyInspector;
-pub use names::key_text as store_key;
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
 
@@ -537,9 +536,9 @@ impl System for DescribedSystem {
         self.has_encryption() && self.file().key_template().is_none()
     }
 
-    fn key_inspector(&self, nodes: &[NodeSpec]) -> Option<KeyInspector> {
+    fn key_inspector(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn KeyInspector>> {
         self.has_encryption()
-            .then(|| KeyInspector(Arc::new(self.file_maintenance(nodes))))
+            .then(|| Arc::new(keys::FileKeyInspector(self.file_maintenance(nodes))) as _)
     }
 
     fn takes_snapshots(&self) -> bool {

@@ -9,6 +9,9 @@ use sha2::{Digest, Sha256};
 use super::file::StoreFile;
 use super::text::{Names, fill};
 
+/// The placeholder for the directory that the `envelopes` command reads.
+pub(super) const COPY: &str = "copy";
+
 /// The subdirectory of a run that contains the files written for the nodes.
 pub(super) const FILES: &str = "files";
 
