@@ -263,7 +263,7 @@ fn generic_crates_mention_no_store() {
             .any(|(prefix, _)| path.starts_with(prefix));
         // Tests may use the names of a store as examples.
         let source = text.split("#[cfg(test)]").next().unwrap_or_default();
-        if is_general && !excepted {
+        if is_general && !excepted && !path.ends_with("/tests.rs") {
             let lines = (1..).zip(source.lines());
             let named = lines.filter(|(_, line)| names_a_store(line));
             complaints.extend(named.map(|(number, line)| format!("{path}:{number}: {line}")));
