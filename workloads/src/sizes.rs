@@ -65,7 +65,7 @@ fn value_length(value: Value) -> Option<usize> {
     Some(*length as usize)
 }
 
-/// Returns the ranges of value numbers that stand for 12 MiB or more.
+/// Returns the ranges of value numbers whose size is 12 MiB or more.
 pub fn largest_values() -> Vec<Range<Value>> {
     LENGTHS
         .iter()

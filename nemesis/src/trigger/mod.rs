@@ -62,7 +62,7 @@ pub enum Trigger {
     /// blocked in that operation until the fault has been applied.
     File {
         step: StepPattern,
-        /// `None` stands for the first node of the entry's target.
+        /// `None` means the first node of the entry's target.
         node: Option<u16>,
     },
 }

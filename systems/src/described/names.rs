@@ -15,7 +15,7 @@ pub(super) const COPY: &str = "copy";
 /// The subdirectory of a run that contains the files written for the nodes.
 pub(super) const FILES: &str = "files";
 
-/// The path of this binary. It is read once, because the kernel's answer changes if the file is replaced.
+/// The path of this binary. It is read once, because the kernel reports another path if the file is replaced.
 static OWN_BINARY: LazyLock<PathBuf> =
     LazyLock::new(|| std::env::current_exe().unwrap_or_else(|_| "keyquake".into()));
 
