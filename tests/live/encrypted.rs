@@ -107,7 +107,11 @@ fn rolling_restarts_turn_encryption_flags_on_and_off() {
     assert_eq!(scene.conclusive(&["run", "--plan", &file]).code, 0);
     let report = scene.run_dir().join("report.html");
     let report = std::fs::read_to_string(report).expect("a report");
-    for fragment in ["a sidecar path", "no sidecar path", "0.1.0-6b"] {
+    for fragment in [
+        "a sidecar path",
+        "no sidecar path",
+        concat!(env!("CARGO_PKG_VERSION"), "-6b"),
+    ] {
         assert!(report.contains(fragment), "{fragment}");
     }
 }

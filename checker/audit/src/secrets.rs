@@ -32,7 +32,7 @@ fn encodings(name: &str, key: &[u8]) -> Vec<Secret> {
         }
     };
     add("raw", key.to_vec());
-    let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = crate::listing::hex(key);
     add("hex", hex.to_uppercase().into_bytes());
     add("hex", hex.into_bytes());
     for before in 0..3 {

@@ -1,6 +1,9 @@
 //! Reads the committed rows of a bbolt database, which is a copy-on-write B+ tree in a single file.
 
 use std::collections::BTreeSet;
+use std::hash::Hasher;
+
+use fnv::FnvHasher;
 
 use super::bytes::{Cursor, Read};
 
@@ -121,7 +124,7 @@ impl Meta {
 }
 
 fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+    let mut hasher = FnvHasher::default();
+    hasher.write(bytes);
+    hasher.finish()
 }
