@@ -208,7 +208,12 @@ fn plan_with_duration(
     let is_slow = enabled
         .iter()
         .any(|kind| kind.needs_power || kind.needs_switch);
-    let longest = if operator {
+    // A store with a store file may keep all its data in one file, which every disk copy stores again. Late crashes
+    // test the largest values, and need few copies.
+    let copies_everything = maintenance.is_some()
+        && plan.cluster.encryption != Encryption::Off
+        && shape.schedule != TrialSchedule::LateCrashes;
+    let longest = if operator || copies_everything {
         Some(variety::LONGEST_COPIED)
     } else {
         is_slow.then_some(variety::LONGEST_SLOW)

@@ -27,8 +27,8 @@ const FURTHER: usize = 2;
 const SECOND_RATE: f64 = 100.0;
 /// The operations per second on registers with values of up to 12 MB.
 pub const LARGE_RATE: f64 = 20.0;
-/// The maximum value size in bytes for plans with operator steps. The nodes' disks are copied as evidence after each
-/// step, and a run may keep only 1 GiB of copies.
+/// The maximum value size in bytes for plans that copy much of the nodes' disks as evidence after each fault or step.
+/// A run may keep only 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
 /// The maximum value size in bytes on disks that can lose power, and on links that pass through the packet switch. Both
 /// are slow, so larger values would stall a correct store.
