@@ -170,8 +170,8 @@ pub trait Connect: Send + Sync {
 
     /// Returns a task that runs the `watch` workload's extra watchers on the first `nodes` nodes until the task is
     /// dropped. The watchers report to the revision log. A store with [`Capabilities::watches`] must implement this
-    /// method.
-    fn extra_watchers(&self, _nodes: u16, _rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
+    /// method. `slow` is the workload's `slow-watcher` option.
+    fn extra_watchers(&self, _nodes: u16, _slow: bool, _rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
     }
 }

@@ -24,7 +24,8 @@ use crate::quitters::QUITTERS_MAX;
 use crate::sizes::{LENGTH_MAX, LENGTH_USUAL_MAX};
 use crate::target::Target;
 use crate::workload::{
-    APPENDS_PER_KEY, CAS, EXTRA_WATCHERS, LARGE_VALUES, LONGEST_VALUE, Workload, WorkloadOptions,
+    APPENDS_PER_KEY, CAS, EXTRA_WATCHERS, LARGE_VALUES, LONGEST_VALUE, SLOW_WATCHER, Workload,
+    WorkloadOptions,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -179,6 +180,7 @@ struct OptionsText {
     longest_value: Option<u64>,
     quitters: Option<u32>,
     extra_watchers: Option<bool>,
+    slow_watcher: Option<bool>,
     appends_per_key: Option<u32>,
 }
 
@@ -203,6 +205,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
         let given = [
             (CAS, text.cas.is_some()),
             (EXTRA_WATCHERS, text.extra_watchers.is_some()),
+            (SLOW_WATCHER, text.slow_watcher.is_some()),
             (LARGE_VALUES, text.large_values.is_some()),
             (LONGEST_VALUE, text.longest_value.is_some()),
             (APPENDS_PER_KEY, text.appends_per_key.is_some()),
@@ -239,6 +242,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
             longest_value: text.longest_value.unwrap_or(default.longest_value),
             quitters: text.quitters.unwrap_or(default.quitters),
             extra_watchers: text.extra_watchers.unwrap_or(default.extra_watchers),
+            slow_watcher: text.slow_watcher.unwrap_or(default.slow_watcher),
             appends_per_key: text.appends_per_key.unwrap_or(default.appends_per_key),
         };
         options.check()?;
@@ -270,6 +274,7 @@ impl From<WorkloadOptions> for OptionsText {
                 .then_some(options.longest_value),
             quitters: (options.quitters > 0).then_some(options.quitters),
             extra_watchers: options.extra_watchers.then_some(true),
+            slow_watcher: options.slow_watcher.then_some(true),
             appends_per_key: has(APPENDS_PER_KEY).then_some(options.appends_per_key),
         }
     }

@@ -255,9 +255,10 @@ impl Driver {
         );
         // Dropping this set at the end of the workload closes the watches.
         let mut watchers = JoinSet::new();
-        if self.options.extra_watchers {
+        let slow = self.options.slow_watcher;
+        if self.options.extra_watchers || slow {
             let rng = stream(self.seed, context.workload, Purpose::Watchers);
-            watchers.spawn(context.connect.extra_watchers(context.nodes, rng));
+            watchers.spawn(context.connect.extra_watchers(context.nodes, slow, rng));
         }
         loop {
             while let Some(Some(done)) = self.open.next().now_or_never() {

@@ -205,6 +205,7 @@ impl KnownValues {
 pub(crate) const CAS: &str = "cas";
 pub(crate) const APPENDS_PER_KEY: &str = "appends-per-key";
 pub(crate) const EXTRA_WATCHERS: &str = "extra-watchers";
+pub(crate) const SLOW_WATCHER: &str = "slow-watcher";
 pub(crate) const LARGE_VALUES: &str = "large-values";
 pub(crate) const LONGEST_VALUE: &str = "longest-value";
 
@@ -243,6 +244,8 @@ pub struct WorkloadOptions {
     /// Whether to add watchers that test deletions, start revisions, slow reads, progress notifications and
     /// compaction. Only for `watch`.
     pub extra_watchers: bool,
+    /// Like `extra_watchers`, but adds a watcher that stays behind, and bursts of compactions.
+    pub slow_watcher: bool,
     /// The number of appends after which a key is replaced by a new one. Only for `append`.
     pub appends_per_key: u32,
 }
@@ -270,6 +273,7 @@ impl WorkloadOptions {
             longest_value: LENGTH_USUAL_MAX,
             quitters: 0,
             extra_watchers: false,
+            slow_watcher: false,
             appends_per_key: 64,
         }
     }

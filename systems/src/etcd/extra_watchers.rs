@@ -2,7 +2,7 @@
 //!
 //! There are three kinds of watcher. Each node has a "resident" watcher, which keeps its stream open during faults until
 //! the node closes it. "Roaming" watchers repeatedly open new streams, each with a random node, start revision and
-//! `WatchStyle`. One slow watcher reads less than is written, so that it stays behind for the whole run.
+//! `WatchStyle`. With `slow-watcher`, one more reads less than is written, so that it stays behind for the whole run.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -30,9 +30,10 @@ const VALUE_BYTES: usize = 2_048;
 const STALL_MAX_MS: u64 = 8_000;
 /// The time that the slow watcher takes for each response.
 const SLOW_READ: Duration = Duration::from_millis(150);
-/// The choices for the average number of transactions between two compactions. With the shortest interval, a run
-/// compacts at the revisions of writes, deletions and mixed transactions many times each.
-const COMPACTION_EVERY: [u64; 3] = [100, 100, 8];
+/// The average number of transactions between two compactions.
+const COMPACTION_EVERY: u64 = 100;
+/// The same in a burst, which compacts at the revisions of writes, deletions and mixed transactions many times each.
+const BURST_COMPACTION_EVERY: u64 = 8;
 /// The number of transactions after which the writer switches nodes.
 const TRANSACTIONS_PER_NODE: u32 = 50;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,6 +47,8 @@ pub(super) struct ExtraWatchers {
     /// Notified on each write of the `watch` workload. This paces the writes to the extra watchers' keys, which
     /// therefore stop when the workload pauses.
     writes: Arc<Notify>,
+    /// Whether to add the slow watcher and the bursts of compactions.
+    slow: bool,
     rng: Mutex<ChaCha8Rng>,
     /// The revision of the writer's last transaction.
     latest: AtomicI64,
@@ -56,12 +59,14 @@ impl ExtraWatchers {
         nodes: Vec<Arc<Watcher>>,
         log: RevisionLog,
         writes: Arc<Notify>,
+        slow: bool,
         rng: ChaCha8Rng,
     ) -> Self {
         ExtraWatchers {
             nodes,
             log,
             writes,
+            slow,
             rng: Mutex::new(rng),
             latest: AtomicI64::new(1),
         }
@@ -117,6 +122,9 @@ impl ExtraWatchers {
     }
 
     async fn lag(&self) {
+        if !self.slow {
+            return;
+        }
         let style = WatchStyle {
             read_delay: SLOW_READ,
             ..WatchStyle::default()
@@ -173,7 +181,11 @@ impl ExtraWatchers {
         let log = self.log.of_node(node as u16);
         let opened = Connection::open(self.nodes[node].address, log).await;
         let mut connection = opened.ok()?;
-        let compaction_every = COMPACTION_EVERY[self.below(COMPACTION_EVERY.len() as u64) as usize];
+        let compaction_every = if self.slow && self.one_in(3) {
+            BURST_COMPACTION_EVERY
+        } else {
+            COMPACTION_EVERY
+        };
         for _ in 0..TRANSACTIONS_PER_NODE {
             self.writes.notified().await;
             let written = connection.transaction(Vec::new(), self.steps());

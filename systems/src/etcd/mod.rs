@@ -104,10 +104,10 @@ impl Connect for Connector {
         self.log.get_or_init(|| log);
     }
 
-    fn extra_watchers(&self, nodes: u16, rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
+    fn extra_watchers(&self, nodes: u16, slow: bool, rng: ChaCha8Rng) -> BoxFuture<'static, ()> {
         let nodes = self.watchers[..usize::from(nodes)].to_vec();
         let log = self.log.get().cloned().unwrap_or_default();
-        Box::pin(ExtraWatchers::new(nodes, log, self.watched_writes.clone(), rng).run())
+        Box::pin(ExtraWatchers::new(nodes, log, self.watched_writes.clone(), slow, rng).run())
     }
 }
 

@@ -11,7 +11,7 @@ use super::append::Append;
 use crate::client::Protocol;
 use crate::object::ObjectAction;
 use crate::operation::Operation;
-use crate::workload::{EXTRA_WATCHERS, Generator, KnownValues, Workload};
+use crate::workload::{EXTRA_WATCHERS, Generator, KnownValues, SLOW_WATCHER, Workload};
 
 pub static WATCH: Workload = Workload {
     name: "watch",
@@ -19,7 +19,7 @@ pub static WATCH: Workload = Workload {
     rate: 80.0,
     clients: 6,
     keys: 4,
-    own_options: &[EXTRA_WATCHERS],
+    own_options: &[EXTRA_WATCHERS, SLOW_WATCHER],
     missing_operation: |_, store| (!store.watches).then_some(("watch", "")),
     generator: |options, _, first_key, rng| {
         let mut append = Append::new(options, first_key, rng);

@@ -74,6 +74,7 @@ pub fn keep_steady(plan: &mut Plan) {
 fn add_watchers(plan: &mut Plan) {
     for workload in &mut plan.workloads {
         workload.extra_watchers = workload.name == &WATCH;
+        workload.slow_watcher = workload.extra_watchers;
     }
 }
 

@@ -33,6 +33,16 @@ fn values_are_smaller_if_faults_slow_down_disks_or_links() {
     }
 }
 
+#[test]
+fn values_are_smaller_if_every_disk_copy_stores_them_again() {
+    let cluster = ClusterPlan::new("vault".parse().unwrap(), 3);
+    let longest = (0..16)
+        .flat_map(|seed| plan_with("kill", seed, cluster.clone()).workloads)
+        .filter(|one| one.large_values)
+        .map(|one| one.longest_value);
+    assert_eq!(longest.max(), Some(variety::LONGEST_COPIED));
+}
+
 fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
     let host = HostCapabilities {
         network: None,
@@ -66,7 +76,7 @@ fn follower_lags_under_full_load_with_all_workloads() {
     for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
         assert!(plan.workloads.iter().any(|one| one.rate >= 5_000.0));
         assert!(plan.workloads.iter().all(|one| !one.backoff));
-        assert!(plan.workloads.iter().any(|one| one.extra_watchers));
+        assert!(plan.workloads.iter().any(|one| one.slow_watcher));
     }
 }
 
