@@ -118,6 +118,7 @@ impl ShapeArgs {
             target: self.target.clone(),
             cas: self.cas,
             schedule: Default::default(),
+            filter: None,
         }
     }
 

@@ -1,12 +1,10 @@
-//! Learns what triggers the bugs that keep ending a campaign's trials, so that most later trials can avoid it and reach
-//! the bugs behind them.
-//!
-//! A bug's trigger is the set of [conditions](super::conditions) that all of its occurrences share. If that includes a
-//! coincidence, a later trial avoids only the coincidence, hits the bug again, and so corrects the trigger.
+//! Steers most trials of a campaign around the [triggers](super::triggers) of the bugs that keep ending its trials, so
+//! that they reach the bugs behind them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
-use keyquake_operator::Call;
+use keyquake_operator::{Call, ScheduleFilter};
 use keyquake_plan::Plan;
 use keyquake_plan::generate::PlanOptions;
 use keyquake_plan::untried::OPERATOR;
@@ -14,13 +12,9 @@ use keyquake_trials::Features;
 
 use super::conditions::{Condition, Conditions, ROTATIONS, conditions};
 use super::file::Combine;
+use super::triggers::{ObservedTrial, Triggers, derive};
 use crate::findings::masking::NO_SNAPSHOTS;
 
-/// The number of trials that a bug must disrupt before it is avoided.
-const OCCURRENCES_MIN: usize = 2;
-/// A bug is avoided only if it disrupts at least one in this many trials with its trigger. Avoiding a rarer bug would
-/// cost more coverage than the bug does.
-const RATE_MIN: usize = 3;
 /// The number of recent trials from which triggers are derived.
 const WINDOW: usize = 200;
 
@@ -30,72 +24,27 @@ pub struct Avoidance {
     /// The plan features without which accepted findings have never occurred.
     pub(super) of_accepted: Features,
     trials: VecDeque<ObservedTrial>,
-    /// The trigger of each finding that is avoided, by ID.
-    triggers: BTreeMap<String, Conditions>,
-}
-
-struct ObservedTrial {
-    entries: Vec<Conditions>,
-    disruptions: BTreeMap<String, u32>,
+    triggers: Triggers,
 }
 
 impl Avoidance {
     /// Adds a finished trial with its [disruptions](keyquake_trials::TrialRecord::disruptions). Returns a message for
     /// each trigger that is new or has changed.
     pub(super) fn add(&mut self, plan: &Plan, disruptions: BTreeMap<String, u32>) -> Vec<String> {
-        let entries = conditions(plan);
-        self.trials.push_front(ObservedTrial {
-            entries,
-            disruptions,
-        });
+        let entries = conditions(plan, &plan.faults);
+        self.trials
+            .push_front(ObservedTrial::new(entries, disruptions));
         self.trials.truncate(WINDOW);
-        let ids = BTreeSet::from_iter(self.trials.iter().flat_map(|one| one.disruptions.keys()));
-        let triggers = BTreeMap::from_iter(
-            ids.into_iter()
-                .filter_map(|id| Some((id.clone(), self.trigger_of(id)?))),
-        );
-        let before = std::mem::replace(&mut self.triggers, triggers);
-        let changed = self
-            .triggers
+        let before = std::mem::replace(&mut self.triggers, derive(&self.trials));
+        self.triggers
             .iter()
-            .filter(|(id, trigger)| before.get(*id) != Some(trigger));
-        changed
-            .map(|(id, trigger)| {
+            .filter(|(trigger, _)| !before.contains_key(*trigger))
+            .map(|(trigger, ids)| {
+                let ids = Vec::from_iter(ids.iter().cloned()).join(", ");
                 let text = Vec::from_iter(trigger.iter().map(ToString::to_string)).join(", ");
-                format!(
-                    "{id} keeps disrupting trials, so most will now avoid this combination: {text}"
-                )
+                format!("because of {ids}, most trials will now avoid this combination: {text}")
             })
             .collect()
-    }
-
-    fn trigger_of(&self, id: &str) -> Option<Conditions> {
-        let mut occurrences = Vec::from_iter(
-            self.trials
-                .iter()
-                .filter_map(|trial| trial.entries.get(*trial.disruptions.get(id)? as usize)),
-        );
-        // A node that fails after a delay is attributed to an unrelated entry, so keep the most common action.
-        let actions = occurrences
-            .iter()
-            .copied()
-            .flatten()
-            .filter(|one| one.is_action());
-        let action = actions.max_by_key(|action| {
-            occurrences
-                .iter()
-                .filter(|one| one.contains(*action))
-                .count()
-        })?;
-        occurrences.retain(|one| one.contains(action));
-        let mut trigger = occurrences[0].clone();
-        trigger.retain(|condition| occurrences.iter().all(|one| one.contains(condition)));
-        let exposed = self
-            .trials
-            .iter()
-            .filter(|trial| trial.entries.iter().any(|entry| trigger.is_subset(entry)));
-        let count = occurrences.len();
-        (count >= OCCURRENCES_MIN && count * RATE_MIN >= exposed.count()).then_some(trigger)
     }
 
     pub(super) fn has_triggers(&self) -> bool {
@@ -104,11 +53,11 @@ impl Avoidance {
 
     /// Returns the index of the first entry that matches a trigger, and that trigger.
     fn first_match(&self, plan: &Plan) -> Option<(usize, &Conditions)> {
-        conditions(plan)
+        conditions(plan, &plan.faults)
             .iter()
             .enumerate()
             .find_map(|(index, entry)| {
-                let trigger = self.triggers.values().find(|one| one.is_subset(entry))?;
+                let trigger = self.triggers.keys().find(|one| one.is_subset(entry))?;
                 Some((index, trigger))
             })
     }
@@ -119,8 +68,8 @@ impl Avoidance {
             .map_or(0, |(index, _)| plan.faults.len() - index)
     }
 
-    /// Changes the options of a plan to rule out its first trigger, while keeping its faults. Returns `false` if there
-    /// is no trigger or no such change.
+    /// Changes the options of a plan to rule out its first trigger. Returns `false` if there is no trigger or no such
+    /// change.
     pub(super) fn adjust(&self, options: &mut PlanOptions, plan: &Plan, combine: &Combine) -> bool {
         let Some((_, trigger)) = self.first_match(plan) else {
             return false;
@@ -131,6 +80,11 @@ impl Avoidance {
         }
         let has_calls = keyquake_systems::system(plan.cluster.system).has_rollout()
             && options.faults.iter().any(|name| name == OPERATOR);
+        if has_calls && options.filter.is_none() {
+            options.filter = Some(self.filter(plan.clone()));
+            return true;
+        }
+        // The steps of Raft groups and of the key lifecycle ignore the filter.
         let is_entry = |call: &Call| trigger.contains(&Condition::Entry(call.to_string()));
         let mut calls = Vec::from_iter(Call::ALL.into_iter().filter(is_entry));
         if calls.is_empty() && trigger.contains(&Condition::AfterRotation) {
@@ -140,10 +94,24 @@ impl Avoidance {
         options.without.extend(calls.iter().map(Call::to_string));
         !calls.is_empty()
     }
+
+    fn filter(&self, plan: Plan) -> ScheduleFilter {
+        let triggers = self.triggers.clone();
+        ScheduleFilter(Arc::new(move |schedule| {
+            conditions(&plan, schedule)
+                .iter()
+                .all(|entry| !triggers.keys().any(|one| one.is_subset(entry)))
+        }))
+    }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::time::Duration;
+
+    use keyquake_plan::Programs;
+    use keyquake_plan::generate::{HostCapabilities, candidate_plan};
+
     use super::*;
 
     fn plan(fault: &str, encryption: &str) -> Plan {
@@ -156,16 +124,16 @@ pub(super) mod tests {
         Plan::parse(&text).unwrap()
     }
 
+    fn fail(avoidance: &mut Avoidance, plan: &Plan, id: &str) -> Vec<String> {
+        avoidance.add(plan, [(id.to_owned(), 0)].into())
+    }
+
     /// Returns the state after two encrypted nodes failed to restart.
     pub fn after_failed_restarts() -> Avoidance {
         let mut avoidance = Avoidance::default();
-        let mut fail =
-            |fault, entry| avoidance.add(&plan(fault, "raft"), [("F-1".to_owned(), entry)].into());
-        assert!(fail("kill", 0).is_empty());
-        assert!(fail("kill", 1).is_empty());
-        assert!(
-            fail("restart", 0)[0].ends_with(": a restart, with encryption keys, with snapshots")
-        );
+        let messages = fail(&mut avoidance, &plan("kill", "raft"), "F-1");
+        assert!(messages[0].ends_with(": a restart, with encryption keys, with snapshots"));
+        assert!(fail(&mut avoidance, &plan("restart", "raft"), "F-1").is_empty());
         avoidance
     }
 
@@ -178,9 +146,67 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn another_bug_at_the_same_kind_of_step_widens_the_trigger() {
+        let mut avoidance = after_failed_restarts();
+        let mut without_snapshots = plan("kill", "raft");
+        without_snapshots.cluster.snapshot_every = Some(NO_SNAPSHOTS);
+        assert_eq!(avoidance.entries_at_risk(&without_snapshots), 0);
+        let messages = fail(&mut avoidance, &without_snapshots, "F-2");
+        assert!(messages[0].contains("F-1, F-2"), "{messages:?}");
+        assert_eq!(avoidance.entries_at_risk(&without_snapshots), 2);
+        assert_eq!(avoidance.entries_at_risk(&plan("kill", "off")), 0);
+    }
+
+    #[test]
+    fn undisturbed_trial_narrows_the_trigger() {
+        let mut avoidance = Avoidance::default();
+        for _ in 0..2 {
+            fail(&mut avoidance, &plan("power-loss", "raft"), "F-1");
+        }
+        assert_eq!(avoidance.entries_at_risk(&plan("kill", "raft")), 2);
+        avoidance.add(&plan("kill", "raft"), BTreeMap::new());
+        assert_eq!(avoidance.entries_at_risk(&plan("kill", "raft")), 0);
+        assert_eq!(avoidance.entries_at_risk(&plan("power-loss", "raft")), 2);
+    }
+
+    #[test]
+    fn rollout_omits_the_steps_that_match_a_trigger() {
+        let avoidance = after_failed_restarts();
+        let host = HostCapabilities {
+            network: None,
+            power: true,
+        };
+        let generate = |options: &PlanOptions| {
+            candidate_plan(options, &Programs::default(), host, &BTreeMap::new()).unwrap()
+        };
+        // With this setting, the campaign cannot disable snapshots instead.
+        let combine = Combine {
+            snapshot_every: vec![200],
+            ..Combine::default()
+        };
+        for seed in 0..8 {
+            let mut options = PlanOptions {
+                seed: Some(seed),
+                time: Some(Duration::from_secs(60)),
+                faults: ["kill", "pause", OPERATOR].map(str::to_owned).into(),
+                ..PlanOptions::new(plan("kill", "raft").cluster)
+            };
+            options.cluster.snapshot_every = Some(200);
+            let unrestricted = generate(&options);
+            assert!(avoidance.adjust(&mut options, &unrestricted, &combine));
+            let restricted = generate(&options);
+            assert_eq!(avoidance.entries_at_risk(&restricted), 0, "seed {seed}");
+            assert!(
+                restricted.faults.len() * 2 > unrestricted.faults.len(),
+                "seed {seed}"
+            );
+        }
+    }
+
+    #[test]
     fn rare_bug_is_not_avoided() {
         let mut avoidance = after_failed_restarts();
-        for _ in 0..4 {
+        for _ in 0..5 {
             assert!(avoidance.has_triggers());
             avoidance.add(&plan("kill", "raft"), BTreeMap::new());
         }

@@ -26,7 +26,7 @@ const CANDIDATES: usize = 20;
 /// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
 /// One in this many trials ignores the known triggers, because other bugs may share them.
-const UNRESTRICTED_EVERY: u64 = 5;
+const UNRESTRICTED_EVERY: u64 = 10;
 /// How many kinds of trial in a row are skipped because all of their plans have a known trigger.
 const SKIPS_MAX: usize = 2;
 
@@ -369,6 +369,7 @@ impl<'a> Chooser<'a> {
             target,
             cas: false,
             schedule: mix.schedule,
+            filter: None,
             release: split(release.as_ref().or(self.assumed_release.as_ref())),
         };
         let named = Named::all(NamedKind::Release, &release)

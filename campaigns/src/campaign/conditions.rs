@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use keyquake_nemesis::PlannedFault;
+use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_operator::{ADMIN, Call, MEMBER, ROLL, ROTATE_KEY, SAVE};
 use keyquake_plan::{Encryption, Plan};
 
@@ -21,7 +21,7 @@ pub(super) enum Condition {
     Entry(String),
     /// The entry may restart a node.
     Restart,
-    /// The entry is an admin call that is repeated or deliberately wrong.
+    /// The entry is a request that is outdated or deliberately wrong.
     UnusualRequest,
     /// The entry has a trigger, and interrupts the entry with this name.
     During(String),
@@ -49,7 +49,7 @@ impl fmt::Display for Condition {
         match self {
             Self::Entry(name) => write!(f, "`{name}`"),
             Self::Restart => f.write_str("a restart"),
-            Self::UnusualRequest => f.write_str("a repeated or invalid request"),
+            Self::UnusualRequest => f.write_str("an outdated or invalid request"),
             Self::During(name) => write!(f, "during `{name}`"),
             Self::Keys => f.write_str("with encryption keys"),
             Self::Snapshots => f.write_str("with snapshots"),
@@ -63,8 +63,8 @@ impl fmt::Display for Condition {
     }
 }
 
-/// Returns the conditions of each entry, assuming that all calls are accepted.
-pub(super) fn conditions(plan: &Plan) -> Vec<Conditions> {
+/// Returns the conditions of each entry of a schedule for this plan, assuming that the calls to `leader` are accepted.
+pub(super) fn conditions(plan: &Plan, schedule: &[PlannedFault]) -> Vec<Conditions> {
     let cluster = &plan.cluster;
     let has_snapshots = keyquake_systems::system(cluster.system).takes_snapshots()
         && cluster.snapshot_every < Some(NO_SNAPSHOTS);
@@ -77,18 +77,19 @@ pub(super) fn conditions(plan: &Plan) -> Vec<Conditions> {
     state.extend(cluster.variant.clone().map(Condition::Variant));
     let mut last_timed = None;
     let mut all = Vec::new();
-    for entry in &plan.faults {
+    for entry in schedule {
         if entry.when.is_none() {
             last_timed = Some(entry);
         }
         let anchor = last_timed.unwrap_or(entry);
-        let has = |field: &&str| entry.details.contains_key(*field);
-        let is_unusual = entry.kind == &ADMIN && ["send", "epoch", "mistake"].iter().any(has);
         let is_empty = plan.workloads.iter().all(|one| anchor.at < one.starts_at);
         let own = those([
             (true, Condition::Entry(name(entry))),
             (restarts(entry), Condition::Restart),
-            (is_unusual, Condition::UnusualRequest),
+            (
+                is_unusual(entry, state.contains(&Condition::Keys)),
+                Condition::UnusualRequest,
+            ),
             (anchor != entry, Condition::During(name(anchor))),
             (is_empty, Condition::Empty),
         ]);
@@ -96,12 +97,26 @@ pub(super) fn conditions(plan: &Plan) -> Vec<Conditions> {
         let calls = |call: Call| entry.call() == Some(call.as_str());
         let rotates = entry.kind == &ROTATE_KEY || ROTATIONS.into_iter().any(calls);
         state.extend(those([
-            (calls(Call::Bootstrap), Condition::Keys),
+            (
+                calls(Call::Bootstrap) && entry.target == Target::Leader,
+                Condition::Keys,
+            ),
             (rotates, Condition::AfterRotation),
             (entry.kind == &MEMBER, Condition::AfterMemberChange),
         ]));
     }
     all
+}
+
+fn is_unusual(entry: &PlannedFault, has_keys: bool) -> bool {
+    let has = |field: &str| entry.details.contains_key(field);
+    let text = |field: &str| entry.details.get(field).and_then(toml::Value::as_str);
+    if entry.kind == &MEMBER {
+        return has_keys && text("encryption") == Some("off");
+    }
+    let is_out_of_order = has_keys == (entry.call() == Some(Call::Bootstrap.as_str()));
+    entry.kind == &ADMIN
+        && (is_out_of_order || text("send") == Some("older") || has("epoch") || has("mistake"))
 }
 
 fn those<const N: usize>(all: [(bool, Condition); N]) -> Conditions {

@@ -32,3 +32,4 @@ pub mod session;
 pub mod shared;
 pub mod stored;
 pub mod summary;
+mod triggers;

@@ -222,6 +222,7 @@ mod tests {
             snapshot_every: None,
             snapshot_within: None,
             tests_guards: false,
+            filter: None,
             without: Vec::new(),
             tried: BTreeMap::new(),
         };

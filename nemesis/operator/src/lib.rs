@@ -26,7 +26,7 @@ mod steps;
 mod supervision;
 
 pub use expected::expected_outcomes;
-pub use generate::{InitialCluster, generate, generate_lifecycle};
+pub use generate::{InitialCluster, ScheduleFilter, generate, generate_lifecycle};
 pub use groups::{LeaderKeeper, Leaders, Placement};
 pub use keyquake_nemesis::{InFlight, Progress};
 pub use keyquake_rollout::{

@@ -62,6 +62,7 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
         snapshot_every: Some(500),
         snapshot_within: None,
         tests_guards: false,
+        filter: None,
         without: Vec::new(),
         tried: BTreeMap::new(),
     }

@@ -51,7 +51,7 @@ impl ScheduleBuilder<'_> {
             return;
         }
         if self.has_several_calls() && self.model.is_bootstrapped() {
-            self.raise_epoch();
+            self.if_allowed(Self::raise_epoch);
         }
         // Group the candidates into four categories, so that each category is equally likely regardless of its size.
         let (older, repeated) = (self.repeated().into_iter()).partition(is_older);

@@ -9,6 +9,7 @@ mod calls;
 mod cutover;
 mod entry;
 mod fault_over_steps;
+mod filter;
 mod guards;
 mod incomplete_flags;
 mod last_calls;
@@ -27,6 +28,7 @@ use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
 use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng};
 use keyquake_rollout::{Call, MemberChange, Model, Release, Send, Setup, Step, Tamper};
 
+pub use filter::ScheduleFilter;
 pub use lifecycle::generate_lifecycle;
 use predict::{after, after_down, all_up, all_would_serve, predict};
 use sequences::Sequence;
@@ -81,6 +83,8 @@ pub struct InitialCluster {
     pub tried: BTreeMap<String, u32>,
     /// Whether the schedule concentrates on startup guards.
     pub tests_guards: bool,
+    /// Rules out steps and faults, except for the restarts that bring all nodes back up at the end.
+    pub filter: Option<ScheduleFilter>,
 }
 
 impl InitialCluster {
@@ -182,39 +186,44 @@ struct ScheduleBuilder<'a> {
 impl ScheduleBuilder<'_> {
     fn into_schedule(mut self) -> Vec<PlannedFault> {
         if self.beginning.tests_guards && self.model.is_bootstrapped() {
-            self.test_guards();
+            self.if_allowed(Self::test_guards);
         }
         let end = self.end;
         let has_last_calls = self.rng.once_in(2);
         if has_last_calls {
             self.end = end.saturating_sub(self.time_for_last_calls());
         }
-        self.bootstrap_with_incomplete_flags();
+        self.if_allowed(Self::bootstrap_with_incomplete_flags);
         let mut steps = self.steps();
         // Reserve time at the end to restart the nodes that are down.
         while self.at + START + repair_time(&self.model) <= self.end {
-            self.note_cutover();
-            if self.at >= self.aim_from && self.sequence() {
-                continue;
-            }
-            let faulted = (steps == 0 || self.is_late()) && self.fault();
-            if steps == 0 && (faulted || all_up(&self.model)) {
-                steps = self.steps();
-            }
-            if faulted {
-                continue;
-            }
-            steps = steps.saturating_sub(1);
-            if !self.step(&[]) {
-                self.at += POLL_INTERVAL;
-            }
+            self.if_allowed(|builder| builder.advance(&mut steps));
         }
         while self.at + START <= self.end && !all_up(&self.model) && self.repair() {}
         self.end = end;
         if has_last_calls {
-            self.last_calls();
+            self.if_allowed(Self::last_calls);
         }
         self.schedule
+    }
+
+    /// Adds a sequence, a fault or a step. `steps` is the number of steps that remain before the next fault.
+    fn advance(&mut self, steps: &mut u64) {
+        self.note_cutover();
+        if self.at >= self.aim_from && self.sequence() {
+            return;
+        }
+        let faulted = (*steps == 0 || self.is_late()) && self.fault();
+        if *steps == 0 && (faulted || all_up(&self.model)) {
+            *steps = self.steps();
+        }
+        if faulted {
+            return;
+        }
+        *steps = steps.saturating_sub(1);
+        if !self.step(&[]) {
+            self.at += POLL_INTERVAL;
+        }
     }
 
     fn steps(&mut self) -> u64 {

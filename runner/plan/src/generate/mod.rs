@@ -227,6 +227,7 @@ fn plan_with_duration(
             // The estimate can be wrong, which makes a run inconclusive. That is acceptable only for one trial of many.
             snapshot_within: operator::snapshot_within(&plan).filter(|_| purpose == Purpose::Trial),
             tests_guards: shape.schedule == TrialSchedule::Guards,
+            filter: shape.filter.clone(),
             ..operator::initial_cluster(&plan.cluster, binaries, without.clone(), tried)?
         })
     } else {

@@ -83,6 +83,7 @@ pub(super) fn initial_cluster(
         without,
         tried: tried.clone(),
         tests_guards: false,
+        filter: None,
     })
 }
 

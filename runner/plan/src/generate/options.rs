@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use keyquake_operator::ScheduleFilter;
+
 use crate::ClusterPlan;
 
 /// The constraints on a generated plan. The seed decides whatever is `None` or empty.
@@ -33,6 +35,8 @@ pub struct PlanOptions {
     pub cas: bool,
     /// The kind of schedule for a trial.
     pub schedule: TrialSchedule,
+    /// Rules out steps and faults of a generated rollout.
+    pub filter: Option<ScheduleFilter>,
 }
 
 /// How a trial arranges its faults and steps. `Random` is used if the other options rule out the requested kind.
@@ -84,6 +88,7 @@ impl PlanOptions {
             target: None,
             cas: false,
             schedule: TrialSchedule::default(),
+            filter: None,
         }
     }
 }
