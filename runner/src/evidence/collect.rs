@@ -19,6 +19,10 @@ use super::requests::Reason;
 /// is collected.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
+/// A store with its own encryption format may keep all its data in one file, which every copy stores again. Above this
+/// size, its copies after faults are at least [`PACE`] apart, which leaves space for those that a check depends on.
+const PACED_FROM_BYTES: u64 = BYTES_MAX / 8;
+const PACE: Duration = Duration::from_secs(10);
 /// The maximum number of times that findings can trigger evidence collection. Later findings rarely need more evidence.
 const FINDINGS_MAX: u32 = 8;
 
@@ -80,6 +84,7 @@ impl Collector {
         for reason in all {
             let is_down = matches!(reason, Reason::Down(_));
             job.why.extend(match reason {
+                Reason::AfterFault(..) if self.is_paced() => None,
                 Reason::AfterFault(fault, name) => {
                     Some(format!("after fault {} ({name})", fault_number(fault)))
                 }
@@ -155,6 +160,15 @@ impl Collector {
 
     fn copier(&self) -> std::sync::MutexGuard<'_, Copier> {
         self.copier.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_paced(&self) -> bool {
+        let index = self.shared.index();
+        let is_recent =
+            |last: &Collection| Duration::from_nanos(self.shared.now_ns() - last.time_ns) < PACE;
+        self.shared.inspector.is_some()
+            && index.bytes > PACED_FROM_BYTES
+            && index.collections.last().is_some_and(is_recent)
     }
 
     /// Returns whether a limit has been reached, and reports it the first time.
