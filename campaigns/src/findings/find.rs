@@ -48,6 +48,17 @@ pub fn find_among(
     if !named.is_empty() {
         return Ok(named);
     }
+    // Lists omit a finding that host load may explain, but the output of a gate or trial can still name it.
+    for trial in &mut trials {
+        (trial.note.counts, trial.note.parallel) = (true, 1);
+    }
+    let unconfirmed = findings(trials.iter());
+    if !unconfirmed.is_empty() {
+        eprintln!(
+            "note: {id} has not occurred in a trial that ran in isolation, so host load may explain it"
+        );
+        return Ok(unconfirmed);
+    }
     let error = anyhow!("there is no finding {id} in {}", results.display());
     let known: Vec<&str> = known.iter().map(String::as_str).collect();
     Err(unknown(error, id, &known))
@@ -73,6 +84,18 @@ fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool
 mod tests {
     use super::super::tracked::tests::{signature, trial};
     use super::*;
+
+    #[test]
+    fn finding_that_host_load_may_explain_is_found_by_id() {
+        let mut busy = trial("1", &["old answers"]);
+        busy.note.counts = false;
+        assert!(findings([&busy].into_iter()).is_empty());
+        let id = signature("old answers").id();
+        assert_eq!(
+            find_among(vec![busy], Path::new("runs"), &id).unwrap()[0].id,
+            id
+        );
+    }
 
     #[test]
     fn lookup_by_former_id_keeps_consequences() {
