@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use keyquake_findings::{FindingContext, FindingOccurrence, Severity};
+use keyquake_findings::{Circumstance, FindingContext, FindingOccurrence, Severity};
+use keyquake_nemesis::PlannedFault;
+use keyquake_operator::MEMBER;
 
 /// Returns the index of the plan entry for each finding that terminated a node or left later entries without effect.
 /// The keys are finding IDs.
 pub(crate) fn disruptions(
     occurrences: &[FindingOccurrence],
     context: &FindingContext,
-    entries: usize,
+    schedule: &[PlannedFault],
 ) -> BTreeMap<String, u32> {
     let effective = context.timeline.effective();
-    let last_lost = (0..entries as u32).rfind(|entry| !effective.contains(entry));
+    let last_lost = (0..schedule.len() as u32).rfind(|entry| !effective.contains(entry));
     let located = occurrences
         .iter()
         .filter_map(|one| Some((one, entry_of(one, context)?)));
@@ -24,6 +26,17 @@ pub(crate) fn disruptions(
         let steps =
             located.filter(|(one, entry)| one.expected.is_some() && Some(*entry) < last_lost);
         blamed.extend(steps.max_by_key(|(_, entry)| *entry));
+    }
+    if blamed.is_empty() {
+        // A member that joined without keys cannot apply later key changes. Only its disk shows this, so the finding
+        // has no time.
+        let joined =
+            (0..last_lost.unwrap_or(0)).find(|entry| schedule[*entry as usize].kind == &MEMBER);
+        let is_keyless = |one: &&FindingOccurrence| {
+            one.circumstances()
+                .is_some_and(|all| all.contains(&Circumstance::NodeWithoutKeys))
+        };
+        blamed.extend(occurrences.iter().find(is_keyless).zip(joined));
     }
     blamed
         .into_iter()

@@ -73,7 +73,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         features: features(&plan),
         tried: context.map(|context| tried(&plan, &context.timeline.effective())),
         disruptions: context
-            .map(|context| disruptions(&occurrences, context, plan.faults.len()))
+            .map(|context| disruptions(&occurrences, context, &plan.faults))
             .unwrap_or_default(),
         occurrences,
         id_version: ID_VERSION,
