@@ -111,7 +111,7 @@ pub struct RepeatArgs {
     /// The finding to reproduce, if the run has several (default: the first)
     #[arg(long, value_name = "FINDING")]
     pub finding: Option<String>,
-    /// The number of concurrent trials (default: three per CPU)
+    /// The number of concurrent trials (default: three per CPU, or one if host load could cause the finding)
     #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,

@@ -161,7 +161,7 @@ pub enum Command {
     Verify(VerifyArgs),
     /// Audit encryption, keys and replicas on a cluster's disks
     Audit(AuditArgs),
-    /// List the findings of all stored runs, one line per bug
+    /// List the findings of all stored runs, grouped by cause
     Findings(FindingsArgs),
     /// Rerun a finding's plan and measure how often it reproduces
     Replay(ReplayArgs),
@@ -175,7 +175,7 @@ pub enum Command {
     Campaign(CampaignArgs),
     /// Combine and summarize the results of a sharded job
     Merge(MergeArgs),
-    /// Run the plans in a gate file and decide if a build may ship
+    /// Compare a build with the last release and decide if it may ship
     Gate(GateArgs),
     /// Crash a node at each disk operation of an operator step
     CrashPoints(CrashPointsArgs),

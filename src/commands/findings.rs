@@ -1,4 +1,4 @@
-//! `keyquake findings`: lists the findings of all stored runs, one line per bug.
+//! `keyquake findings`: lists the findings of all stored runs, grouped by cause.
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::campaign::page::minute;

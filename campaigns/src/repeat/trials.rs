@@ -178,6 +178,8 @@ impl TrialQueue for Round<'_> {
         self.trials.found += u32::from(shows);
         let what = if shows {
             "reproduced"
+        } else if record.verdict == Some(Verdict::Inconclusive) {
+            "was inconclusive, and did not reproduce"
         } else {
             "did not reproduce"
         };
