@@ -1,6 +1,5 @@
 //! Chooses the next trial by generating random plans and picking the one that adds the most coverage.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
@@ -27,6 +26,8 @@ const CANDIDATES: usize = 20;
 const SAMPLES: usize = 400;
 /// One in this many trials ignores the known triggers, because other bugs may share them.
 const UNRESTRICTED_EVERY: u64 = 10;
+/// How many candidates are regenerated to avoid the known triggers. That takes many times as long as generating them.
+const STEERED_MAX: usize = 3;
 /// How many kinds of trial in a row are skipped because all of their plans have a known trigger.
 const SKIPS_MAX: usize = 2;
 
@@ -193,7 +194,7 @@ impl<'a> Chooser<'a> {
         avoidance: Option<&Avoidance>,
         steers: bool,
     ) -> anyhow::Result<GeneratedPlan> {
-        let mut best: Option<(_, GeneratedPlan)> = None;
+        let mut candidates = Vec::new();
         let mut refused = None;
         let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
         let is_campaign = avoidance.is_some();
@@ -216,59 +217,62 @@ impl<'a> Chooser<'a> {
         for candidate in 0..SAMPLES {
             // If few values in the campaign file are compatible with each other, the first `CANDIDATES` plans may all
             // be invalid. Then use all values, until one plan is valid.
-            let combine = match best {
+            let combine = match candidates.len() {
                 _ if candidate < CANDIDATES => &narrowed,
-                None => &self.file.combine,
-                Some(_) => break,
+                0 => &self.file.combine,
+                _ => break,
             };
             match self.candidate(combine, mix, &tried) {
-                Ok((mut choice, mut plan)) => {
-                    let at_risk =
-                        avoidance.map_or(0, |one| self.steer(one, &mut choice, &mut plan, &tried));
-                    let mut features = features(&plan);
-                    if !is_campaign {
-                        // A gate's seed must keep selecting the same plans.
-                        features = features.without(FeatureKind::State);
-                    }
-                    let is_free = omitted.is_none_or(|omitted| features.is_disjoint(omitted));
-                    // The verdict is inconclusive until every value has been tried, so prefer untried values.
-                    let new = choice.named.difference(&self.planned);
-                    let new = new.filter(|named| named.was_tried(&features));
-                    let worth = (
-                        Reverse(at_risk),
-                        is_free,
-                        new.count(),
-                        coverage.worth(&features),
-                    );
-                    if best.as_ref().is_none_or(|(most, _)| worth > *most) {
-                        let named = choice.named;
-                        best = Some((worth, GeneratedPlan { plan, named }));
-                    }
-                }
+                Ok(one) => candidates.push(one),
                 Err(error) => refused = Some(error),
             }
         }
-        match (best, refused) {
-            (Some((_, chosen)), _) => Ok(chosen),
+        let mut ranked = Vec::from_iter(candidates.into_iter().map(|(choice, plan)| {
+            let mut features = features(&plan);
+            if !is_campaign {
+                // A gate's seed must keep selecting the same plans.
+                features = features.without(FeatureKind::State);
+            }
+            let is_free = omitted.is_none_or(|omitted| features.is_disjoint(omitted));
+            // The verdict is inconclusive until every value has been tried, so prefer untried values.
+            let new = choice.named.difference(&self.planned);
+            let new = new.filter(|named| named.was_tried(&features));
+            (
+                (is_free, new.count()),
+                coverage.worth(&features),
+                (choice, plan),
+            )
+        }));
+        ranked.sort_by(|a, b| b.0.cmp(&a.0).then(b.1.total_cmp(&a.1)));
+        let mut candidates = Vec::from_iter(ranked.into_iter().map(|(.., candidate)| candidate));
+        if let Some(avoidance) = avoidance {
+            self.steer(avoidance, &mut candidates, &tried);
+        }
+        match (candidates.into_iter().next(), refused) {
+            (Some((Choice { named, .. }, plan)), _) => Ok(GeneratedPlan { plan, named }),
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
         }
     }
 
-    /// Regenerates a plan with settings that avoid known triggers. Returns the number of entries that remain at risk.
+    /// Regenerates the best candidates until one avoids the known triggers, and moves the safest one to the front.
     fn steer(
         &self,
         avoidance: &Avoidance,
-        choice: &mut Choice,
-        plan: &mut Plan,
+        candidates: &mut [(Choice, Plan)],
         tried: &BTreeMap<String, u32>,
-    ) -> usize {
-        while avoidance.adjust(&mut choice.shape, plan, &self.file.combine)
-            && let Ok(adjusted) = self.plan(choice, tried)
-        {
-            *plan = adjusted;
+    ) {
+        for (choice, plan) in candidates.iter_mut().take(STEERED_MAX) {
+            while avoidance.adjust(&mut choice.shape, plan, &self.file.combine)
+                && let Ok(adjusted) = self.plan(choice, tried)
+            {
+                *plan = adjusted;
+            }
+            if avoidance.entries_at_risk(plan) == 0 {
+                break;
+            }
         }
-        avoidance.entries_at_risk(plan)
+        candidates.sort_by_cached_key(|(_, plan)| avoidance.entries_at_risk(plan));
     }
 
     /// Returns a random choice and its plan. If operator steps cannot be generated, as for a release without a stage

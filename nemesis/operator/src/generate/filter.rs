@@ -20,7 +20,7 @@ impl fmt::Debug for ScheduleFilter {
 }
 
 /// The time that passes after a rejection, in milliseconds, so that the schedule ends even if nothing is allowed.
-const REJECTION_DELAY: u64 = 200;
+const REJECTION_DELAY: u64 = 50;
 
 impl ScheduleBuilder<'_> {
     /// Extends the schedule, and undoes that if the filter rejects the result.
