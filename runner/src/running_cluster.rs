@@ -188,10 +188,7 @@ impl LeaderFinder for RunningCluster {
     }
 
     fn election_time(&self) -> Duration {
-        if self.operator.is_some() {
-            return Duration::ZERO;
-        }
-        // A store file states only its recovery bound, which also covers restarts and reconnections.
+        // The recovery bound also covers restarts and reconnections.
         self.system.recovery_bound() / 2
     }
 
