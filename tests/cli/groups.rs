@@ -82,6 +82,20 @@ fn rejects_unsupported_multi_group_plans() {
         assert_eq!(output.code, 2, "{reason}");
         assert!(output.stderr.contains(reason), "{}", output.stderr);
     }
+    let single = scene.run(&[
+        "plan",
+        "--system",
+        "elastickv",
+        "--nodes",
+        "1",
+        "--groups",
+        "2",
+    ]);
+    assert!(
+        single.stderr.contains("at least two voters"),
+        "{}",
+        single.stderr
+    );
     let output = scene.run(&["plan", "--system", "etcd", "--groups", "2"]);
     assert!(
         output.stderr.contains("etcd supports only one Raft group"),
