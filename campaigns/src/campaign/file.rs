@@ -151,8 +151,8 @@ pub struct Combine {
     pub kms: Vec<KekSource>,
     /// The configuration variants to test. Each is a name from the store file, or [`DEFAULT_VARIANT`].
     pub variant: Vec<String>,
-    /// The faults to test. Each trial picks one to three of them. If the list contains `operator`, two out of three
-    /// trials also have operator steps.
+    /// The faults to test. Each trial picks one to three of them. If the list contains `operator`, some trials
+    /// also have operator steps.
     pub faults: Vec<String>,
     /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.
     pub when: Vec<Table>,
@@ -313,6 +313,8 @@ impl CampaignFile {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -323,6 +325,46 @@ mod tests {
         assert_eq!(file.binary, ["6b=x/./a", "/b"]);
         assert_eq!(file.known.unwrap(), Path::new("x/k.toml"));
         assert_eq!(file.plans[0].file, Path::new("x/p.toml"));
+    }
+
+    /// Returns the keys that a table accepts. Serde passes them to the error for an unknown key.
+    fn keys<T: de::DeserializeOwned>() -> &'static [&'static str] {
+        #[derive(Debug)]
+        struct Keys(&'static [&'static str]);
+        impl std::fmt::Display for Keys {
+            fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(out, "{:?}", self.0)
+            }
+        }
+        impl std::error::Error for Keys {}
+        impl de::Error for Keys {
+            fn custom<M: std::fmt::Display>(message: M) -> Self {
+                panic!("{message}")
+            }
+            fn unknown_field(_: &str, expected: &'static [&'static str]) -> Self {
+                Keys(expected)
+            }
+        }
+        let table = de::value::MapDeserializer::<_, Keys>::new([("?", 0)].into_iter());
+        T::deserialize(table).err().expect("an unknown key").0
+    }
+
+    #[test]
+    fn the_manual_lists_every_key() {
+        let page = include_str!("../../../docs/campaign-file.md");
+        for (heading, keys) in [
+            ("Top-level keys", keys::<CampaignFile>()),
+            ("[combine]", keys::<Combine>()),
+            ("[[plan]]", keys::<FixedPlan>()),
+            ("[gate]", keys::<GateRules>()),
+        ] {
+            let section = page.split("\n## ").find(|text| text.starts_with(heading));
+            let rows = section.expect(heading).lines();
+            let listed: BTreeSet<_> = rows
+                .filter_map(|row| row.strip_prefix("| `")?.split('`').next())
+                .collect();
+            assert_eq!(listed, keys.iter().copied().collect(), "{heading}");
+        }
     }
 
     #[test]
