@@ -208,11 +208,8 @@ class Section:
                      f"the goal is {goal}", times >= wall and room >= memory)
 
     def require(self, text: str, met: bool) -> None:
-        """Reports a goal. Only unmet goals are written to the page."""
-        if met:
-            print(f"met: {text}", flush=True)
-        else:
-            self.add("", f"**Not met:** {text}.")
+        """Reports a goal on the terminal. The page has only the measurements."""
+        print(f"{'met' if met else 'NOT MET'}: {text}", flush=True)
 
 
 def beside(tool: str, done: Sequence[Run], ours: Sequence[Run], expected: Expected) -> str:
