@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Regenerates the tables in the manual that are derived from the binary: options, calls, invariants and seeded bugs.
+# Regenerates the parts of the manual that are derived from the binary: options, calls, invariants, seeded bugs and
+# sample output.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 KEYQUAKE_WRITE_TABLES=1 cargo test --workspace --test cli -- docs::tables
+KEYQUAKE_WRITE_TABLES=1 cargo test --workspace --test fake_runner -- samples::

@@ -84,7 +84,7 @@ impl FakeCli {
         self.path("fake")
     }
 
-    fn scripted(&self, line: &str, script: &[Outcome]) -> Command {
+    pub fn scripted(&self, line: &str, script: &[Outcome]) -> Command {
         let config = Config {
             state: self.state(),
             script: script.to_vec(),

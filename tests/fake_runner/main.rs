@@ -10,6 +10,7 @@ mod gate;
 mod new_findings;
 mod previous_release;
 mod repeat;
+mod samples;
 mod shards;
 
 use std::process::ExitCode;
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
         repeat::shrink_stops_at_its_time_limit,
         repeat::replay_counts_the_trials_that_reproduce_the_finding,
         repeat::replay_gives_up_after_three_runner_failures,
+        samples::the_manual_shows_current_output,
         shards::shards_of_a_replay_have_one_rate,
         shards::missing_results_keep_a_job_from_being_valid,
         shards::a_gate_that_lost_its_share_must_run_again,

@@ -59,6 +59,7 @@ recordings![
     log_dir_not_synced,
     lost_commit_aborted,
     lost_increments,
+    nats_restart,
     node_aborts,
     node_exits,
     nonce_of_another,

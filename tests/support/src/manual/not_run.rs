@@ -3,16 +3,12 @@
 /// Each command, and the reason why it is not run.
 pub const NOT_RUN: &[(&str, &str)] = &[
     (
-        "cargo install --locked --path .",
-        "the binary is already built",
-    ),
-    (
         "cargo run -- run --scenario rollout",
         "first-run.md runs it with the binary that is already built",
     ),
     (
-        "cargo run -- run --scenario rollout --bug epoch-restarts",
-        "`scenarios` runs it with the binary that is already built",
+        "scripts/release-check.py binaries release-check",
+        "needs builds of real stores, and takes hours",
     ),
     ("./test", "it would run this test recursively"),
     (

@@ -1,0 +1,115 @@
+//! Generates the sample output in the manual from recorded runs. `scripts/tables.sh` updates the pages.
+
+use std::fs;
+
+use keyquake_test_support::manual::pages;
+use keyquake_test_support::{recorded, root};
+
+use crate::end_to_end::Cli;
+use crate::end_to_end::repeat::store_finding;
+use crate::fake::Outcome;
+use crate::fake_cli::FakeCli;
+use crate::repeat::STALE_READ;
+
+const MARK: &str = ": recorded by scripts/tables.sh -->\n";
+const RESULTS: &str = "results/runs";
+
+/// Every host supports these faults, so the trials are the same everywhere.
+const CAMPAIGN: &str = r#"
+format = 1
+time = "20s"
+
+[combine]
+faults = ["kill"]
+bug = ["none", "none", "log-dir-not-synced"]
+"#;
+
+pub fn the_manual_shows_current_output(_: &FakeCli) {
+    let (mut count, mut outdated) = (0, Vec::new());
+    for (path, text) in pages() {
+        let mut page = String::new();
+        let mut rest = text.as_str();
+        while let Some((before, after)) = rest.split_once(MARK) {
+            let (_, name) = before.rsplit_once("<!-- ").expect("the start of a marker");
+            let output = sample(&FakeCli::new(), name);
+            page += &format!("{before}{MARK}\n```text\n{}\n```\n\n", output.trim_end());
+            rest = &after[after.find(&format!("<!-- end of {name} -->")).expect(name)..];
+            count += 1;
+        }
+        page += rest;
+        if page == text {
+            continue;
+        }
+        if std::env::var_os("KEYQUAKE_WRITE_TABLES").is_some() {
+            fs::write(root().join(&path), page).expect("the page can be written");
+        } else {
+            outdated.push(path);
+        }
+    }
+    assert!(count > 0, "no sample is marked");
+    assert!(
+        outdated.is_empty(),
+        "the samples in {outdated:?} are out of date; run scripts/tables.sh"
+    );
+}
+
+fn sample(cli: &FakeCli, name: &str) -> String {
+    let of_recording = |recording: &str, line: &str| {
+        recorded::unpack(recording, &cli.path(RESULTS));
+        on_terminal(cli, line, &[])
+    };
+    match name {
+        "valid run" => of_recording("valid-rejected-steps", "check latest"),
+        "violated run" => of_recording("stale-read", "check latest"),
+        "NATS finding" => of_recording("nats-restart", "findings show F-expk"),
+        "campaign" => {
+            cli.write("nightly.toml", CAMPAIGN);
+            let line = "campaign nightly.toml --time 3m --parallel 1 --seed 1";
+            let summary = on_terminal(cli, line, &[]);
+            // The remaining sections depend on the faults that the host supports.
+            let (start, _) = summary.split_once("Coverage so far").expect("a section");
+            format!("{start}…")
+        }
+        "findings" => {
+            recorded::unpack("cleartext-values-rotate-raft", &cli.path(RESULTS));
+            recorded::unpack("stale-read", &cli.path(RESULTS));
+            of_recording("log-dir-not-synced", "findings")
+        }
+        "replay" => {
+            recorded::unpack("stale-read", &cli.path(RESULTS));
+            on_terminal(
+                cli,
+                "replay F-9ma1 --times 20 --parallel 2",
+                &[Outcome::Valid; 6],
+            )
+        }
+        "shrink" => {
+            cli.write("plan.toml", STALE_READ);
+            on_terminal(cli, "shrink plan.toml --parallel 2", &[])
+        }
+        "bisect" => {
+            let id = store_finding(cli);
+            let line = format!("bisect {id} --release 6b,6c,6d,6e --parallel 2");
+            of_recording("drops-writes-from-6d", &line)
+        }
+        "gate" => {
+            cli.write("new", "recording cleartext-values-rotate-raft\n");
+            cli.write("old", "recording valid-encrypted\n");
+            let file = "format = 1\nsystem = \"elastickv\"\n[gate]\nsuite = [\"data-types\"]\n";
+            cli.write("gate.toml", file);
+            let line = "gate gate.toml --binary new --previous-binary old --parallel 2";
+            on_terminal(cli, line, &[])
+        }
+        _ => panic!("there is no sample `{name}`"),
+    }
+}
+
+/// Returns what a command prints to a terminal, without colors, and with paths relative to the working directory.
+fn on_terminal(cli: &FakeCli, line: &str, script: &[Outcome]) -> String {
+    let mut command = cli.scripted(line, script);
+    command.env_remove("KEYQUAKE_RESULTS");
+    command.envs([("CLICOLOR_FORCE", "1"), ("COLUMNS", "100"), ("TZ", "UTC")]);
+    let output = cli.output(command);
+    assert!(output.code <= 1, "`{line}` exited with {}", output.code);
+    console::strip_ansi_codes(&output.stdout).replace(&cli.path("").display().to_string(), "")
+}
