@@ -268,6 +268,36 @@ impl Inspector<'_> {
             });
     }
 
+    /// Does the check of [`Self::own_order`] for a read that contradicts the key's order. Read uncommitted allows the
+    /// contradiction, but not a lost append.
+    fn lost_from(&mut self, key: u32, id: Id, nth: usize, read: &[i64]) {
+        let (store, lists) = (self.store, self.lists);
+        if lists.ambiguous.is_some() {
+            return;
+        }
+        let read = FxHashSet::from_iter(read);
+        let has = |append: &Append| read.contains(&store.numbers.value(append.value));
+        let lost = lists.appends(key).array_windows().find(|[a, b]| {
+            a.transaction == b.transaction
+                && a.transaction != id
+                && !self.failed(a)
+                && has(b)
+                && !has(a)
+        });
+        if let Some([a, b]) = lost {
+            self.findings
+                .add(store, "lost-append", key, &[a.transaction, id], || {
+                    format!(
+                        "{} appended {} and then {}, but {} contains only the second",
+                        store.describe_on(a.transaction, &[key]),
+                        store.value_text(a.value),
+                        store.value_text(b.value),
+                        store.describe_read_at(id, nth)
+                    )
+                });
+        }
+    }
+
     fn incompatible(&mut self, key: u32, id: Id, nth: usize) {
         let (store, lists) = (self.store, self.lists);
         let read = store.list_read(id, nth).unwrap_or_default();
@@ -289,6 +319,7 @@ impl Inspector<'_> {
                     store.describe_read_of(longest, key, end)
                 )
             });
+        self.lost_from(key, id, nth, &read);
         let failed = lists.appends(key).iter().find(|append| {
             self.failed(append) && read.contains(&store.numbers.value(append.value))
         });

@@ -19,6 +19,8 @@ struct Written {
     by: Vec<(u64, Option<usize>)>,
     /// Whether this is the last value that its transaction wrote to the key.
     is_last: bool,
+    /// The value that the same transaction wrote to the key before this one.
+    previous: Option<i64>,
 }
 
 struct Check<'a> {
@@ -89,15 +91,18 @@ impl Check<'_> {
         for transaction in &self.history.transactions {
             for key in transaction.keys() {
                 let last = transaction.writes(key).next_back();
+                let mut previous = None;
                 for value in transaction.writes(key) {
                     let written = self.written.entry((key, value)).or_insert(Written {
                         by: Vec::new(),
                         is_last: false,
+                        previous: None,
                     });
                     if !transaction.failed {
                         let position = self.positions.get(&transaction.invoked).copied();
                         written.by.push((transaction.invoked, position));
                         written.is_last = Some(value) == last;
+                        written.previous = previous.replace(value);
                     }
                 }
             }
@@ -171,6 +176,7 @@ impl Check<'_> {
             }
             wrong.map_err(|reason| format!("key {key}: {reason}"))?;
             if !self.committed {
+                self.none_lost(key, candidates)?;
                 continue;
             }
             for transaction in self.history.transactions.iter().filter(|t| t.is_ok()) {
@@ -178,6 +184,31 @@ impl Check<'_> {
                 if !candidates[0].starts_with(read) {
                     return Err(format!("key {key}: the list reads contradict each other"));
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no read has an append without the preceding one of the same transaction. A prefix of a longest read
+    /// is exempt, because that append may follow it.
+    fn none_lost(&self, key: i64, longest: &[&[i64]]) -> Result<(), String> {
+        for reader in self.history.transactions.iter().filter(|t| t.is_ok()) {
+            let list = reader.reads(key).others.unwrap_or_default();
+            if longest
+                .iter()
+                .any(|other| other.len() > list.len() && other.starts_with(list))
+            {
+                continue;
+            }
+            let present: HashSet<i64> = list.iter().copied().chain(reader.writes(key)).collect();
+            let mut needed = list
+                .iter()
+                .filter_map(|&value| self.written.get(&(key, value))?.previous);
+            if let Some(lost) = needed.find(|value| !present.contains(value)) {
+                return Err(format!(
+                    "key {key}: transaction {} read a list without {lost}, but with the next append of its writer",
+                    reader.invoked
+                ));
             }
         }
         Ok(())

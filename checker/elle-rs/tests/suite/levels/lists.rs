@@ -227,3 +227,30 @@ fn rejects_orders_for_violated_histories() {
     }
     assert!(tried > rounds(600) * 20 / 3, "{tried}");
 }
+
+#[test]
+fn lost_append_is_found_in_either_of_two_contradicting_reads() {
+    for [first, second] in [[1, 3], [3, 1]] {
+        let read = |value| ("[:r 0 nil]", format!("[:r 0 [{value}]]"));
+        let write = |steps: &'static str| (steps, steps.to_owned());
+        let transactions = [
+            write("[:append 0 1]"),
+            write("[:append 0 2] [:append 0 3]"),
+            read(first),
+            read(second),
+        ];
+        let text = transactions
+            .map(|(invoked, completed)| {
+                format!(
+                    "{{:type :invoke, :process 0, :f :txn, :value [{invoked}]}}\n\
+                     {{:type :ok, :process 0, :f :txn, :value [{completed}]}}\n"
+                )
+            })
+            .concat();
+        let mut claim = verified(&text, Model::ListAppend, Level::ReadUncommitted).unwrap();
+        assert_eq!(claim.anomaly.as_deref(), Some("lost-append"));
+        "valid".clone_into(&mut claim.verdict);
+        (claim.shows, claim.anomaly, claim.order) = (None, None, Some(vec![0, 2, 4, 6]));
+        assert!(verify(&claim, reader(&text)).is_err());
+    }
+}
