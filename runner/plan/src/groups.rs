@@ -3,7 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_operator::{Call, CallRequest, Leaders, MEMBER, ROLL, SAVE, transferred_group};
-use keyquake_systems::{GROUPS_MAX, Sharding, SystemName};
+use keyquake_systems::{GROUPS_MAX, Sharding};
 
 use super::checks::place;
 use super::{ClusterPlan, Encryption, Plan};
@@ -28,10 +28,6 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         (1..=GROUPS_MAX).contains(&groups),
         "`groups` must be from 1 to {GROUPS_MAX}, not {groups}"
     );
-    ensure!(
-        groups == 1 || cluster.nodes > 1 || cluster.system != SystemName::Elastickv,
-        "elastickv needs at least two voters in each of several Raft groups; use more nodes, or one group"
-    );
     for group in cluster.slots.into_iter().flatten() {
         check_group(group, groups).context("invalid `slots`")?;
     }
@@ -43,6 +39,11 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         ensure!(
             keyquake_systems::system(cluster.system).has_raft_groups(),
             "{} supports only one Raft group; remove `groups`",
+            cluster.system
+        );
+        ensure!(
+            cluster.nodes > 1 || keyquake_systems::system(cluster.system).is_built_in(),
+            "{} needs at least two voters in each of several Raft groups; use more nodes, or one group",
             cluster.system
         );
         ensure!(
