@@ -83,7 +83,7 @@ pub struct InitialCluster {
     pub tried: BTreeMap<String, u32>,
     /// Whether the schedule concentrates on startup guards.
     pub tests_guards: bool,
-    /// Rules out steps and faults, except for the restarts that bring all nodes back up at the end.
+    /// Rules out steps and faults, except for the final restarts of the nodes that are down.
     pub filter: Option<ScheduleFilter>,
 }
 
