@@ -28,6 +28,8 @@ struct Check<'a> {
     committed: bool,
     positions: HashMap<u64, usize>,
     written: HashMap<Version, Written>,
+    /// The transactions that read or wrote each key.
+    by_key: HashMap<i64, Vec<&'a Transaction>>,
 }
 
 /// Checks all reads and writes against the order.
@@ -48,6 +50,7 @@ pub(super) fn in_order(history: &History, level: Level, order: &[u64]) -> Result
         committed: level.name().ends_with("read-committed"),
         positions,
         written: HashMap::new(),
+        by_key: HashMap::new(),
     };
     check.collect();
     let mut longest: HashMap<i64, Vec<&[i64]>> = HashMap::new();
@@ -90,6 +93,7 @@ impl Check<'_> {
     fn collect(&mut self) {
         for transaction in &self.history.transactions {
             for key in transaction.keys() {
+                self.by_key.entry(key).or_default().push(transaction);
                 let last = transaction.writes(key).next_back();
                 let mut previous = None;
                 for value in transaction.writes(key) {
@@ -179,7 +183,7 @@ impl Check<'_> {
                 self.none_lost(key, candidates)?;
                 continue;
             }
-            for transaction in self.history.transactions.iter().filter(|t| t.is_ok()) {
+            for transaction in self.by_key[&key].iter().filter(|t| t.is_ok()) {
                 let read = transaction.reads(key).others.unwrap_or_default();
                 if !candidates[0].starts_with(read) {
                     return Err(format!("key {key}: the list reads contradict each other"));
@@ -192,7 +196,7 @@ impl Check<'_> {
     /// Checks that no read has an append without the preceding one of the same transaction. A prefix of a longest read
     /// is exempt, because that append may follow it.
     fn none_lost(&self, key: i64, longest: &[&[i64]]) -> Result<(), String> {
-        for reader in self.history.transactions.iter().filter(|t| t.is_ok()) {
+        for reader in self.by_key[&key].iter().filter(|t| t.is_ok()) {
             let list = reader.reads(key).others.unwrap_or_default();
             if longest
                 .iter()
@@ -229,7 +233,7 @@ impl Check<'_> {
             }
             latest = writer;
         }
-        for transaction in self.history.transactions.iter().filter(|t| !t.failed) {
+        for transaction in self.by_key[&key].iter().filter(|t| !t.failed) {
             let Some(&position) = self.positions.get(&transaction.invoked) else {
                 continue;
             };
