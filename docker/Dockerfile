@@ -9,10 +9,10 @@ ARG BUILD=rust:1.95-slim
 FROM ${BUILD} AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --profile dist --locked --bin keyquake \
+RUN cargo build --release --locked --bin keyquake \
     && mkdir -p /root-of-image/tmp \
-    && cp target/dist/keyquake /root-of-image/keyquake \
-    && ldd target/dist/keyquake | grep -o '/[^ ]*' | xargs -I '{}' cp --parents -L '{}' /root-of-image
+    && cp target/release/keyquake /root-of-image/keyquake \
+    && ldd target/release/keyquake | grep -o '/[^ ]*' | xargs -I '{}' cp --parents -L '{}' /root-of-image
 
 FROM scratch
 COPY --from=build /root-of-image /

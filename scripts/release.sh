@@ -8,8 +8,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 out=$(realpath -m "${1:-target/release-files}")
 
-cargo rustc --profile dist --locked --bin keyquake -- -C target-feature=+crt-static
-version=$(target/dist/keyquake --version | cut -d ' ' -f 2)
+cargo rustc --release --locked --bin keyquake -- -C target-feature=+crt-static
+version=$(target/release/keyquake --version | cut -d ' ' -f 2)
 architecture=$(uname -m)
 debian=$(dpkg --print-architecture)
 name=keyquake-$version-$architecture
@@ -27,7 +27,7 @@ pack() { # directory, paths relative to it
 files=$work/$name
 program=$files/keyquake
 mkdir -p "$files/completions"
-install --strip -m 755 target/dist/keyquake "$program"
+install --strip -m 755 target/release/keyquake "$program"
 install -m 644 CHANGELOG.md LICENSE-APACHE LICENSE-MIT README.md "$files"
 scripts/notices.py "$files/notices"
 "$program" man-pages "$files/man" >/dev/null
