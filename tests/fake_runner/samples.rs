@@ -1,9 +1,7 @@
 //! Generates the sample output in the manual from recorded runs. `scripts/tables.sh` updates the pages.
 
-use std::fs;
-
-use keyquake_test_support::manual::pages;
-use keyquake_test_support::{recorded, root};
+use keyquake_test_support::manual::check_generated;
+use keyquake_test_support::recorded;
 
 use crate::end_to_end::Cli;
 use crate::end_to_end::repeat::store_finding;
@@ -11,7 +9,6 @@ use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 use crate::repeat::STALE_READ;
 
-const MARK: &str = ": recorded by scripts/tables.sh -->\n";
 const RESULTS: &str = "results/runs";
 
 /// Every host supports these faults, so the trials are the same everywhere.
@@ -25,32 +22,10 @@ bug = ["none", "none", "log-dir-not-synced"]
 "#;
 
 pub fn the_manual_shows_current_output(_: &FakeCli) {
-    let (mut count, mut outdated) = (0, Vec::new());
-    for (path, text) in pages() {
-        let mut page = String::new();
-        let mut rest = text.as_str();
-        while let Some((before, after)) = rest.split_once(MARK) {
-            let (_, name) = before.rsplit_once("<!-- ").expect("the start of a marker");
-            let output = sample(&FakeCli::new(), name);
-            page += &format!("{before}{MARK}\n```text\n{}\n```\n\n", output.trim_end());
-            rest = &after[after.find(&format!("<!-- end of {name} -->")).expect(name)..];
-            count += 1;
-        }
-        page += rest;
-        if page == text {
-            continue;
-        }
-        if std::env::var_os("KEYQUAKE_WRITE_TABLES").is_some() {
-            fs::write(root().join(&path), page).expect("the page can be written");
-        } else {
-            outdated.push(path);
-        }
-    }
-    assert!(count > 0, "no sample is marked");
-    assert!(
-        outdated.is_empty(),
-        "the samples in {outdated:?} are out of date; run scripts/tables.sh"
-    );
+    check_generated("recorded", |_, _, name| {
+        let output = sample(&FakeCli::new(), name);
+        format!("```text\n{}\n```\n", output.trim_end())
+    });
 }
 
 fn sample(cli: &FakeCli, name: &str) -> String {
@@ -76,10 +51,10 @@ fn sample(cli: &FakeCli, name: &str) -> String {
             of_recording("log-dir-not-synced", "findings")
         }
         "replay" => {
-            recorded::unpack("stale-read", &cli.path(RESULTS));
+            recorded::unpack("log-dir-not-synced", &cli.path(RESULTS));
             on_terminal(
                 cli,
-                "replay F-9ma1 --times 20 --parallel 2",
+                "replay F-dt5a --times 20 --parallel 2",
                 &[Outcome::Valid; 6],
             )
         }

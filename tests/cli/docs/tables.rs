@@ -7,13 +7,13 @@ use std::path::Path;
 use keyquake_workloads::Workload;
 use serde_json::Value;
 
-use super::{anchor, pages, root};
+use super::{anchor, root};
+use keyquake_test_support::manual::check_generated;
 use keyquake_test_support::{CommandOutput, Scene};
 
 /// The commands that reproduce a finding. Their common options are listed in a separate table.
 const REPEATING: [&str; 3] = ["replay", "shrink", "bisect"];
 const COMMON_TITLE: &str = "replay, shrink and bisect";
-const MARK: &str = ": written by scripts/tables.sh -->\n";
 
 /// The indentation of a long option in clap's help. Lines that continue a description are indented further.
 const OPTION_INDENT: usize = 6;
@@ -26,40 +26,12 @@ type ListedOptions = BTreeMap<Row, String>;
 
 #[test]
 fn generated_tables_are_up_to_date() {
-    let mut count = 0;
-    let mut outdated = Vec::new();
-    for (path, text) in pages() {
-        let mut page = String::new();
-        let mut rest = text.as_str();
-        let mut listed_options = ListedOptions::new();
-        while let Some((before, after)) = rest.split_once(MARK) {
-            let (_, name) = before.rsplit_once("<!-- ").expect("the start of a marker");
-            let end = format!("<!-- end of {name} -->");
-            let at = after
-                .find(&end)
-                .unwrap_or_else(|| panic!("{}: no {end}", path.display()));
-            page += before;
-            let heading = page.lines().rfind(|line| line.starts_with("##"));
-            let section = anchor(heading.unwrap_or_default());
-            page += &format!("{MARK}\n{}\n", table(name, &section, &mut listed_options));
-            rest = &after[at..];
-            count += 1;
-        }
-        page += rest;
-        if page != text {
-            outdated.push(path.display().to_string());
-            if std::env::var_os("KEYQUAKE_WRITE_TABLES").is_some() {
-                std::fs::write(root().join(&path), page).expect("the page can be written");
-            }
-        }
-    }
-    assert!(count >= 9, "{count} tables are marked");
-    let is_written = std::env::var_os("KEYQUAKE_WRITE_TABLES").is_some();
-    assert!(
-        outdated.is_empty() || is_written,
-        "the tables in {} are out of date; run scripts/tables.sh",
-        outdated.join(", ")
-    );
+    let mut by_page = BTreeMap::new();
+    check_generated("written", |path, before, name| {
+        let heading = before.lines().rfind(|line| line.starts_with("##"));
+        let section = anchor(heading.unwrap_or_default());
+        table(name, &section, by_page.entry(path.to_owned()).or_default())
+    });
 }
 
 /// Returns the table with this name as Markdown. `section` is the anchor of the heading above it.

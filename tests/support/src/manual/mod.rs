@@ -1,10 +1,12 @@
 //! The pages of the manual, and the shell commands on them.
 
+mod generated;
 mod not_run;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub use self::generated::check_generated;
 pub use self::not_run::NOT_RUN;
 use crate::root;
 
