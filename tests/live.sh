@@ -112,12 +112,12 @@ need nats-server nats-server 'test(nats::)'
 need redis-server redis-server 'test(/^stores::.*redis_/)'
 need python3 python3 'test(python) | test(your-store.md)'
 need git git 'test(/^ci_templates::/)'
-need qemu-system-x86_64 qemu-system-x86 'test(/^exact::/)'
 need mkfs.ext4 e2fsprogs 'test(ext4)'
 need mkfs.xfs xfsprogs 'test(xfs)'
 has chromium || need chromium-headless-shell chromium-headless-shell 'test(/^browser::/)'
 need chromium-headless-shell chromium-headless-shell 'test(/^manual::.*browser::/)'
 if [ "$tier" = slow ]; then
+    need qemu-system-x86_64 qemu-system-x86 'test(/^exact::/)'
     need go golang 'test(_in_go) | package(process-clock)'
 fi
 # The seeded bugs and plans that need a KMS. They may use either server.

@@ -68,13 +68,6 @@ fn run(scene: &Scene, seed: &str) -> PathBuf {
         .to_owned()
 }
 
-#[test]
-fn an_exact_run_finds_a_bug_and_records_its_seed() {
-    let scene = Scene::new();
-    scene.file("plan.toml", PLAN);
-    assert_eq!(exact_run(&run(&scene, "1"))["seed"], "1");
-}
-
 mod slow {
     use super::*;
 

@@ -108,12 +108,6 @@ fn the_scenario_is_valid_with_vault() {
 }
 
 #[test]
-fn the_scenario_is_valid_with_moto() {
-    require_binary("moto_server");
-    assert_valid_lifecycle("aws", &ON_LOOPBACK);
-}
-
-#[test]
 fn vault_exits_when_keyquake_is_killed() {
     require_binary("vault");
     assert_server_exits_with_keyquake("vault");
@@ -127,6 +121,12 @@ fn moto_exits_when_keyquake_is_killed() {
 
 mod slow {
     use super::*;
+
+    #[test]
+    fn the_scenario_is_valid_with_moto() {
+        require_binary("moto_server");
+        assert_valid_lifecycle("aws", &ON_LOOPBACK);
+    }
 
     #[test]
     fn refused_start_during_an_outage_is_valid_with_vault() {

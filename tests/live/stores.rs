@@ -277,16 +277,6 @@ fn a_failed_restart_of_redis_quotes_its_error() {
 }
 
 #[test]
-fn a_restarted_redis_that_returns_errors_is_reported_as_running() {
-    let script = "mkdir $3/lock 2>/dev/null && exec redis; exec redis --requirepass secret";
-    let result = run_script(script, "kill");
-    let mut invariants = result["invariants"].as_array().unwrap().iter();
-    let finding = &invariants.find(|one| one["id"] == "ROL-RESTART").unwrap()["findings"][0];
-    assert_eq!(finding["anomaly"], "member-unserved");
-    assert!(finding["explanation"].as_str().unwrap().contains("NOAUTH"));
-}
-
-#[test]
 fn a_redis_node_may_panic_on_a_full_disk() {
     let verdict = restart_verdict_after_a_full_disk("panic: no space left on device");
     assert_eq!(verdict, "valid");
@@ -300,6 +290,16 @@ fn a_redis_node_must_not_segfault_on_a_full_disk() {
 
 mod slow {
     use super::*;
+
+    #[test]
+    fn a_restarted_redis_that_returns_errors_is_reported_as_running() {
+        let script = "mkdir $3/lock 2>/dev/null && exec redis; exec redis --requirepass secret";
+        let result = run_script(script, "kill");
+        let mut invariants = result["invariants"].as_array().unwrap().iter();
+        let finding = &invariants.find(|one| one["id"] == "ROL-RESTART").unwrap()["findings"][0];
+        assert_eq!(finding["anomaly"], "member-unserved");
+        assert!(finding["explanation"].as_str().unwrap().contains("NOAUTH"));
+    }
 
     #[test]
     fn a_redis_node_that_stays_unhealthy_is_not_valid() {

@@ -34,8 +34,13 @@ pub fn tests() -> Vec<Trial> {
             continue;
         }
         let mut name = "manual::".to_owned();
+        let uses = |text| commands.iter().any(|command| command.text.contains(text));
+        // A scenario cannot be shortened, and has live tests of its own.
+        if uses("run --scenario") {
+            name += "slow::";
+        }
         for (text, prerequisite) in PREREQUISITES {
-            if commands.iter().any(|command| command.text.contains(text)) {
+            if uses(text) {
                 name += &format!("{prerequisite}::");
             }
         }
