@@ -223,12 +223,19 @@ fn is_hidden_by_step(
     let is_reported = timeline.exits.iter().any(|(exit, _)| {
         exit.node == process.node && (process.started_ns..=end_ns).contains(&exit.time_ns)
     });
+    // Processes are polled, so the exit of a failed start may be recorded only after the next step has begun.
+    let is_failed_start = timeline.outcomes.iter().any(|one| {
+        one.facts.subject.kind == SubjectKind::Start
+            && one.event.node == Some(process.node)
+            && one.is_halt_or_rejection()
+            && (process.started_ns..=process.exited_ns).contains(&one.event.time_ns)
+    });
     // After an admin call that halts replicas, any node may exit at any time.
     let may_halt = timeline
         .outcomes
         .iter()
         .any(|one| one.event.time_ns <= end_ns && matches!(one.observed, Some(Outcome::Halts(_))));
-    !is_reported && !may_halt
+    !is_reported && !is_failed_start && !may_halt
 }
 
 fn exited_during_step(process: &FailedProcess) -> Finding {

@@ -3,7 +3,9 @@
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use keyquake_judge::{MemberChange, Verdict, check_events};
-use keyquake_record::{EventFacts, FailedProcess, Observations, StarvedTime, UnrecoveredNode};
+use keyquake_record::{
+    EventFacts, FailedProcess, Observations, StarvedTime, StepSubject, UnrecoveredNode,
+};
 
 use crate::build::{
     History, LOST_STATUS, assert_inconclusive, assert_valid, assert_violated, on,
@@ -215,6 +217,10 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
     let mut history = History::new();
     history
         .ok(write(1, 10))
+        .outcome("ROL-REFUSE", &["refused"], "refused")
+        .about(StepSubject::start("n1"), Some(0));
+    let refused_ns = history.events.last().unwrap().time_ns();
+    history
         .fault_of("member", 0, Armed)
         .fault_of("member", 0, Effective);
     let during_ns = history.events.last().unwrap().time_ns();
@@ -238,7 +244,9 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
         });
         history.check_observed(&expectations, &observed)
     };
-    assert_violated(&run_check(0), "ROL-RESTART", &["exit"]);
+    assert_violated(&run_check(refused_ns + 1), "ROL-RESTART", &["exit"]);
+    // This is the process that refused to start. Its exit was recorded late.
+    assert_valid(&run_check(0), "ROL-RESTART");
     // This process was started by the step, so its exit is reported as the step's outcome rather than here.
     assert_valid(&run_check(during_ns - 1), "ROL-RESTART");
 }
