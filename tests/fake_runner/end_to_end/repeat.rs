@@ -37,7 +37,11 @@ rate = 50.0
 /// Stores a violated run of [`PLAN`], and returns the ID of its finding.
 pub fn store_finding(cli: &impl Cli) -> String {
     cli.store_run_that_drops_writes();
-    string(&cli.run("findings --json").json()[0]["id"]).to_owned()
+    // If one of the last writes is dropped, the state also contradicts the log, which is a second and rare finding.
+    let findings = cli.run("findings --json").json();
+    let mut findings = findings.as_array().expect("a list").iter();
+    let finding = findings.find(|finding| finding["signature"] == "disks: replicas differ");
+    string(&finding.expect("the replicas diverge")["id"]).to_owned()
 }
 
 pub fn a_finding_is_replayed_shrunk_and_bisected(cli: &impl Cli) {
