@@ -17,8 +17,8 @@ use super::trials::PlanRunner;
 const FIRST: u32 = 6;
 /// The number of seeds to try for a smaller plan.
 const SEEDS: u32 = 4;
-/// The number of seeds to try for the original plan.
-const FIRST_SEEDS: u32 = 20;
+/// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
+const FIRST_MAX: u32 = 20;
 
 /// A search for the smallest plan.
 pub struct Shrinking<'a> {
@@ -83,12 +83,17 @@ impl Shrinking<'_> {
     /// is.
     fn find_rate(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         if let Some(short) = short {
+            self.tally = self.trials.run_times(&short, FIRST)?;
             self.plan = short;
-            self.measure(FIRST)?;
         }
         if 2 * self.tally.shown < FIRST {
-            (self.plan, self.tally) = (original, Tally::default());
-            return self.measure(FIRST);
+            let needs_more = |tally: Tally, in_progress| {
+                tally.trials + in_progress < if tally.shown == 0 { FIRST_MAX } else { FIRST }
+            };
+            self.plan = original;
+            let plans = std::slice::from_ref(&self.plan);
+            self.tally = self.trials.run(plans, &needs_more)?[0];
+            return Ok(());
         }
         (self.on_shrunk)(&self.plan);
         Ok(())
@@ -98,7 +103,7 @@ impl Shrinking<'_> {
     /// `short`, the plan truncated after the finding, before `original`.
     fn find_seed(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
         let short = short.map(|plan| (plan, SEEDS));
-        for (plan, most) in short.into_iter().chain([(original, FIRST_SEEDS)]) {
+        for (plan, most) in short.into_iter().chain([(original, FIRST_MAX)]) {
             let needs_more =
                 |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < most;
             self.tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
@@ -108,13 +113,6 @@ impl Shrinking<'_> {
                 break;
             }
         }
-        Ok(())
-    }
-
-    /// Runs more trials of the plan until their total reaches `trials`.
-    fn measure(&mut self, trials: u32) -> anyhow::Result<()> {
-        let missing = trials.saturating_sub(self.tally.trials);
-        self.tally += self.trials.run_times(&self.plan, missing)?;
         Ok(())
     }
 
@@ -239,29 +237,40 @@ mod tests {
         }
     }
 
-    #[test]
-    fn exact_shrink_skips_the_rate_measurement() {
+    /// Shrinks a plan without faults. Returns whether the finding reproduced, and the number of trials.
+    fn shrink_small_plan(percent: u64, seed: u64, is_exact: bool) -> (bool, u32) {
         let text = "format = 1\nseed = 1\ntime = \"4s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                     [[workloads]]\nname = \"register\"\n";
-        let trials = [true, false].map(|is_exact| {
-            let mut store = Simulated {
-                needs: Vec::new(),
-                percent: 100,
-                rng: SeededRng::new(*b"keyquake test of the small plans", 1),
-                done: 0,
-            };
-            let mut shrinking = Shrinking {
-                plan: Plan::parse(text).unwrap(),
-                tally: Tally::default(),
-                seen_at: None,
-                is_exact,
-                trials: &mut store,
-                on_shrunk: &|_| {},
-            };
-            assert!(shrinking.shrink().unwrap());
-            store.done
-        });
-        assert!(trials[0] + FIRST - 1 <= trials[1], "{trials:?}");
+        let mut store = Simulated {
+            needs: Vec::new(),
+            percent,
+            rng: SeededRng::new(*b"keyquake test of the small plans", seed),
+            done: 0,
+        };
+        let mut shrinking = Shrinking {
+            plan: Plan::parse(text).unwrap(),
+            tally: Tally::default(),
+            seen_at: None,
+            is_exact,
+            trials: &mut store,
+            on_shrunk: &|_| {},
+        };
+        (shrinking.shrink().unwrap(), store.done)
+    }
+
+    #[test]
+    fn exact_shrink_skips_the_rate_measurement() {
+        let [exact, timed] = [true, false].map(|is_exact| shrink_small_plan(100, 1, is_exact));
+        assert!(exact.0 && timed.0);
+        assert!(exact.1 + FIRST - 1 <= timed.1, "{exact:?} {timed:?}");
+    }
+
+    #[test]
+    fn does_not_give_up_on_a_finding_in_a_fifth_of_the_trials() {
+        let shrunk = (0..100).filter(|seed| shrink_small_plan(20, *seed, false).0);
+        assert!(shrunk.count() >= 95);
+        let (reproduced, trials) = shrink_small_plan(0, 1, false);
+        assert!(!reproduced && trials <= FIRST + FIRST_MAX, "{trials}");
     }
 
     #[test]
