@@ -105,13 +105,13 @@ pub(crate) fn check_in_order<T: Verdict, E: From<ReadError>>(
     }
     if !verdict.is_violated() && watch_to_end(&origin)?.has_uncertain_error {
         let strictly = |reader: Reader| check(reader.with_uncertain_errors());
-        if let Ok(other) = check_by_index(Reader::reopen(&origin)?, &strictly).0
-            && other.is_violated()
-        {
-            let finding = other
-                .explanation()
-                .map_or(String::new(), |text| format!(": {text}"));
-            verdict = verdict.undecided_unless(&other, &format!("{UNCERTAIN_ERROR}{finding}"));
+        if let Ok(other) = check_by_index(Reader::reopen(&origin)?, &strictly).0 {
+            let reason = match other.explanation() {
+                Some(finding) => format!("{UNCERTAIN_ERROR} has a violation: {finding}"),
+                None if other.is_violated() => format!("{UNCERTAIN_ERROR} has a violation"),
+                None => format!("{UNCERTAIN_ERROR} may have a violation"),
+            };
+            verdict = verdict.undecided_unless(&other, &reason);
         }
     }
     let suspect = match suspect {
@@ -146,7 +146,7 @@ pub(crate) const OTHER_FORM: &str = "a read returned a value that was written in
     record them in the same form; if the read returned the initial value, pass --initial";
 
 const UNCERTAIN_ERROR: &str = "some operations failed with an error such as :not-found or :precondition-failed; if \
-     these errors describe the stored data, the history has a violation";
+     these errors describe the stored data, the history";
 
 const NO_INVOCATIONS: &str = "the history has no invocations, and the verdict depends on when the operations \
      started; record the invocations, or (for transactions) check an isolation level that ignores real time, such as \

@@ -96,6 +96,15 @@ fn empty_queue_is_a_result() {
 }
 
 #[test]
+fn ambiguous_error_of_a_read_that_may_be_final_is_inconclusive() {
+    for (error, expected) in [(":empty", "inconclusive"), (":no-leader", "valid")] {
+        let failed = format!("1|read|nil|fail|nil|{error}");
+        let text = history_txt(&["0|add|1|ok|1", &failed, "2|read|nil|ok|[1]"]);
+        assert_eq!(verdict("set-full", &text), expected, "{text}");
+    }
+}
+
+#[test]
 fn implausible_cas_error_is_inconclusive() {
     for (cas, expected) in [
         (
