@@ -1,5 +1,6 @@
 //! A missing or damaged file in a run directory never improves the verdict.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -64,20 +65,32 @@ fn damaged_versions(file: &Path) -> Vec<Option<Vec<u8>>> {
     vec![None, Some(Vec::new()), Some(start)]
 }
 
-/// Damages each file of a recording in turn. Returns `false` without doing so if the recording is not violated.
-fn assert_never_valid(name: &str) -> bool {
+#[derive(Clone, Copy, PartialEq)]
+enum Files {
+    All,
+    /// One of the files whose paths differ only in digits. All files of all recordings would take an hour.
+    OnePerKind,
+}
+
+/// Damages the files of a recording in turn. Returns `false` without doing so if the recording is not violated.
+fn assert_never_valid(name: &str, files: Files) -> bool {
     let (scene, run) = unpack(name);
     if scene.run(&["check", "latest"]).code != 1 {
         return false;
     }
     let has_manifest = run.join(MANIFEST).exists();
+    let mut kinds = HashSet::new();
     for (number, file) in files_below(&run).unwrap().into_iter().enumerate() {
         let relative = file.strip_prefix(&run).unwrap().to_str().unwrap();
+        if files == Files::OnePerKind && !kinds.insert(relative.replace(char::is_numeric, "")) {
+            continue;
+        }
         let is_input =
             relative != MANIFEST && !DERIVED.iter().any(|name| relative.starts_with(name));
         let mut versions = damaged_versions(&file);
-        // Most files belong to the storage engine. The fast tests damage each of them in only one way.
-        if !is_slow() && (relative.contains("/fsm.db/") || relative.contains("/wal/")) {
+        // Most files belong to the storage engine. They are usually damaged in only one way.
+        let is_exhaustive = is_slow() && files == Files::All;
+        if !is_exhaustive && (relative.contains("/fsm.db/") || relative.contains("/wal/")) {
             versions = vec![versions[number % versions.len()].clone()];
         }
         for contents in versions {
@@ -105,7 +118,7 @@ fn assert_never_valid(name: &str) -> bool {
 
 #[test]
 fn a_run_with_a_manifest_never_becomes_valid() {
-    assert!(assert_never_valid(WITH_MANIFEST));
+    assert!(assert_never_valid(WITH_MANIFEST, Files::All));
 }
 
 #[test]
@@ -113,9 +126,12 @@ fn a_run_of_an_earlier_version_never_becomes_valid() {
     let fast = ["lost-increments", "node-exits"];
     for name in recorded::names() {
         if fast.contains(&name.as_str()) {
-            assert!(assert_never_valid(&name), "{name} is not violated");
+            assert!(
+                assert_never_valid(&name, Files::All),
+                "{name} is not violated"
+            );
         } else if is_slow() {
-            assert_never_valid(&name);
+            assert_never_valid(&name, Files::OnePerKind);
         }
     }
 }
