@@ -11,12 +11,14 @@ use keyquake_test_support::{CommandOutput, INCONCLUSIVE, Scene, recorded, verdic
 /// A recording with a manifest. Only the log of its single node shows its violation.
 const WITH_MANIFEST: &str = "kek-in-only-log";
 const MANIFEST: &str = "evidence/manifest.json";
-/// The files and directories that are derived from the others.
-const DERIVED: [&str; 5] = [
+/// The files and directories on which no verdict is based.
+const NOT_EVIDENCE: [&str; 7] = [
     "audit.json",
     "certificates",
+    "files",
     "junit.xml",
     "report.html",
+    "trial.json",
     "verdict.json",
 ];
 
@@ -86,7 +88,7 @@ fn assert_never_valid(name: &str, files: Files) -> bool {
             continue;
         }
         let is_input =
-            relative != MANIFEST && !DERIVED.iter().any(|name| relative.starts_with(name));
+            relative != MANIFEST && !NOT_EVIDENCE.iter().any(|name| relative.starts_with(name));
         let mut versions = damaged_versions(&file);
         // Most files belong to the storage engine. They are usually damaged in only one way.
         let is_exhaustive = is_slow() && files == Files::All;
