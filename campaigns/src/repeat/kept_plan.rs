@@ -17,7 +17,7 @@ pub fn as_comment(text: &str) -> String {
         .collect()
 }
 
-/// Writes a plan to a new file. Fails if the file exists.
+/// Writes a plan to a new file, and creates its directory. Fails if the file exists.
 pub fn write_new(path: &Path, comment: &str, plan: &Plan) -> anyhow::Result<()> {
     let failed = || {
         format!(
@@ -26,6 +26,9 @@ pub fn write_new(path: &Path, comment: &str, plan: &Plan) -> anyhow::Result<()> 
         )
     };
     let text = format!("{comment}\n{}", plan.to_toml()?);
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir).with_context(failed)?;
+    }
     let file = OpenOptions::new().write(true).create_new(true).open(path);
     file.with_context(failed)?
         .write_all(text.as_bytes())

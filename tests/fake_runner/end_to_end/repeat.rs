@@ -100,20 +100,20 @@ fn bisect(cli: &impl Cli, id: &str) {
 }
 
 fn pin(cli: &impl Cli, id: &str) {
-    let pin = format!("findings pin {id} kept.toml --on 6d --valid-from 6e");
+    let pin = format!("findings pin {id} plans/kept.toml --on 6d --valid-from 6e");
     assert_eq!(cli.run(&pin).code, 0);
     // The pinned plan records the reproduction rate that `shrink` measured. `replay` derives its number of trials from
     // that rate.
-    let pinned = cli.read("kept.toml");
+    let pinned = cli.read("plans/kept.toml");
     let (plan, _) = pinned.split_once("[must.frequency]").expect("a frequency");
-    assert_eq!(cli.run("replay kept.toml").code, 0);
+    assert_eq!(cli.run("replay plans/kept.toml").code, 0);
     let always = format!("{plan}[must.frequency]\nshown = 10\ntrials = 10\n");
     cli.write("always.toml", &always);
     let not_fixed = cli.run("replay always.toml --release 6e --json");
     assert_eq!(not_fixed.code, 1);
     assert_eq!(not_fixed.json()["trials"], 2);
 
-    let unordered = cli.run("replay kept.toml --release main");
+    let unordered = cli.run("replay plans/kept.toml --release main");
     assert_eq!(unordered.code, 2);
     assert_contains(&unordered.stderr, "older or newer than `6e`");
     let pin_unordered = format!("findings pin {id} other.toml --valid-from main");
