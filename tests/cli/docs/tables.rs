@@ -27,11 +27,14 @@ type ListedOptions = BTreeMap<Row, String>;
 #[test]
 fn generated_tables_are_up_to_date() {
     let mut by_page = BTreeMap::new();
+    let mut count = 0;
     check_generated("written", |path, before, name| {
+        count += 1;
         let heading = before.lines().rfind(|line| line.starts_with("##"));
         let section = anchor(heading.unwrap_or_default());
         table(name, &section, by_page.entry(path.to_owned()).or_default())
     });
+    assert!(count >= 9, "{count} tables are marked");
 }
 
 /// Returns the table with this name as Markdown. `section` is the anchor of the heading above it.
