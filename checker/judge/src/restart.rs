@@ -223,7 +223,7 @@ fn is_hidden_by_step(
     let is_reported = timeline.exits.iter().any(|(exit, _)| {
         exit.node == process.node && (process.started_ns..=end_ns).contains(&exit.time_ns)
     });
-    // Processes are polled, so the exit of a failed start may be recorded only after the next step has begun.
+    // Processes are polled, so the exit of a failed start may be recorded only after the next step has started.
     let is_failed_start = timeline.outcomes.iter().any(|one| {
         one.facts.subject.kind == SubjectKind::Start
             && one.event.node == Some(process.node)
