@@ -236,11 +236,10 @@ impl Watcher for RunningCluster {
 /// errors are ignored, because a recorder that can't write has already stopped the run.
 impl FaultSink for RunningCluster {
     fn record(&self, record: FaultRecord) {
-        let now_ns = self.now_ns();
-        match record.state {
-            FaultStep::Armed => self.backoff().start_fault(&record.nodes, now_ns),
-            _ => self.backoff().extend(&record.nodes, now_ns),
-        }
+        let planned = self.plan.faults.get(record.fault as usize);
+        let is_lossy = planned.is_some_and(keyquake_nemesis::is_lossy);
+        self.backoff()
+            .record(record.state, &record.nodes, is_lossy, self.now_ns());
         let name = record.name.clone();
         let change = step_change(&record);
         let rotation = record.facts.rotation.clone();

@@ -1,6 +1,6 @@
 //! What the checks need besides the recorded run: thresholds, the plan, and what the store promises.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
@@ -33,6 +33,8 @@ pub struct Expectations {
     /// The effect of each fault on the cluster, by fault name. Faults and steps that are not listed have an unknown
     /// effect.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
+    /// The positions in the plan of the faults that drop some packets between nodes.
+    pub lossy_faults: BTreeSet<u32>,
     /// The periods in which nodes had wrong clocks, with the offsets.
     pub wrong_clocks: Vec<WrongClock>,
     /// The nodes with damaged files, each with the time after which it is no longer required to serve. Any responses
@@ -178,6 +180,7 @@ impl Expectations {
             has_rising_load: false,
             terminating_faults,
             fault_effects: Vec::new(),
+            lossy_faults: BTreeSet::new(),
             wrong_clocks: Vec::new(),
             damaged_nodes: BTreeMap::new(),
             members: None,

@@ -9,7 +9,7 @@ use keyquake_judge::{
     Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, Promises, TerminatingFaults,
     WrongClock,
 };
-use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, planned_clock_change};
+use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind, is_lossy, planned_clock_change};
 use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, ROTATE_KEY, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, RecordedRun, Timeline};
@@ -97,6 +97,10 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         },
         members: Some(plan.cluster.nodes),
         member_changes: member_changes(plan),
+        lossy_faults: (0..)
+            .zip(&plan.faults)
+            .filter_map(|(position, planned)| is_lossy(planned).then_some(position))
+            .collect(),
         sequential_workloads: sequential_workloads(plan),
         planned_faults: Some(plan.faults.len() as u32),
         untried: plan.untried_message(),

@@ -50,7 +50,8 @@ pub use kill::KILL;
 pub use kms::{KMS_DENIED, KMS_SLOW, KMS_UNREACHABLE};
 pub use memory_limit::MEMORY_LIMIT;
 pub use network::{
-    NETWORK_DEGRADED, NETWORK_HOLD, check_port, hits_clients, impairments, port_of, proxied_port,
+    NETWORK_DEGRADED, NETWORK_HOLD, check_port, hits_clients, impairments, is_lossy, port_of,
+    proxied_port,
 };
 pub use partition_halves::PARTITION_HALVES;
 pub use partition_majority_ring::PARTITION_MAJORITY_RING;

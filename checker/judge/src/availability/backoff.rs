@@ -2,8 +2,16 @@
 //!
 //! A node that can't reach a peer backs off between attempts, so its next attempt may come long after the peer is
 //! back. The backoff is at most as long as the outage so far, and never exceeds the store's limit.
+//!
+//! TCP backs off in the same way on a lossy link, whatever the store's limit is. Some packets still arrive, so the
+//! store keeps the connection, which may then stay silent after the link has recovered.
 
 use std::collections::BTreeMap;
+
+use elle_rs::history::FaultStep;
+
+/// A store is expected to replace a connection on which TCP waits longer than this to retransmit.
+const MAX_TCP_BACKOFF_NS: u64 = 10_000_000_000;
 
 /// A period in which faults made a node unreachable.
 struct Disconnection {
@@ -16,6 +24,8 @@ struct Disconnection {
 pub struct ReconnectBackoff {
     by_node: BTreeMap<u16, Disconnection>,
     max_backoff_ns: u64,
+    /// The last period with lossy links.
+    lossy: Option<Disconnection>,
 }
 
 impl ReconnectBackoff {
@@ -27,9 +37,26 @@ impl ReconnectBackoff {
         }
     }
 
+    /// Records an event of a fault on these nodes. `is_lossy` is true if the fault drops some of their packets.
+    pub fn record(&mut self, step: FaultStep, nodes: &[u16], is_lossy: bool, now_ns: u64) {
+        match step {
+            FaultStep::Armed => self.start_fault(nodes, now_ns),
+            _ => self.extend(nodes, now_ns),
+        }
+        if is_lossy {
+            let continued = self.lossy.take().filter(|lossy| {
+                step != FaultStep::Armed || now_ns <= lossy.reconnected_ns(MAX_TCP_BACKOFF_NS)
+            });
+            self.lossy = Some(Disconnection {
+                from_ns: continued.map_or(now_ns, |lossy| lossy.from_ns),
+                until_ns: now_ns,
+            });
+        }
+    }
+
     /// Records the start of a fault on these nodes. If their peers might not have reconnected since the previous fault,
     /// the two faults are treated as one outage.
-    pub fn start_fault(&mut self, nodes: &[u16], now_ns: u64) {
+    pub(super) fn start_fault(&mut self, nodes: &[u16], now_ns: u64) {
         for &node in nodes {
             let known = self
                 .by_node
@@ -44,7 +71,7 @@ impl ReconnectBackoff {
     }
 
     /// Records that a fault on these nodes has lasted until `now_ns`.
-    pub fn extend(&mut self, nodes: &[u16], now_ns: u64) {
+    pub(super) fn extend(&mut self, nodes: &[u16], now_ns: u64) {
         for node in nodes {
             if let Some(outage) = self.by_node.get_mut(node) {
                 outage.until_ns = now_ns;
@@ -58,7 +85,11 @@ impl ReconnectBackoff {
             .by_node
             .values()
             .map(|outage| outage.reconnected_ns(self.max_backoff_ns));
-        all.max().unwrap_or_default()
+        let retransmitted = self
+            .lossy
+            .iter()
+            .map(|lossy| lossy.reconnected_ns(MAX_TCP_BACKOFF_NS));
+        all.chain(retransmitted).max().unwrap_or_default()
     }
 }
 
@@ -93,5 +124,22 @@ mod tests {
         immediate.start_fault(&[1], 10);
         immediate.extend(&[1], 30);
         assert_eq!(immediate.reconnected_ns(), 30);
+    }
+
+    #[test]
+    fn tcp_backs_off_only_after_lossy_faults() {
+        const SECOND: u64 = 1_000_000_000;
+        let mut backoff = ReconnectBackoff::new(0);
+        for (from, until, is_lossy, reconnected) in [
+            (1, 7, true, 13),
+            (8, 20, false, 20),
+            (30, 32, true, 34),
+            (33, 35, true, 40),
+            (50, 80, true, 90),
+        ] {
+            backoff.record(FaultStep::Armed, &[1], is_lossy, from * SECOND);
+            backoff.record(FaultStep::Healed, &[1], is_lossy, until * SECOND);
+            assert_eq!(backoff.reconnected_ns(), reconnected * SECOND, "{from}");
+        }
     }
 }

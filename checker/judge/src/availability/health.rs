@@ -233,13 +233,15 @@ impl Health {
         match event.step {
             FaultStep::Ineffective if !self.active.contains_key(&position) => return,
             FaultStep::Armed => {
-                self.backoff.start_fault(&event.nodes, event.time_ns);
                 let change = expectations.member_changes.get(&position);
                 self.changing
                     .extend(change.map(|change| (position, change.node)));
             }
-            _ => self.backoff.extend(&event.nodes, event.time_ns),
+            _ => {}
         }
+        let is_lossy = expectations.lossy_faults.contains(&position);
+        self.backoff
+            .record(event.step, &event.nodes, is_lossy, event.time_ns);
         let stalls = stalls_nodes(&facts.kind, expectations);
         if event.step == FaultStep::Healed {
             self.active.remove(&position);

@@ -408,6 +408,10 @@ fn reconnect_backoff_extends_the_recovery_bound() {
         }
         run_failing_on(&mut history, recovers_after_ms / 22, 20, &[0, 1, 2]);
         history.ok(read(1, Some(10)));
+        let lossy_links = Expectations {
+            lossy_faults: (0..outages).collect(),
+            ..small_expectations()
+        };
         let expectations = Expectations {
             promises: Promises {
                 max_backoff_ns: 1_000 * MILLISECOND,
@@ -425,6 +429,8 @@ fn reconnect_backoff_extends_the_recovery_bound() {
             verdict.verdict, expected,
             "{outages} {recovers_after_ms}: {verdict}"
         );
+        let by_tcp = check_availability(&history, &lossy_links);
+        assert_eq!(by_tcp.verdict, expected, "{by_tcp}");
         let strict = check_availability(&history, &small_expectations());
         assert_eq!(strict.verdict, Verdict::Violated, "{strict}");
     }

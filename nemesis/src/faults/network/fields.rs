@@ -6,6 +6,7 @@ use keyquake_cluster::{Affected, Impairment};
 use serde::{Deserialize, Deserializer, de};
 use toml::{Table, Value};
 
+use super::NETWORK_DEGRADED;
 use crate::kind::Field;
 use crate::planned::PlannedFault;
 use crate::seconds::Seconds;
@@ -261,6 +262,17 @@ impl<'de> Deserialize<'de> for Bandwidth {
     }
 }
 
+/// Returns whether a fault drops some packets between nodes, and leaves it to TCP to retransmit them.
+pub fn is_lossy(planned: &PlannedFault) -> bool {
+    *planned.kind == NETWORK_DEGRADED
+        && Settings::of(&planned.details, false).is_ok_and(|settings| {
+            let link = &settings.impairment;
+            (link.loss > 0.0 || link.corrupt > 0.0 || link.bandwidth.is_some())
+                && settings.with != With::Clients
+                && settings.answers_to.is_none()
+        })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -292,6 +304,26 @@ mod tests {
         let described = describe(&toml::from_str(text).unwrap(), DEGRADED, false);
         let expected_text = "delay 50ms, loss 5%, bandwidth 1.5Mbit, connections new";
         assert_eq!(described.as_deref(), Ok(expected_text));
+    }
+
+    #[test]
+    fn only_faults_that_cause_retransmissions_between_nodes_are_lossy() {
+        for (text, expected) in [
+            ("loss = '5%'", true),
+            ("corrupt = '2%'", true),
+            ("bandwidth = '128kbit'\nwith = 'all'", true),
+            ("delay = '500ms'", false),
+            ("reset = '1%'", false),
+            ("loss = '5%'\nwith = 'clients'", false),
+            ("loss = '100%'\nanswers-to = '/a.Service/Method'", false),
+        ] {
+            read(text).unwrap();
+            let planned = PlannedFault {
+                details: toml::from_str(text).unwrap(),
+                ..PlannedFault::held(0, 1_000, &NETWORK_DEGRADED, Target::Leader)
+            };
+            assert_eq!(is_lossy(&planned), expected, "{text}");
+        }
     }
 
     #[test]

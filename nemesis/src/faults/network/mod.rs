@@ -22,7 +22,7 @@ use crate::kind::FaultKind;
 use crate::target::Targets;
 
 pub use fault::{check_port, port_of};
-pub use fields::{hits_clients, proxied_port};
+pub use fields::{hits_clients, is_lossy, proxied_port};
 
 /// The properties that both kinds share.
 const NETWORK: FaultKind = FaultKind {
