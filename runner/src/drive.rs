@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use elle_rs::history::Phase;
@@ -230,10 +230,13 @@ async fn main_phase(
     let (end_faults, faults_done) = watch::channel(false);
     let early = EarlyEnd::default();
     let nemesis = async {
+        let started = Instant::now();
         let report = running.run_nemesis(faults_done).await;
         if let Some(cause) = report.abandonment() {
             let _ = early.failed_heals.set(cause);
         }
+        let time_left = running.plan.time.saturating_sub(started.elapsed());
+        outlast_tcp_backoff(running, time_left, stopped.clone()).await;
         if let Some(end) = &setup.schedule {
             end.reach();
         }
@@ -263,6 +266,22 @@ async fn main_phase(
         }
     }
     Ok((summary, early))
+}
+
+/// Delays the end of the schedule if TCP may still be backing off after a lossy link. AVAIL ignores that time, so it
+/// must not use up the `time_left` in which the plan checks recovery.
+async fn outlast_tcp_backoff(
+    running: &RunningCluster,
+    time_left: Duration,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let backoff = Duration::from_nanos(running.reconnected_ns().saturating_sub(running.now_ns()));
+    // A store's own backoff can take minutes, so only the final catch-up waits for it.
+    if backoff.is_zero() || !running.system.max_backoff().is_zero() {
+        return;
+    }
+    let recovery = time_left.min(running.system.recovery_bound());
+    let _ = tokio::time::timeout(backoff + recovery, stopped.wait_for(|stop| *stop)).await;
 }
 
 /// Stops the nemesis when the run is stopped or the majority is permanently lost. In the latter case, clients

@@ -7,6 +7,27 @@ mod slow {
     use super::*;
 
     #[test]
+    fn workloads_outlast_the_backoff_after_a_lossy_link() {
+        let scene = Scene::new();
+        let plan = r#"
+            format = 1
+            seed = 1
+            time = "9s"
+            faults = [{ at = "1s", for = "6s", fault = "network-degraded", target = "follower", loss = "10%" }]
+            cluster = { system = "reference", nodes = 3, release = "6f" }
+            workloads = [{ name = "register" }]
+        "#;
+        scene.write("plan.toml", plan);
+        let output = scene.conclusive(&["run", "--plan", "plan.toml"]);
+        assert_eq!(output.code, 0, "{}", output.stdout);
+        let info = std::fs::read(scene.run_dir().join("run.json")).expect("run.json");
+        let info: serde_json::Value = serde_json::from_slice(&info).expect("JSON");
+        let main = &info["phases"][1];
+        assert_eq!(main["name"], "main");
+        assert!(main["ms"].as_u64() >= Some(9_000 + 6_000), "{main}");
+    }
+
+    #[test]
     fn the_store_tolerates_delayed_and_lost_packets() {
         let scene = Scene::new();
         let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/late-packets.toml");
