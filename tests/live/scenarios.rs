@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use elle_rs::history::{Action, Event, Kind, Step};
+use elle_rs::history::{Action, Event, FaultStep, Kind, Step};
 use keyquake_record::{KillPoint, RecordedRun};
 use keyquake_test_support::{CommandOutput, Scene, leftovers, plans, verdict_of};
 
@@ -43,7 +43,7 @@ fn times_of_appends_read_back(run: &RecordedRun) -> Vec<u64> {
     appends.into_iter().map(|(time, _)| time).collect()
 }
 
-/// Asserts that the steps of `rotation`, with which the run ends, did what the manual says.
+/// Asserts that the steps of `rotation`, with which `rollout` ends, did what the manual says.
 fn assert_rotated_over_data(run: &RecordedRun) {
     let faults = Vec::from_iter(run.timeline.faults.values());
     assert!(faults.iter().all(|fault| fault.is_proven()));
@@ -57,16 +57,24 @@ fn assert_rotated_over_data(run: &RecordedRun) {
         assert_eq!(kills[0].landed, KillPoint::BeforeSidecarWrite);
     }
 
-    // Data from before, between and after the rotations, and from after the last restart.
+    // Data from before, between and after the rotations, and from after the last restart. A schedule that runs late
+    // leaves no time between its steps, so the first three periods each span a restart.
+    let fault = |position: u32| &run.timeline.faults[&position];
+    // The three upgrades to 6F and a leadership transfer follow the cutover.
+    let raft_cutover = fault(rotations[0].position - 5);
+    // This kill landed after the commit, so both new keys are active.
+    let follower_kill = fault(rotations[1].position + 1);
     let periods = [
-        rotations[0].start_ns() - 2_000_000_000..rotations[0].start_ns(),
-        rotations[1].end_ns().unwrap()..rotations[2].start_ns(),
+        raft_cutover.end_ns().unwrap()..rotations[0].start_ns(),
+        follower_kill.time_of(FaultStep::Effective).unwrap()..rotations[2].start_ns(),
         rotations[3].end_ns().unwrap()..faults[faults.len() - 3].start_ns(),
         faults[faults.len() - 1].end_ns().unwrap()..u64::MAX,
     ];
     let times = times_of_appends_read_back(run);
     for period in periods {
-        assert!(times.iter().any(|time| period.contains(time)), "{period:?}");
+        let count = times.iter().filter(|time| period.contains(time)).count();
+        println!("{count} appends in {period:?} were read back");
+        assert!(count > 0, "no append in {period:?} was read back");
     }
 }
 
