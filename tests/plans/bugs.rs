@@ -11,11 +11,10 @@ use crate::plan_file;
 
 /// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so only `./test --slow`
 /// tests them.
-const OFTEN_MISSED: [&str; 4] = [
+const OFTEN_MISSED: [&str; 3] = [
     "back-off-grows",
     "connections-never-freed",
     "large-values-keep-key",
-    "torn-entry-accepted",
 ];
 
 /// Bugs that need a power loss or a failing disk. `./test --live` runs them in addition to one bug per invariant.
