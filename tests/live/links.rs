@@ -17,7 +17,7 @@ mod slow {
             cluster = { system = "reference", nodes = 3, release = "6f" }
             workloads = [{ name = "register" }]
         "#;
-        std::fs::write(scene.dir.path().join("plan.toml"), plan).expect("the plan is written");
+        scene.file("plan.toml", plan);
         let output = scene.conclusive(&["run", "--plan", "plan.toml"]);
         assert_eq!(output.code, 0, "{}", output.stdout);
         let info = std::fs::read(scene.run_dir().join("run.json")).expect("run.json");

@@ -43,7 +43,7 @@ fn times_of_appends_read_back(run: &RecordedRun) -> Vec<u64> {
     appends.into_iter().map(|(time, _)| time).collect()
 }
 
-/// Asserts that the steps of `rotation`, with which `rollout` ends, did what the manual says.
+/// Asserts that the steps of `rotation`, with which `rollout` ends, did what the manual specifies.
 fn assert_rotated_over_data(run: &RecordedRun) {
     let faults = Vec::from_iter(run.timeline.faults.values());
     assert!(faults.iter().all(|fault| fault.is_proven()));
