@@ -157,6 +157,11 @@ impl DiskContents {
             };
             let pointer = match snap::parse(&file) {
                 Ok(pointer) => pointer,
+                // etcd writes a pointer in place, and records the snapshot in the log once the pointer is durable.
+                Err(what) if snap::index(path) > Some(self.log_starts_after) => {
+                    self.cut(path, Some((0, format!("unfinished snapshot: {what}"))));
+                    continue;
+                }
                 Err(what) => {
                     self.damage(Place::Snapshots, path, 0, what);
                     continue;

@@ -250,6 +250,55 @@ fn torn_tails_are_reported_but_not_findings() {
     );
 }
 
+fn assert_unfinished(real: &Real, file: &str) {
+    let audit = real.audit();
+    assert!(!has_finding_in(&audit, &real.path(file)), "{audit}");
+    assert!(audit.cuts.iter().any(|cut| cut.contains(file)), "{audit}");
+}
+
+fn has_finding_in(audit: &Audit, file: &Path) -> bool {
+    let mut found = findings(audit).into_iter();
+    found.any(|found| found.location.file.as_deref() == file.to_str())
+}
+
+#[test]
+fn partial_pointer_is_corrupt_only_if_log_records_its_snapshot() {
+    const NEXT: &str = "snap/0000000000000004-0000000000000070.snap";
+    let real = Real::intact();
+    let pointer = fs::read(real.path(POINTER)).unwrap();
+    for partial in [&[], &pointer[..20], &vec![0; pointer.len()]] {
+        fs::write(real.path(NEXT), partial).unwrap();
+        fs::write(real.path(POINTER), partial).unwrap();
+        assert_unfinished(&real, NEXT);
+        assert!(has_finding_in(&real.audit(), &real.path(POINTER)));
+    }
+}
+
+#[test]
+fn partial_table_is_corrupt_only_if_torn_manifest_lists_it() {
+    const NEXT: &str = "fsm.db/000099.sst";
+    let real = Real::intact();
+    real.edit(MANIFEST, |bytes| bytes.extend_from_within(..10));
+    real.edit(TABLE, |bytes| bytes.truncate(100));
+    fs::copy(real.path(TABLE), real.path(NEXT)).unwrap();
+    assert_unfinished(&real, MANIFEST);
+    assert_unfinished(&real, NEXT);
+    assert!(has_finding_in(&real.audit(), &real.path(TABLE)));
+}
+
+#[test]
+fn empty_manifest_of_new_database_is_not_corrupt() {
+    const FIRST: &str = "fsm.db/MANIFEST-000001";
+    let real = Real::intact();
+    let table = fs::read(real.path(TABLE)).unwrap();
+    fs::remove_dir_all(real.path("fsm.db")).unwrap();
+    fs::create_dir(real.path("fsm.db")).unwrap();
+    fs::write(real.path(FIRST), []).unwrap();
+    assert_unfinished(&real, FIRST);
+    fs::write(real.path(TABLE), table).unwrap();
+    assert!(has_finding_in(&real.audit(), &real.path(FIRST)));
+}
+
 #[test]
 fn corrupt_files_never_abort_audit() {
     for (turn, file) in [TABLE, TABLE_LOG, MANIFEST, LOG, SNAPSHOT, POINTER]

@@ -1,6 +1,8 @@
 //! Parses `snap/<term>-<index>.snap`, which holds etcd's checksummed snapshot metadata. Its data field is elastickv's
 //! pointer to the file that contains the state.
 
+use std::path::Path;
+
 use prost::Message;
 
 use crate::disk::bytes::{Cursor, Read};
@@ -49,6 +51,12 @@ pub(crate) enum State {
     External { crc: u32 },
     /// The state is stored inline, as in early releases.
     Inline(Vec<u8>),
+}
+
+/// Returns the log index in the name of a snapshot pointer file.
+pub(crate) fn index(path: &Path) -> Option<u64> {
+    let (_term, index) = path.file_stem()?.to_str()?.split_once('-')?;
+    u64::from_str_radix(index, 16).ok()
 }
 
 /// Parses a snapshot pointer file.

@@ -85,7 +85,7 @@ impl Live {
 
 /// A parsed manifest and any corruption in it.
 pub(super) struct Manifest {
-    /// The live files, or `None` if an edit could not be parsed. In that case no file is known to be obsolete.
+    /// The live files according to the complete edits, or `None` if one of them could not be parsed.
     pub(super) live: Option<Live>,
     pub(super) damage: Vec<(u64, String)>,
     pub(super) cut: Option<(u64, String)>,
@@ -95,8 +95,7 @@ pub(super) fn parse(file: &[u8]) -> Manifest {
     let found = records::parse(file, None);
     let mut live = Live::default();
     let mut damage = found.damage;
-    // The truncated edit may have added a table, in which case the set of live files is unknown.
-    let mut understood = damage.is_empty() && found.cut.is_none();
+    let mut understood = damage.is_empty();
     if found.records.is_empty() {
         understood = false;
         damage.push((0, "the current manifest is empty".to_owned()));

@@ -33,12 +33,16 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
         dir: dir.to_owned(),
         ..EngineState::default()
     };
-    let live = if is_state {
+    let manifest = if is_state {
         live(&paths, &mut engine_state, found)
     } else {
-        Some(Live::none())
+        Some((Live::none(), false))
     };
-    let is_live = |number: Option<u64>, of: fn(&Live, u64) -> bool| match (&live, number) {
+    // A torn edit may have added a table, in which case the set of live files is unknown.
+    let live = manifest
+        .as_ref()
+        .and_then(|(live, is_torn)| (!is_torn).then_some(live));
+    let is_live = |number: Option<u64>, of: fn(&Live, u64) -> bool| match (live, number) {
         (Some(live), Some(number)) => of(live, number),
         // Without a manifest, no file is known to be obsolete, so treat every file as live and report any corruption in
         // it.
@@ -50,9 +54,13 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
             Some("sst") => {
                 let is_live = is_live(number(&name), Live::has_table);
                 let listed = number(&name)
-                    .zip(live.as_ref())
+                    .zip(live)
                     .and_then(|(number, live)| Some((number, live.listed(number)?)));
-                let digest = read_table(path, is_live, listed.map(|(_, listed)| listed), found);
+                let is_finished = number(&name)
+                    .zip(manifest.as_ref())
+                    .is_none_or(|(number, (live, _))| live.has_table(number));
+                let entry = listed.map(|(_, listed)| listed);
+                let digest = read_table(path, is_live, is_finished, entry, found);
                 if let (Some((number, listed)), Some(digest)) = (listed, digest) {
                     engine_state.tables.insert(number, (listed.clone(), digest));
                 }
@@ -65,7 +73,7 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
             _ => {}
         }
     }
-    for number in live.iter().flat_map(Live::tables) {
+    for number in live.into_iter().flat_map(Live::tables) {
         let name = format!("{number:06}.sst");
         if !dir.join(&name).is_file() {
             let what = format!("the manifest lists table {name}, but the file is missing");
@@ -83,19 +91,24 @@ fn number(name: &str) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// Returns the live files according to the current manifest, or `None` if it is missing or corrupt.
+/// Returns the live files according to the current manifest, and whether its last edit is torn. Returns `None` if the
+/// manifest is missing or corrupt.
 fn live(
     paths: &[PathBuf],
     engine_state: &mut EngineState,
     found: &mut DiskContents,
-) -> Option<Live> {
+) -> Option<(Live, bool)> {
     let name = |path: &PathBuf| Some(path.file_name()?.to_str()?.to_owned());
     let names: Vec<_> = paths.iter().filter_map(name).collect();
     let marked = names.iter().filter_map(|name| {
         let (turn, manifest) = name.strip_prefix("marker.manifest.")?.split_once('.')?;
         Some((turn.parse::<u64>().ok()?, manifest.to_owned()))
     });
-    let current = marked.max().map(|(_, manifest)| manifest).or_else(|| {
+    let marked = marked.max().map(|(_, manifest)| manifest);
+    // A new database syncs its first manifest before it creates the marker and the first log.
+    let has_rows = |name: &String| name.ends_with(".sst") || name.ends_with(".log");
+    let is_new = marked.is_none() && !names.iter().any(has_rows);
+    let current = marked.or_else(|| {
         let manifests = names.iter().filter(|name| name.starts_with("MANIFEST-"));
         manifests.max().cloned()
     })?;
@@ -107,19 +120,25 @@ fn live(
     let file = found.file(&path)?;
     let manifest = manifest::parse(&file);
     for (at, what) in manifest.damage {
-        found.damage(Place::Tables, &path, at, what);
+        if is_new {
+            found.cut(&path, Some((at, format!("unfinished database: {what}"))));
+        } else {
+            found.damage(Place::Tables, &path, at, what);
+        }
     }
+    let is_torn = manifest.cut.is_some();
     found.cut(&path, manifest.cut);
     if let Some(live) = &manifest.live {
         engine_state.reached = (number.unwrap_or_default(), live.reached.0, live.reached.1);
     }
-    manifest.live
+    Some((manifest.live?, is_torn))
 }
 
 /// Reads a table into `found`. Returns a hash of its bytes if it is intact.
 fn read_table(
     path: &Path,
     live: bool,
+    is_finished: bool,
     listed: Option<&ListedTable>,
     found: &mut DiskContents,
 ) -> Option<u64> {
@@ -140,7 +159,7 @@ fn read_table(
                 hasher.finish()
             });
         }
-        Err(what) if live => found.damage(Place::Tables, path, 0, what),
+        Err(what) if is_finished => found.damage(Place::Tables, path, 0, what),
         // A node that is killed while writing a table leaves an unfinished file that the manifest does not list. Its
         // bytes are still scanned.
         Err(what) => found.cut(path, Some((0, format!("unfinished table: {what}")))),
