@@ -147,7 +147,7 @@ impl Lists {
                 let steps = store.steps_of(id);
                 let mut own = 0;
                 steps.iter().filter(|step| step.key() == key).any(|&step| {
-                    own += u32::from(step.kind() == StepKind::Write);
+                    own += usize::from(step.kind() == StepKind::Write);
                     let length = match step.kind() {
                         StepKind::Repeated if step.argument <= self.fits[key as usize] => {
                             step.argument
@@ -157,7 +157,12 @@ impl Lists {
                             _ => return false,
                         },
                     };
-                    length + own > position
+                    // A read ends with the transaction's own appends, which can differ from the inferred order.
+                    length > position || {
+                        let rest = &self.order(key)[length as usize..=position as usize];
+                        let appended = self.appends_of(key, id)[..own].iter().map(|a| &a.value);
+                        appended.take(rest.len()).eq(rest)
+                    }
                 })
             }
         };

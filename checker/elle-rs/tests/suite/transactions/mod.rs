@@ -14,6 +14,7 @@ mod counters;
 mod keys;
 mod objects;
 mod reading;
+mod witnesses;
 
 fn reader(text: &str) -> Reader {
     let bytes = Cursor::new(text.as_bytes().to_vec());
