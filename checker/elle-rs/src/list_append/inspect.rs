@@ -170,6 +170,8 @@ impl Inspector<'_> {
         let mut appended: Vec<Id> = vec![NONE; store.keys.len()];
         let mut updaters = Updaters::new(lists);
         for id in store.ids() {
+            // If a read contained one of the transaction's later appends, a repeated read can contain it twice.
+            let mut may_repeat_own = false;
             for (nth, &step) in store.steps_of(id).iter().enumerate() {
                 let key = step.key();
                 if step.kind() == StepKind::Write {
@@ -180,6 +182,7 @@ impl Inspector<'_> {
                     if reader == id {
                         let append = lists.append(at);
                         if append.position < longest {
+                            may_repeat_own = true;
                             self.future(key, id, append.value);
                         }
                         if let Some(first) = updaters.other(key, length, id) {
@@ -189,8 +192,12 @@ impl Inspector<'_> {
                     continue;
                 }
                 match lists.first_read(store, step) {
+                    None if may_repeat_own && lists.ambiguous.is_none() => self.twice(key, id, nth),
                     None => {}
-                    Some(Length::Misfit) => self.incompatible(key, id, nth),
+                    Some(Length::Misfit) => {
+                        may_repeat_own = true;
+                        self.incompatible(key, id, nth);
+                    }
                     Some(Length::Fits(length)) => {
                         // Below repeatable read, a later read in the same transaction may return a shorter list.
                         let (reader, _, longest) = read[key as usize];

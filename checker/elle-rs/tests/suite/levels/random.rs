@@ -219,7 +219,20 @@ fn rare_reads_of_own_appends_are_certified_violations() {
         {:type :ok, :process 3, :f :txn, :value [[:append 2 1][:r 2 [1 1]]]}
         {:type :ok, :process 2, :f :txn, :value [[:r 2 [23]]]}
     ";
+    let duplicate_in_repeated_read = "
+        {:type :invoke, :process 0, :f :txn, :value [[:r 0 nil][:append 0 3][:r 0 nil]]}
+        {:type :ok, :process 0, :f :txn, :value [[:r 0 [3]][:append 0 3][:r 0 [3 3]]]}
+    ";
+    let longer_list = "
+        {:type :invoke, :process 1, :f :txn, :value [[:append 0 1][:append 0 2]]}
+        {:type :ok, :process 1, :f :txn, :value [[:append 0 1][:append 0 2]]}
+        {:type :invoke, :process 1, :f :txn, :value [[:r 0 nil]]}
+        {:type :ok, :process 1, :f :txn, :value [[:r 0 [1 2]]]}
+    ";
+    let duplicate_in_conflicting_read = [longer_list, duplicate_in_repeated_read].concat();
     for (text, level) in [
+        (duplicate_in_repeated_read, Level::ReadUncommitted),
+        (&duplicate_in_conflicting_read, Level::ReadUncommitted),
         (shorter_second_read, Level::ReadCommitted),
         (duplicate_of_own_append, Level::RepeatableRead),
     ] {
