@@ -461,7 +461,7 @@ def part_exhaustive(section: Section) -> None:
         done = subprocess.run(["cargo", "test", "--release", "-p", "elle-rs", "--test", "suite",
                                "--", "--nocapture", "random", "registers", "appends", "exact",
                                *skipped],
-                              env={**os.environ, "KEYQUAKE_ROUNDS": "1000000"},
+                              env={"KEYQUAKE_ROUNDS": "100000", **os.environ},
                               capture_output=True, text=True)
         section.failed |= done.returncode != 0
         counts: dict[str, list[int]] = {}
@@ -473,6 +473,7 @@ def part_exhaustive(section: Section) -> None:
         for row, numbers in counts.items():
             section.add(f"| {row} | " + " | ".join(f"{number:,}" for number in numbers) + " | 0 |")
         if done.returncode != 0:
+            print(done.stderr, file=sys.stderr)
             section.add(f"| {test} | | | | **failed** |")
 
 

@@ -10,7 +10,8 @@
 #   PORCUPINE=… PORCUPINE_RUST=… PORCUPINE_RS=… KNOSSOS=… ELLE=… ADYA=… scripts/peers.sh
 #
 # Public histories are read from KEYQUAKE_CORPORA (default: ../shared/corpora). Generated histories (5 GB) are cached in
-# target/peers. The checkers run in turn. The default parts take about 15 minutes.
+# target/peers. The checkers run in turn. The default parts take about 15 minutes. `exhaustive` checks
+# KEYQUAKE_ROUNDS histories per model and level (default: 100,000), and takes about 10 minutes of CPU time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cargo build --release --quiet --workspace --bin keyquake --example operations --example transactions
