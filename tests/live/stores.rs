@@ -292,6 +292,23 @@ mod slow {
     use super::*;
 
     #[test]
+    fn an_etcd_node_catches_up_with_the_inserts_that_it_missed() {
+        require_binary("etcd");
+        let plan = r#"
+format = 1
+seed = 1
+time = "21s"
+cluster = { system = "etcd", nodes = 3, release = "any" }
+workloads = [{ name = "inserts", rate = 1000.0 }]
+faults = [{ at = "1s", for = "12s", fault = "pause", target = "follower" }]
+"#;
+        let scene = Scene::new();
+        scene.file("plan.toml", plan);
+        let output = scene.conclusive(&["run", "--plan", "plan.toml", "--json"]);
+        assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    }
+
+    #[test]
     fn a_restarted_redis_that_returns_errors_is_reported_as_running() {
         let script = "mkdir $3/lock 2>/dev/null && exec redis; exec redis --requirepass secret";
         let result = run_script(script, "kill");

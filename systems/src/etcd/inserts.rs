@@ -1,5 +1,5 @@
 //! Inserts new keys. Each insert is a transaction whose condition checks a hundred other keys, which makes it slow to
-//! apply.
+//! apply. While a node has a [backlog](super::backlog), the condition checks only one key.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -36,12 +36,21 @@ pub(super) async fn insert(
     has_others: &AtomicBool,
     to: Collection,
     element: Element,
+    is_slow: bool,
 ) -> Result<Completion<()>, FailedRequest> {
     if !has_others.load(Ordering::Relaxed) {
         write_others(connection, canary).await?;
         has_others.store(true, Ordering::Relaxed);
     }
-    let compare = vec![exist(others(), true); COMPARISONS];
+    let compare = if is_slow {
+        vec![exist(others(), true); COMPARISONS]
+    } else {
+        let first_key = KeyRange {
+            end: "kq-o-1".into(),
+            ..others()
+        };
+        vec![exist(first_key, true)]
+    };
     let steps = vec![Request::RequestPut(put_element(canary, to, element))];
     Ok(match connection.transaction(compare, steps).await? {
         Some(_) => Completion::Ok(()),

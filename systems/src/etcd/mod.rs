@@ -5,6 +5,7 @@
 //! transaction that compares the revisions of everything it read. If another client wrote in between, nothing is
 //! written and the operation fails.
 
+mod backlog;
 mod collections;
 mod connection;
 mod errors;
@@ -20,7 +21,8 @@ mod watchers;
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
 
 use async_trait::async_trait;
 use elle_rs::history::Action;
@@ -32,6 +34,7 @@ use keyquake_workloads::{
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::Notify;
 
+use self::backlog::Backlog;
 use self::connection::{Connection, FailedRequest};
 use self::extra_watchers::ExtraWatchers;
 use self::watchers::Watcher;
@@ -66,6 +69,7 @@ pub fn connector(
         watchers: addresses.iter().copied().map(Watcher::new).collect(),
         canary,
         has_others: Arc::default(),
+        backlog: Arc::default(),
         log: OnceLock::new(),
         watched_writes: Arc::default(),
     })
@@ -79,6 +83,7 @@ struct Connector {
     canary: Canary,
     /// Whether the setup keys have been written. Each transaction in [inserts] is conditional on their existence.
     has_others: Arc<AtomicBool>,
+    backlog: Arc<Mutex<Backlog>>,
     log: OnceLock<RevisionLog>,
     /// Signals each write of the `watch` workload to the extra watchers.
     watched_writes: Arc<Notify>,
@@ -87,9 +92,11 @@ struct Connector {
 impl Connect for Connector {
     fn connect(&self, _: Protocol, node: u16) -> Box<dyn Client> {
         Box::new(EtcdClient {
+            node,
             watcher: self.watchers[usize::from(node)].clone(),
             canary: self.canary.clone(),
             has_others: self.has_others.clone(),
+            backlog: self.backlog.clone(),
             log: self.log.get().cloned().unwrap_or_default().of_node(node),
             watched_writes: self.watched_writes.clone(),
             connection: None,
@@ -112,16 +119,22 @@ impl Connect for Connector {
 }
 
 struct EtcdClient {
+    node: u16,
     /// The watcher of the client's node.
     watcher: Arc<Watcher>,
     canary: Canary,
     has_others: Arc<AtomicBool>,
+    backlog: Arc<Mutex<Backlog>>,
     log: RevisionLog,
     watched_writes: Arc<Notify>,
     connection: Option<Connection>,
 }
 
 impl EtcdClient {
+    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns the open connection or opens a new one. An error means that nothing was sent.
     async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         match self.connection.take() {
@@ -149,6 +162,7 @@ impl EtcdClient {
 #[async_trait]
 impl Client for EtcdClient {
     async fn invoke(&mut self, action: &Action) -> Completion {
+        self.backlog().record_request(self.node, Instant::now());
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
             Err(error) => return Completion::Fail(error),
@@ -157,10 +171,20 @@ impl Client for EtcdClient {
             Action::Txn { steps } => lists::transaction(&mut connection, &self.canary, steps).await,
             _ => registers::perform(&mut connection, &self.canary, action).await,
         };
+        if outcome.is_ok() {
+            self.backlog().record_success(self.node);
+        }
         self.finish(connection, outcome)
     }
 
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
+        let is_linearizable = !matches!(
+            action,
+            ObjectAction::LateRead { .. } | ObjectAction::Watched { .. }
+        );
+        if is_linearizable {
+            self.backlog().record_request(self.node, Instant::now());
+        }
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
             Err(error) => return Completion::Fail(error),
@@ -168,8 +192,15 @@ impl Client for EtcdClient {
         let canary = &self.canary;
         let outcome = match action {
             ObjectAction::Insert { to, element } => {
-                let inserted =
-                    inserts::insert(&mut connection, canary, &self.has_others, *to, *element);
+                let is_slow = self.backlog().admit_slow_insert(Instant::now());
+                let inserted = inserts::insert(
+                    &mut connection,
+                    canary,
+                    &self.has_others,
+                    *to,
+                    *element,
+                    is_slow,
+                );
                 let inserted = inserted.await;
                 inserted.map(|completion| completion.map(|()| action.clone()))
             }
@@ -181,6 +212,9 @@ impl Client for EtcdClient {
             }
             _ => objects::perform(&mut connection, canary, action).await,
         };
+        if is_linearizable && outcome.is_ok() {
+            self.backlog().record_success(self.node);
+        }
         self.finish(connection, outcome)
     }
 }
