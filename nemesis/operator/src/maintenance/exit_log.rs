@@ -9,10 +9,8 @@ use keyquake_record::{PROCESS_STARTED, node_output, read_node_log};
 
 /// How long a process's final output may take to reach the log after the process exits.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-/// Keywords that mark the reason for an exit, most informative first. The lines after a panic are only its stack
-/// trace.
-const EXIT_KEYWORDS: [&[&str]; 3] = [
-    &["panic", "exception in thread"],
+/// Keywords that mark the reason for an exit without a panic, most informative first.
+const EXIT_KEYWORDS: [&[&str]; 2] = [
     &["fatal", "[ftl]"],
     &["error", "[err]", "can't", "cannot", "failed"],
 ];
@@ -61,11 +59,22 @@ pub fn find_exit_line(log: &str) -> Option<&str> {
         let line = line.to_lowercase();
         needles.iter().any(|needle| line.contains(needle))
     };
-    let [panic, others @ ..] = EXIT_KEYWORDS;
-    let first = lines.iter().find(|line| has(line, panic));
+    // The lines after a panic are only its stack trace.
+    let first = lines.iter().find(|line| reports_panic(line));
     let last = |needles: &&[&str]| lines.iter().rfind(|line| has(line, needles));
-    let found = first.or_else(|| others.iter().find_map(last));
+    let found = first.or_else(|| EXIT_KEYWORDS.iter().find_map(last));
     found.or(lines.last()).copied()
+}
+
+/// Checks whether a line reports a panic. A path or an option that contains the word does not count.
+fn reports_panic(line: &str) -> bool {
+    const JOINERS: [char; 3] = ['/', '-', '_'];
+    let line = line.to_lowercase();
+    let is_report = |(at, word): (usize, &str)| {
+        let after = &line[at + word.len()..];
+        !(line[..at].ends_with(JOINERS) || after.starts_with(JOINERS) || after.starts_with(".go"))
+    };
+    line.contains("exception in thread") || line.match_indices("panic").any(is_report)
 }
 
 /// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
@@ -99,6 +108,29 @@ mod tests {
             process_with(&log, exit).and_then(find_exit_line),
             Some("panic: a")
         );
+    }
+
+    #[test]
+    fn a_path_or_an_option_is_not_a_panic() {
+        for harmless in [
+            r#"{"level":"info","caller":"runtime/panic.go:860","msg":"opened"}"#,
+            "I1231 panic.go:860] opened",
+            "data directory: /results/issue-12-panic",
+            "options: panic_on_oom=false",
+        ] {
+            for reason in [
+                "panic: a",
+                r#"{"level":"panic","caller":"runtime/panic.go:860"}"#,
+                "thread 'main' panicked at src/log.rs:12:5:",
+                "Exception in thread \"main\"",
+                "fatal: no key",
+            ] {
+                let log = format!(
+                    "  1.0 --- started n1\n  1.1 err {harmless}\n  1.2 err {reason}\n  1.3 err bye\n"
+                );
+                assert_eq!(find_exit_line(&log), Some(reason), "{harmless}");
+            }
+        }
     }
 
     #[test]
