@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks keyquake's verdicts on real stores, with unchanged defaults.
+"""Checks keyquake's verdicts on real stores.
 
     scripts/release-check.py BINARIES DIR [ITEM...]
 
@@ -15,6 +15,7 @@ import fcntl
 import hashlib
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -35,6 +36,8 @@ FINDING = "F-e2nd"
 GATE_MINUTES_MAX = 15
 INCONCLUSIVE_MAX = 0.05
 REGRESSIONS_MIN = 4
+# etcd's database has no data checksums, so these faults cause real violations of any invariant.
+CORRUPTING_FAULTS = ["bit-flip", "file-damage"]
 
 
 class Failure(Exception):
@@ -134,12 +137,17 @@ def rotation(work: Workspace, *args: object) -> str:
     return f"{ciphertexts:,} ciphertexts; findings: {', '.join(sorted(found)) or 'none'}"
 
 
-def campaign(system: str, work: Workspace) -> str:
+def campaign(system: str, omitted_faults: list[str], work: Workspace) -> str:
     example = work.run("campaign", "--example", "--system", system)
+    for fault in omitted_faults:
+        example, count = re.subn(f'"{fault}",', "", example)
+        require(count == 1, f"the example campaign lists {fault} {count} times instead of once")
     (work.directory / "nightly.toml").write_text(example)
     # The campaign as a whole is inconclusive if it had no time to try every setting.
     trials = work.report("campaign", "nightly.toml", "--time", "20m", codes=(0, 3))["trials"]
     summary = f"{trials['valid']} of {trials['all']} trials valid, {trials['violated']} violated"
+    if omitted_faults:
+        summary += f", without {' and '.join(omitted_faults)}"
     require(trials["valid"] and not trials["violated"], summary)
     require(trials["all"] - trials["valid"] <= INCONCLUSIVE_MAX * trials["all"], summary)
     return summary
@@ -176,8 +184,8 @@ def all_items(regressions: list[str]) -> list[Item]:
         *(Item(f"harmless-{seed}", ["elastickv", "elastickv-harmless"], partial(harmless, seed))
           for seed in (1, 2, 3)),
         *(Item(name, ["elastickv", name], partial(regression, name)) for name in regressions),
-        Item("campaign-reference", [], partial(campaign, "reference")),
-        Item("campaign-etcd", ["etcd"], partial(campaign, "etcd")),
+        Item("campaign-reference", [], partial(campaign, "reference", [])),
+        Item("campaign-etcd", ["etcd"], partial(campaign, "etcd", CORRUPTING_FAULTS)),
     ]
 
 
