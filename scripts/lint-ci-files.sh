@@ -18,4 +18,6 @@ python3 -m venv "$tools/python"
 "$tools/python/bin/kubernetes-validate" --strict --kubernetes-version 1.33 examples/many-machines/kubernetes.yml
 
 npm install --silent --no-fund --no-audit --prefix "$tools" npm-groovy-lint@16.2.0
-"$tools/node_modules/.bin/npm-groovy-lint" --noserver --failon warning --loglevel warning examples/ci/Jenkinsfile
+# The JVM's optimizing compiler would double the CPU time of this short run.
+JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' \
+    "$tools/node_modules/.bin/npm-groovy-lint" --noserver --failon warning --loglevel warning examples/ci/Jenkinsfile

@@ -23,8 +23,8 @@ const SCENARIOS: [(&str, fn()); 10] = [
     ("crash_loop", faults::crash_loop),
     ("partitions", faults::partitions),
     ("network", faults::network),
-    ("slow_cpu", faults::slow_cpu),
-    ("memory_limit", faults::memory_limit),
+    ("slow::slow_cpu", faults::slow_cpu),
+    ("slow::memory_limit", faults::memory_limit),
     ("as_root::full_disk", faults::full_disk),
     ("clock", faults::clock),
 ];

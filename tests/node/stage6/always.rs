@@ -118,12 +118,6 @@ async fn an_idle_cluster_restarts_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_busy_cluster_with_snapshots_restarts_at_every_point() {
-    let rounds = scaled(1, 5);
-    live(Lab::snapshotting(3, ALL).await, rounds, true).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_restarts_repeatedly() {
     let restarts = scaled(4, 40);
     together([false, true].map(|every_50| restart_lone_node(restarts, every_50))).await;
@@ -443,6 +437,11 @@ async fn every_call_completes_without_a_majority() {
 
 mod slow {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_busy_cluster_with_snapshots_restarts_at_every_point() {
+        live(Lab::snapshotting(3, ALL).await, 5, true).await;
+    }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn restarts_idle_with_snapshots_and_busy_without() {
