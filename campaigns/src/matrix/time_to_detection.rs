@@ -121,6 +121,7 @@ mod tests {
             reason: String::new(),
             findings: vec![finding],
             exercised: None,
+            unchecked: Vec::new(),
         };
         let run = RecordedRun {
             path: run.join("history.kqh"),

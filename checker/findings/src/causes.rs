@@ -77,6 +77,7 @@ mod tests {
             reason: "broken".to_owned(),
             findings,
             exercised: None,
+            unchecked: Vec::new(),
         }
     }
 

@@ -62,6 +62,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
         reason,
         findings,
         exercised: Some(operations - pending),
+        unchecked: Vec::new(),
     }
 }
 
@@ -148,5 +149,6 @@ pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
         reason,
         findings,
         exercised: Some(counts.committed),
+        unchecked: Vec::new(),
     }
 }

@@ -212,6 +212,7 @@ mod tests {
                     reason: "broken".to_owned(),
                     findings: vec![stale(ops)],
                     exercised: None,
+                    unchecked: Vec::new(),
                 }],
                 causes: Vec::new(),
                 stats: Default::default(),

@@ -89,6 +89,11 @@ impl Judgement {
             }
             old.verdict = old.verdict.max(new.verdict);
             old.findings.extend(new.findings);
+            for item in new.unchecked {
+                if !old.unchecked.contains(&item) {
+                    old.unchecked.push(item);
+                }
+            }
             if let Some(count) = new.exercised {
                 *old.exercised.get_or_insert(0) += count;
             }
@@ -129,6 +134,9 @@ pub struct InvariantVerdict {
     /// The number of events that could have violated the invariant. Verdicts written by earlier versions have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exercised: Option<u64>,
+    /// What the verdict does not cover. Each item is a short noun phrase, followed by the reason in parentheses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<String>,
 }
 
 impl InvariantVerdict {
@@ -157,10 +165,13 @@ impl InvariantVerdict {
     }
 }
 
-/// Formats the verdict as one line.
+/// Formats the verdict as one line, followed by a line for each item that was not checked.
 impl fmt::Display for InvariantVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:<13} {:<12} {}", self.id, self.status(), self.reason)
+        write!(f, "{:<13} {:<12} {}", self.id, self.status(), self.reason)?;
+        self.unchecked
+            .iter()
+            .try_for_each(|item| write!(f, "\n{:<26} Not checked: {item}", ""))
     }
 }
 

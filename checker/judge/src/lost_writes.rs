@@ -69,6 +69,7 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
         findings: findings.collect(),
         // The check of the final reads has already counted these writes.
         exercised: Some(0),
+        unchecked: Vec::new(),
     });
 }
 
@@ -108,6 +109,7 @@ mod tests {
             reason: reason.to_owned(),
             findings: Vec::new(),
             exercised: None,
+            unchecked: Vec::new(),
         }
     }
 

@@ -117,6 +117,7 @@ pub(crate) fn check(
         .map(|(history, one)| format!("{}: {}", history.workload, one.reason));
     let reason = reasons.collect::<Vec<_>>().join("; ");
     let exercised = all.iter().filter_map(|(_, one)| one.exercised).sum();
+    let unchecked = Vec::from_iter(all.iter().flat_map(|(_, one)| one.unchecked.clone()));
     let findings = all
         .into_iter()
         .flat_map(|(history, one)| history.locate(one).findings);
@@ -126,6 +127,7 @@ pub(crate) fn check(
         reason,
         findings: findings.collect(),
         exercised: Some(exercised),
+        unchecked,
     });
     verdicts
 }

@@ -195,6 +195,7 @@ fn verdict(
         reason,
         // Only the checker knows how many events support a valid verdict.
         exercised: (verdict != Verdict::Valid).then_some(findings.len() as u64),
+        unchecked: Vec::new(),
         findings,
     }
 }

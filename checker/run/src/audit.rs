@@ -105,6 +105,7 @@ fn inconclusive(id: Invariant, reason: String) -> InvariantVerdict {
         reason,
         findings: Vec::new(),
         exercised: Some(0),
+        unchecked: Vec::new(),
     }
 }
 

@@ -147,6 +147,7 @@ impl Integrity {
                 reason,
                 findings: Vec::new(),
                 exercised: Some(0),
+                unchecked: Vec::new(),
             });
         }
     }

@@ -109,7 +109,14 @@ fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
         status.set_type(invariant.verdict.as_str());
         status.set_description(xml(&details(run, invariant)));
     }
-    case(run, &invariant.id, status)
+    let mut case = case(run, &invariant.id, status);
+    if !invariant.unchecked.is_empty() {
+        case.set_system_out(xml(&format!(
+            "Not checked: {}",
+            invariant.unchecked.join("; ")
+        )));
+    }
+    case
 }
 
 fn total(run: &RunInfo, judgement: &Judgement) -> TestCase {

@@ -37,6 +37,15 @@ pub fn tally(judgement: &Judgement) -> String {
     Vec::from_iter(parts.map(|(count, status)| format!("{count} {status}"))).join(", ")
 }
 
+/// Lists what the verdicts do not cover. Each item starts with the label of its invariant.
+pub fn unchecked(judgement: &Judgement) -> impl Iterator<Item = String> {
+    judgement.invariants.iter().flat_map(|one| {
+        one.unchecked
+            .iter()
+            .map(|item| format!("{}: {item}", label(&one.id)))
+    })
+}
+
 /// Describes how many ciphertexts the audit read, and which encryption checks did not apply.
 pub fn encryption_coverage(stats: &EncryptionStats) -> String {
     let read = format!(

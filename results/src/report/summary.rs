@@ -7,7 +7,7 @@ use keyquake_judge::{EncryptionStats, Judgement, RootCause, Verdict, WorkloadSta
 
 use super::counted;
 use super::describe::{consequences, grouped, shortened, title_of};
-use super::status::{encryption_coverage, invariant_symbol, tally};
+use super::status::{encryption_coverage, invariant_symbol, tally, unchecked};
 use crate::escape::visible;
 use crate::invariant_name;
 use crate::run_info::RunInfo;
@@ -36,6 +36,8 @@ pub struct Summary {
     pub invariants: Vec<InvariantLine>,
     /// The number of invariants with each status, formatted.
     pub tally: String,
+    /// What the verdicts do not cover, formatted.
+    pub unchecked: Vec<String>,
     pub encryption: Option<EncryptionStats>,
     pub ended_early: Option<String>,
     /// The path of `report.html`, if the run has one.
@@ -115,6 +117,7 @@ impl Summary {
             causes: judgement.causes.iter().map(cause).collect(),
             invariants,
             tally: tally(judgement),
+            unchecked: unchecked(judgement).map(|item| one_line(&item)).collect(),
             encryption: judgement.stats.encryption.clone(),
             ended_early: None,
             report: None,
@@ -191,6 +194,9 @@ impl fmt::Display for Summary {
                     counted(line.hidden as u64, "more finding")
                 )?;
             }
+        }
+        for item in &self.unchecked {
+            writeln!(f, "  – Not checked   {item}")?;
         }
         writeln!(f)?;
         if let Some(stats) = &self.encryption {

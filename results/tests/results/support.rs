@@ -229,6 +229,7 @@ pub fn invariant(
         reason: reason.to_owned(),
         findings,
         exercised: None,
+        unchecked: Vec::new(),
     }
 }
 

@@ -97,6 +97,7 @@ fn to_verdict(report: &coordination::Report) -> InvariantVerdict {
         verdict,
         reason,
         findings,
+        unchecked: Vec::new(),
         exercised: Some(
             report
                 .parts

@@ -138,6 +138,7 @@ fn to_verdict(report: &Report) -> InvariantVerdict {
         reason,
         findings,
         exercised: Some(report.operations),
+        unchecked: Vec::new(),
     }
 }
 

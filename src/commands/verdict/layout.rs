@@ -78,6 +78,7 @@ pub fn detailed(mut screen: Screen, summary: &Summary, footer: &[FooterLine]) ->
         screen.hanging(2, &[mark(line, line.status), id], text);
         findings(&mut screen, line);
     }
+    not_checked(&mut screen, summary);
     not_applicable(&mut screen, summary, usize::MAX);
     end(&mut screen, summary, footer);
     screen
@@ -126,8 +127,17 @@ fn groups(screen: &mut Screen, summary: &Summary, area_lines: usize, unexercised
         let of_area = Vec::from_iter(passed.extract_if(.., |line| area(&line.id) == heading));
         group(screen, heading, &of_area, area_lines);
     }
+    not_checked(screen, summary);
     group(screen, "Not exercised", &unexercised, unexercised_lines);
     not_applicable(screen, summary, unexercised_lines);
+}
+
+/// Adds what the verdicts do not cover. These lines qualify the check marks, so they are never shortened.
+fn not_checked(screen: &mut Screen, summary: &Summary) {
+    let label = [format!("{:<MARK_WIDTH$}", "– Not checked").into()];
+    for item in &summary.unchecked {
+        screen.hanging(2, &label, item.as_str());
+    }
 }
 
 /// Adds the encryption checks that did not apply to an encrypted run.
@@ -196,6 +206,7 @@ mod tests {
             reason: "a reason for each of many workloads; ".repeat(30),
             findings: Vec::new(),
             exercised: Some(u64::from(exercised(position))),
+            unchecked: Vec::new(),
         };
         Judgement {
             verdict: Verdict::Valid,
@@ -234,6 +245,24 @@ mod tests {
         assert!(text.contains("✓ Consistency     strict"), "{text}");
         let tally = format!("{} passed, 1 not exercised", Invariant::ALL.len() - 1);
         assert!(text.contains(&tally), "{text}");
+    }
+
+    #[test]
+    fn unchecked_items_survive_a_merge_and_appear_once() {
+        let mut judgement = every_invariant(|_| true);
+        let mut other = judgement.invariants[0].clone();
+        other.unchecked.push("3 reads (a reason)".to_owned());
+        judgement.merge(other.clone());
+        judgement.merge_history(other);
+        let summary = Summary::without_run(&judgement);
+        let details = detailed(Screen::plain(), &summary, &[]).text().to_owned();
+        for text in [text_of(&judgement, &[]), details, summary.to_string()] {
+            assert_eq!(text.matches("– Not checked").count(), 1, "{text}");
+            assert!(
+                text.contains("LIN (Linearizability): 3 reads (a reason)"),
+                "{text}"
+            );
+        }
     }
 
     #[test]

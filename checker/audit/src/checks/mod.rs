@@ -245,6 +245,7 @@ impl AuditState<'_> {
             reason,
             findings: found.kept,
             exercised: Some(exercised),
+            unchecked: Vec::new(),
         })
     }
 

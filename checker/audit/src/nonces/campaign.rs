@@ -48,6 +48,7 @@ impl Audit {
             reason: reason.to_owned(),
             findings: Vec::new(),
             exercised: Some(0),
+            unchecked: Vec::new(),
         };
         match self.invariants.iter_mut().find(|one| one.id == ID) {
             Some(one) if one.verdict == Verdict::Valid => *one = undecided,

@@ -44,6 +44,7 @@ fn judgement(found: &[(&str, Finding)]) -> Judgement {
         reason: "broken".to_owned(),
         findings: vec![finding.clone()],
         exercised: None,
+        unchecked: Vec::new(),
     };
     let invariants = found.iter().map(broken).collect();
     Judgement {

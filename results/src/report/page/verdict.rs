@@ -33,6 +33,7 @@ pub fn header(view: &View) -> Markup {
             (caveats(view))
             (figures(view))
             @if let Some(stats) = &view.judgement.stats.encryption { p { (status::encryption_coverage(stats)) } }
+            @for item in status::unchecked(view.judgement) { p { strong { "Not checked" } " by " (item) } }
             @if let Some(backoff) = describe_backoff(&run.backoff) { p { "Reduced load: " (backoff) } }
             pre { (run.command) }
             nav aria-label="Sections of this report" {
@@ -190,6 +191,7 @@ pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
         }
         td.wrap {
             (invariant.reason)
+            @for item in &invariant.unchecked { div { strong { "Not checked: " } (item) } }
             @if let Some(meaning) = meaning(&invariant.id) { span.meaning { "Holds when " (meaning) "." } }
         }
     }
