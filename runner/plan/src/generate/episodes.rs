@@ -9,13 +9,15 @@ use keyquake_nemesis::{
 };
 use keyquake_operator::ROTATE_KEY;
 
+use super::long_fault::long_hold;
 use super::maintenance::{MaintenanceSteps, TAKES, is_task};
 
 /// The range of brief fault durations, most of which are too short for an election.
 pub const BRIEF: (u64, u64) = (300, 900);
-/// The range of long fault durations. They give a majority enough time to recover, and the affected node may fall so
-/// far behind that it needs a snapshot.
-const LONG: (u64, u64) = (9_000, 12_000);
+/// The range of durations of an absence, in which a node may fall so far behind that it needs a snapshot.
+const ABSENCE: (u64, u64) = (9_000, 12_000);
+/// The most that a sustained fault adds to the duration of a long fault.
+const SUSTAINED_SPREAD: u64 = 3_000;
 /// The range of durations for which a leader is unavailable. Most stores start an election within this range.
 const FAILOVER: (u64, u64) = (2_500, 5_500);
 /// The range of delays between the faults of one episode.
@@ -85,6 +87,7 @@ pub struct Episodes {
     pub kinds: Vec<&'static FaultKind>,
     /// Whether a step has added the spare node.
     pub has_spare: bool,
+    pub recovery_bound: Duration,
 }
 
 impl Episodes {
@@ -115,12 +118,18 @@ impl Episodes {
                 kind.isolates?;
                 let order = self.order();
                 let target = self.rng.one_node(order);
-                let first = vec![self.fault(at, LONG, kind, target)];
+                let first = vec![self.fault(at, ABSENCE, kind, target)];
                 Some(self.followed_by_hit(first.clone()).unwrap_or(first))
             }
             Pattern::Sustained => {
                 let target = target(&mut self.rng, kind, self.nodes);
-                Some(vec![self.fault(at, LONG, kind, target)])
+                let long = long_hold(self.recovery_bound).as_millis() as u64;
+                Some(vec![self.fault(
+                    at,
+                    (long, long + SUSTAINED_SPREAD),
+                    kind,
+                    target,
+                )])
             }
             Pattern::Failover => Some(vec![self.failover(at, kind)?]),
             Pattern::Burst => {

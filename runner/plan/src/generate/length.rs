@@ -32,18 +32,25 @@ pub fn plan(
     let tried = BTreeMap::new();
     let generate =
         |time| plan_with_duration(time, (seed, Purpose::Run), shape, binaries, host, &tried);
-    let plan = generate(shape.time.unwrap_or(USUAL))?;
+    let usual = shape.time.unwrap_or(USUAL);
+    let plan = generate(usual)?;
     plan.check()?;
     if plan.untried.is_empty() {
-        return Ok(PlanWithNote { plan, note: None });
+        let note = (plan.time > usual).then(|| {
+            format!(
+                "the run is extended to {}, so that one fault outlasts the store's recovery bound",
+                humantime::format_duration(plan.time)
+            )
+        });
+        return Ok(PlanWithNote { plan, note });
     }
-    let first = plan.time.as_secs() / STEP + 1;
+    let first = usual.as_secs() / STEP + 1;
     let longer = (first..=LONGEST / STEP)
         .map(|steps| generate(Duration::from_secs(steps * STEP)))
         .find(|plan| !plan.as_ref().is_ok_and(|plan| !plan.untried.is_empty()))
         .transpose()?;
     let missing = format!("`{}`", plan.untried.join("`, `"));
-    let time = humantime::format_duration(plan.time);
+    let time = humantime::format_duration(usual);
     let (plan, note) = match (shape.time, longer) {
         (None, Some(longer)) => {
             let needed = humantime::format_duration(longer.time);

@@ -5,29 +5,51 @@ use std::time::Duration;
 
 use keyquake_nemesis::generate::last_heal;
 use keyquake_nemesis::{PlannedFault, Target};
+use keyquake_systems::System;
 
-const HOLD: Duration = Duration::from_secs(9);
+/// The time by which a long fault outlasts the recovery bound.
+const MARGIN: Duration = Duration::from_secs(4);
+/// The part of a default run that a long fault replaces. The run is extended by the rest of the fault.
+const SLOT: Duration = Duration::from_secs(9);
 const FAULT_GAP: Duration = Duration::from_secs(1);
 
-/// Extends the first fault that isolates a single node to [`HOLD`], and drops the faults that would overlap it.
-/// Returns `None` if there is not enough time.
-pub fn with_long_fault(faults: &[PlannedFault], time: Duration) -> Option<Vec<PlannedFault>> {
-    let end = Duration::from_millis(last_heal(time));
-    let hits_one = |target: &Target| match target {
-        Target::Leader | Target::LeaderOf(_) | Target::Follower => true,
-        Target::Nodes(nodes) => nodes.len() == 1,
-        _ => false,
-    };
-    let may_last = |planned: &PlannedFault| {
-        planned.kind.isolates.is_some() && hits_one(&planned.target) && planned.at + HOLD <= end
-    };
-    let position = faults.iter().position(may_last)?;
+/// Returns the shortest duration of a long fault.
+pub fn long_hold(recovery_bound: Duration) -> Duration {
+    recovery_bound + MARGIN
+}
+
+/// Makes the first fault that isolates a single node a long one, and drops the faults that would overlap it. Returns
+/// the schedule and the run's duration, which exceeds `time` only if it `may_extend`. Returns `None` if no fault fits.
+pub fn with_long_fault(
+    faults: &[PlannedFault],
+    time: Duration,
+    may_extend: bool,
+    store: &dyn System,
+) -> Option<(Vec<PlannedFault>, Duration)> {
+    let position = faults.iter().position(|planned| {
+        let hits_one = match &planned.target {
+            Target::Leader | Target::LeaderOf(_) | Target::Follower => true,
+            Target::Nodes(nodes) => nodes.len() == 1,
+            _ => false,
+        };
+        planned.kind.isolates.is_some() && hits_one
+    })?;
+    let at = faults[position].at;
+    // The bound starts only once the nodes have reconnected after the earlier faults.
+    let backoff = store.max_backoff().min(at - faults[0].at);
+    let hold = long_hold(store.recovery_bound()) + backoff;
+    let slot = if may_extend { hold.min(SLOT) } else { hold };
+    if at + slot > Duration::from_millis(last_heal(time)) {
+        return None;
+    }
+    let added = hold - slot;
     let mut faults = faults.to_vec();
-    faults[position].hold = HOLD;
-    let over = faults[position].at + HOLD + FAULT_GAP;
-    let later = faults.split_off(position + 1).into_iter();
-    faults.extend(later.filter(|planned| planned.at >= over));
-    Some(faults)
+    faults[position].hold = hold;
+    let mut later = faults.split_off(position + 1);
+    later.retain(|planned| planned.at >= at + slot + FAULT_GAP);
+    later.iter_mut().for_each(|planned| planned.at += added);
+    faults.append(&mut later);
+    Some((faults, time + added))
 }
 
 #[cfg(test)]
@@ -46,11 +68,22 @@ mod tests {
             fault(10_000, &KILL),
             fault(16_000, &KILL),
         ];
-        let faults = with_long_fault(&generated, time).expect("time enough");
-        let held: Vec<_> = faults.iter().map(|one| one.hold.as_secs()).collect();
-        assert_eq!(held, [2, 9, 2]);
-        assert_eq!(faults[2], generated[3]);
-        assert_eq!(with_long_fault(&generated[3..], time), None);
-        assert_eq!(with_long_fault(&generated[..1], time), None);
+        let long = |faults: &[PlannedFault], store: &str, may_extend| {
+            let store = keyquake_systems::system(store.parse().unwrap());
+            let (faults, time) = with_long_fault(faults, time, may_extend, &*store)?;
+            let seconds = |one: &PlannedFault| (one.at.as_secs(), one.hold.as_secs());
+            Some((Vec::from_iter(faults.iter().map(seconds)), time.as_secs()))
+        };
+        for (store, hold) in [("etcd", 9), ("nats", 19), ("elastickv", 23), ("vault", 24)] {
+            let expected = (vec![(2, 2), (6, hold), (7 + hold, 2)], 21 + hold);
+            assert_eq!(long(&generated, store, true), Some(expected), "{store}");
+        }
+        assert_eq!(
+            long(&generated, "etcd", false),
+            long(&generated, "etcd", true)
+        );
+        assert_eq!(long(&generated, "vault", false), None);
+        assert_eq!(long(&generated[3..], "etcd", true), None);
+        assert_eq!(long(&generated[..1], "etcd", true), None);
     }
 }

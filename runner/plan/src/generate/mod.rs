@@ -267,6 +267,7 @@ fn plan_with_duration(
                 &enabled,
                 maintenance_steps.as_ref(),
                 shape.schedule,
+                store.recovery_bound(),
             ),
             None => keyquake_nemesis::generate::generate(seed, time, cluster.nodes, &enabled),
         };
@@ -280,10 +281,14 @@ fn plan_with_duration(
             faults = groups::with_steps(faults, &plan.cluster, &without, (seed, time));
         }
         let mut untried = untried::of(&fault_args, &faults);
-        if has_long_fault && let Some(others) = long_fault::with_long_fault(&faults, time) {
+        let mut time = time;
+        if has_long_fault
+            && let Some((others, longer)) =
+                long_fault::with_long_fault(&faults, time, shape.time.is_none(), &*store)
+        {
             let missing = untried::of(&fault_args, &others);
             if missing.len() <= untried.len() {
-                (untried, faults) = (missing, others);
+                (untried, faults, time) = (missing, others, longer);
             }
         }
         if !operator && !is_swarm {
@@ -295,6 +300,7 @@ fn plan_with_duration(
             of_clients.for_each(|planned| drop(planned.details.remove("with")));
         }
         Plan {
+            time,
             untried,
             faults,
             ..plan.clone()

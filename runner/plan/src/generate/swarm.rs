@@ -51,6 +51,7 @@ pub fn generate(
     enabled: &[&'static FaultKind],
     steps: Option<&MaintenanceSteps>,
     focus: TrialSchedule,
+    recovery_bound: Duration,
 ) -> Vec<PlannedFault> {
     let mut rng = SeededRng::new(KEY, seed);
     let patterns = patterns(&mut rng, focus, enabled);
@@ -69,6 +70,7 @@ pub fn generate(
         rng,
         nodes,
         has_spare: false,
+        recovery_bound,
     };
     let task_pairs = match steps {
         Some(steps) if focus == TrialSchedule::Tasks => episodes.task_pairs(steps),
@@ -155,6 +157,7 @@ mod tests {
     use super::*;
 
     const TIME: Duration = Duration::from_secs(30);
+    const BOUND: Duration = Duration::from_secs(5);
 
     #[test]
     fn schedules_are_valid_and_leave_time_to_recover() {
@@ -164,7 +167,7 @@ mod tests {
             for (nodes, seconds) in [(1, 30), (2, 5), (3, 30), (5, 60)] {
                 let time = Duration::from_secs(seconds);
                 for focus in [Random, Crashes, LateCrashes, Failover, Lag] {
-                    let schedule = generate(seed, time, nodes, &kinds, None, focus);
+                    let schedule = generate(seed, time, nodes, &kinds, None, focus, BOUND);
                     let end = validate(&schedule, nodes, 0).unwrap();
                     assert!(end <= Duration::from_millis(last_heal(time)), "{seed}");
                 }
@@ -175,7 +178,7 @@ mod tests {
     #[test]
     fn crashes_and_clean_restarts_follow_each_other() {
         for seed in 0..100 {
-            let schedule = generate(seed, TIME, 1, &[&KILL, &RESTART], None, Crashes);
+            let schedule = generate(seed, TIME, 1, &[&KILL, &RESTART], None, Crashes, BOUND);
             let has = |kinds: [&FaultKind; 2]| {
                 schedule
                     .windows(2)
@@ -188,7 +191,7 @@ mod tests {
     #[test]
     fn failover_isolates_the_leader_and_hangs_its_disk() {
         for seed in 0..100 {
-            let schedule = generate(seed, TIME, 3, &[&PAUSE, &DISK_SLOW], None, Failover);
+            let schedule = generate(seed, TIME, 3, &[&PAUSE, &DISK_SLOW], None, Failover, BOUND);
             assert!(
                 schedule[..2]
                     .iter()
@@ -207,7 +210,7 @@ mod tests {
     #[test]
     fn lagging_follower_misses_most_of_the_trial() {
         for seed in 0..100 {
-            let [first] = generate(seed, TIME, 3, &[&KILL, &PAUSE], None, Lag)
+            let [first] = generate(seed, TIME, 3, &[&KILL, &PAUSE], None, Lag, BOUND)
                 .try_into()
                 .unwrap();
             assert_eq!((first.kind, &first.target), (&PAUSE, &Target::Follower));
@@ -219,7 +222,7 @@ mod tests {
     fn wrong_clocks_and_bad_links_are_often_sustained() {
         for kind in SUSTAINABLE {
             let is_sustained = |seed: &u64| {
-                let schedule = generate(*seed, TIME, 3, &[kind], None, Random);
+                let schedule = generate(*seed, TIME, 3, &[kind], None, Random, BOUND);
                 schedule.iter().any(|fault| fault.hold.as_secs() >= 9)
             };
             assert!((0..100).filter(is_sustained).count() > 75, "{kind}");
@@ -229,7 +232,7 @@ mod tests {
     #[test]
     fn faults_overlap_hit_majorities_and_follow_each_other_closely() {
         let schedules: Vec<_> = (0..100)
-            .map(|seed| generate(seed, TIME, 3, &[&KILL, &NETWORK_HOLD], None, Random))
+            .map(|seed| generate(seed, TIME, 3, &[&KILL, &NETWORK_HOLD], None, Random, BOUND))
             .collect();
         let with = |has: &dyn Fn(&[PlannedFault]) -> bool| {
             let all = schedules.iter();
