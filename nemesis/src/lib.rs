@@ -22,6 +22,7 @@ mod rng;
 mod runner;
 mod schedule;
 mod seconds;
+mod slow_progress;
 mod target;
 mod trigger;
 mod until;

@@ -1,10 +1,12 @@
 //! Conditions that end a fault early, as an alternative to a fixed duration.
 
 use std::fmt;
+use std::time::Duration;
 
 use keyquake_cluster::Cluster;
 use serde::{Deserialize, Serialize};
 
+use crate::slow_progress::SlowProgress;
 use crate::trigger::{Progress, Watcher};
 
 /// The condition that ends a fault. The fault's `for` is the timeout.
@@ -13,7 +15,8 @@ use crate::trigger::{Progress, Watcher};
 pub enum Until {
     /// `snapshot`: the fault ends once the isolated node can only catch up from a snapshot. The steps planned during
     /// the fault must have finished, and every other node must have a snapshot past the log entries that existed by
-    /// then. The isolated node thus gets the results of those steps from a snapshot instead of the log.
+    /// then. The isolated node thus gets the results of those steps from a snapshot instead of the log. The fault
+    /// outlasts its `for` while the log still grows.
     Snapshot,
     /// `snapshot-or-time`: like `snapshot`, but it is not an error if `for` expires before the other nodes have such a
     /// snapshot.
@@ -41,10 +44,16 @@ pub(crate) struct IsolatedNode<'a> {
     last_responses: String,
     /// Whether the other nodes' snapshots are past `last`.
     is_past: bool,
+    log_growth: SlowProgress,
 }
 
 impl<'a> IsolatedNode<'a> {
-    pub(crate) fn new(watcher: &'a dyn Watcher, cluster: &'a Cluster, node: u16) -> Self {
+    pub(crate) fn new(
+        watcher: &'a dyn Watcher,
+        cluster: &'a Cluster,
+        node: u16,
+        hold: Duration,
+    ) -> Self {
         Self {
             watcher,
             cluster,
@@ -54,6 +63,7 @@ impl<'a> IsolatedNode<'a> {
                 the leader"
                 .to_owned(),
             is_past: false,
+            log_growth: SlowProgress::start(hold),
         }
     }
 
@@ -62,14 +72,15 @@ impl<'a> IsolatedNode<'a> {
     }
 
     /// Queries the other nodes once. Returns the evidence if their snapshots are past every entry that the isolated
-    /// node can have.
-    pub(crate) async fn poll(&mut self) -> Option<String> {
+    /// node can have, including those of the steps that are planned during the fault.
+    pub(crate) async fn poll(&mut self, steps_are_over: bool) -> Option<String> {
         let others = self.others().await;
         // Wait for a leader before setting the upper bound on the isolated node's log. The leader has every entry that
         // the isolated node received, and the node can't receive any more while it is isolated.
         if others.iter().any(|(_, progress)| progress.leads) {
             let last = others.iter().map(|(_, progress)| progress.last_log).max();
-            self.last = self.last.or(last);
+            self.last = self.last.or(last.filter(|_| steps_are_over));
+            self.log_growth.observe(last?);
         }
         let last = self.last?;
         let snapshots = others.iter();
@@ -87,6 +98,11 @@ impl<'a> IsolatedNode<'a> {
 
     pub(crate) fn is_past(&self) -> bool {
         self.is_past
+    }
+
+    /// Returns whether a longer fault may still force a snapshot.
+    pub(crate) fn needs_more_time(&self) -> bool {
+        self.log_growth.continues()
     }
 
     /// Describes why the node could still catch up without a snapshot.

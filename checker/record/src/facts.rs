@@ -1,6 +1,6 @@
 //! Structured details of faults, step outcomes and node exits, and the file that stores them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -20,6 +20,9 @@ pub struct FaultFacts {
     /// The links that a partition cuts, as pairs of sender and receiver.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cuts: Vec<(u16, u16)>,
+    /// The links that a `network-…` fault impairs. Earlier versions did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub impaired: Option<LinkFacts>,
     /// The disk operation at which the fault's trigger paused the node, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held_at: Option<String>,
@@ -35,6 +38,17 @@ pub struct FaultFacts {
     /// If healing failed, every target that was not serving requests. Earlier versions recorded only `failed_start`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<UnrecoveredNode>,
+}
+
+/// The links that a fault impairs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkFacts {
+    /// Pairs of sender and receiver.
+    pub between_nodes: Vec<(u16, u16)>,
+    /// The nodes whose links to the clients are impaired.
+    pub with_clients: BTreeSet<u16>,
+    /// Whether no packet arrives on these links, as in a partition.
+    pub blocks_all: bool,
 }
 
 /// A node that was not serving requests when the healing of a fault failed.

@@ -35,7 +35,7 @@ pub use evidence::{
     MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, SidecarCopy, TimeApart,
 };
 pub use facts::{
-    EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, UnrecoveredNode, facts_line, facts_path,
+    EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, OutcomeFacts, UnrecoveredNode, facts_line, facts_path,
 };
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;

@@ -102,6 +102,7 @@ impl Timeline {
         }
         if event.step == FaultStep::Effective {
             (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
+            fault.facts.impaired = facts.impaired;
         }
         fault.facts.rotation = facts.rotation.or(fault.facts.rotation.take());
         fault.facts.recovery = facts.recovery;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::{Cluster, Ending, NodeStatus};
-use keyquake_record::{RotationFacts, UnrecoveredNode};
+use keyquake_record::{LinkFacts, RotationFacts, UnrecoveredNode};
 use toml::Table;
 
 use crate::active::{ActiveFault, ActiveFaults};
@@ -40,6 +40,10 @@ pub trait Fault: Send {
     /// Returns the links that the fault cuts, as pairs of sender and receiver.
     fn cuts(&self) -> Vec<(u16, u16)> {
         Vec::new()
+    }
+    /// Returns the links that the fault impairs without cutting them.
+    fn impaired(&self) -> Option<LinkFacts> {
+        None
     }
     /// Returns the result of a step that rotates a key, once it has been checked.
     fn rotation(&self) -> Option<RotationFacts> {

@@ -1,9 +1,10 @@
 //! The lifecycle of a fault: it is injected, verified, kept in effect for its duration, healed, and verified again.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use keyquake_record::{FaultFacts, FaultStep, UnrecoveredNode};
+use keyquake_record::{FaultFacts, FaultStep, UnrecoveredNode, fault_number};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::log::FaultLog;
 use super::progress::EntryState;
@@ -46,6 +47,7 @@ impl Runner<'_> {
         drop(held);
         let facts = FaultFacts {
             cuts: fault.cuts(),
+            impaired: fault.impaired(),
             held_at,
             rotation: fault.rotation(),
             ..FaultFacts::default()
@@ -53,7 +55,7 @@ impl Runner<'_> {
         log.record_with(state, after_trigger, facts, offset + &evidence);
         let mut isolated = planned.until.map(|_| {
             let node = log.first.unwrap_or_default();
-            IsolatedNode::new(self.watcher, self.context.cluster, node)
+            IsolatedNode::new(self.watcher, self.context.cluster, node, hold)
         });
         let mut to_the_end = String::new();
         // Keep the fault in effect for its duration. Steps have no duration, so they skip this.
@@ -76,6 +78,7 @@ impl Runner<'_> {
         if let (Some(isolated), Ok(evidence), FaultStep::Effective) = (isolated, &mut healed, state)
         {
             evidence.push_str(&wait_for_return(&isolated).await);
+            self.pace.record_early_end(log.fault as usize);
         }
         drop(shown);
         let outcome = log.outcome(state == FaultStep::Effective, healed.is_ok());
@@ -125,22 +128,35 @@ impl Runner<'_> {
         mut isolated: Option<&mut IsolatedNode<'_>>,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<String, String> {
-        let end = Instant::now() + planned.hold;
+        let (number, since) = (log.fault as usize, Instant::now());
+        let heal_time = || self.pace.heal_time(number, since);
         loop {
-            let next = end.min(Instant::now() + CHECK_INTERVAL);
+            let now = Instant::now();
+            // The heal time moves up to the planned one as soon as an overlapping entry has started.
+            let ends = [since + planned.hold, heal_time()].into_iter();
+            let next = ends
+                .filter(|end| *end > now)
+                .fold(now + CHECK_INTERVAL, Instant::min);
             let stopped = stopped_before(next, stop).await;
             let seen = fault
                 .check(&self.context_of(log.fault))
                 .await
                 .map_err(|reason| format!("the fault lost its effect: {reason}"))?;
-            let steps_are_over = self.progress.planned_steps_are_over(log.fault as usize);
+            let steps_are_over = self.progress.planned_steps_are_over(number);
             if let Some(isolated) = isolated.as_mut()
-                && steps_are_over
-                && let Some(description) = isolated.poll().await
+                && let Some(description) = isolated.poll(steps_are_over).await
             {
                 return Ok(format!("{seen}; {description}"));
             }
-            if stopped || next == end {
+            let awaits_snapshot = planned.until == Some(Until::Snapshot)
+                && isolated.as_ref().is_some_and(|node| node.needs_more_time());
+            if stopped || Instant::now() >= heal_time() && !awaits_snapshot {
+                if !stopped && let Some(late) = self.progress.pending_overlap(number) {
+                    return Err(format!(
+                        "fault {} was planned to overlap this one, but was still waiting for an earlier entry",
+                        fault_number(late as u32)
+                    ));
+                }
                 return match isolated {
                     None => Ok(seen),
                     Some(isolated) if planned.until == Some(Until::SnapshotOrTime) => {

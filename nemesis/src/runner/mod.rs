@@ -6,26 +6,29 @@
 
 mod life;
 mod log;
+mod pace;
 mod progress;
 mod resolve_target;
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use keyquake_cluster::Cluster;
 use keyquake_record::FaultStep;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::log::FaultLog;
+use self::pace::Pace;
 use self::progress::{EntryState, ScheduleProgress};
 use crate::active::ActiveFaults;
 use crate::fault::{Context, Fault, Health, LeaderFinder, Supervisor};
 use crate::planned::PlannedFault;
 use crate::record::{FAILED_HEALS_MAX, FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
+use crate::trigger::timeout::Timeout;
 use crate::trigger::{Fired, Watcher, When};
 
 /// The store-specific components that a schedule needs to query and restart nodes.
@@ -62,7 +65,7 @@ pub async fn run(
         },
         watcher: probes.watcher,
         progress: &progress,
-        started: Instant::now(),
+        pace: Pace::start(&progress),
         failed_heals: AtomicUsize::new(0),
         sink,
         active,
@@ -80,7 +83,7 @@ async fn stopped_before(time: Instant, stop: &mut watch::Receiver<bool>) -> bool
     tokio::select! {
         biased;
         _ = stop.wait_for(|&stop| stop) => true,
-        () = tokio::time::sleep_until(time.into()) => false,
+        () = tokio::time::sleep_until(time) => false,
     }
 }
 
@@ -99,7 +102,7 @@ struct Runner<'a> {
     context: Context<'a>,
     watcher: &'a dyn Watcher,
     progress: &'a ScheduleProgress<'a>,
-    started: Instant,
+    pace: Pace<'a>,
     failed_heals: AtomicUsize,
     sink: &'a dyn FaultSink,
     active: &'a ActiveFaults,
@@ -113,7 +116,7 @@ impl Runner<'_> {
         let mut under_way = FuturesUnordered::new();
         let mut first = 0;
         'groups: while let Some((at, group)) = self.progress.group_from(first) {
-            let mut start_timer = pin!(tokio::time::sleep_until((self.started + at).into()));
+            let mut start_timer = pin!(self.pace.reach(at));
             loop {
                 if self.is_abandoned() {
                     break 'groups;
@@ -169,13 +172,14 @@ impl Runner<'_> {
         match &planned.when {
             Some(when) => self.ready_when(number, when).await,
             None => {
-                tokio::time::sleep_until((self.started + planned.at).into()).await;
-                self.progress.wait_for_predecessors(number).await;
+                self.pace.wait_for_turn(number).await;
                 self.progress.set_state(number, EntryState::Armed);
                 self.progress.wait_for_armed_triggers(number).await;
+                let resolved = self.resolve_target(number).await;
+                self.pace.record_start(number);
                 self.progress.set_state(number, EntryState::Running);
                 ReadyEntry {
-                    resolved: Some(self.resolve_target(number).await),
+                    resolved: Some(resolved),
                     fired: Ok(None),
                 }
             }
@@ -190,11 +194,14 @@ impl Runner<'_> {
         }
         let flight = self.progress.flight_of_call(number);
         let target = resolved.iter().flatten().find_map(|(_, _, first)| *first);
+        let watched = when.trigger.node().or(target);
         let target = target.map(|node| (node, self.context.supervisor.sidecar(node)));
         let armed =
             ArmedTrigger::arm(when, self.context.cluster, target, self.watcher, &flight).await;
         self.progress.set_state(number, EntryState::Armed);
-        let fired = armed.reach(self.progress.planned(number).at).await;
+        let timeout = Timeout::start(when.waits_at_most(), self.active, watched);
+        let after = self.progress.planned(number).at;
+        let fired = armed.reach(after, timeout, self.pace.is_delayed()).await;
         self.progress.set_state(number, EntryState::Running);
         if fired.is_ok() && resolved.is_none() {
             resolved = Some(self.resolve_target(number).await);

@@ -112,14 +112,22 @@ impl<'a> ScheduleProgress<'a> {
         let _ = self.all.subscribe().wait_for(holds).await;
     }
 
-    /// Waits until an entry with `at` may start. All earlier entries must have started, those that are planned to end
-    /// by its start time must have finished, and no operator step may be running. A step also waits until earlier
-    /// faults are applied, because filling a disk takes a while. It does not wait for a node to shut down.
-    pub(crate) async fn wait_for_predecessors(&self, number: usize) {
-        let at = self.schedule[number].at;
-        let lets = |earlier: usize, state: EntryState| {
-            let planned = &self.schedule[earlier];
-            let required = if self.schedule[number].kind.step && !planned.kind.terminates_nodes {
+    /// Returns the entries that an entry with `at` still has to wait for.
+    ///
+    /// All earlier entries must have started, those that are planned to end by its start time must have finished, and
+    /// no operator step may be running. Earlier faults must also have been applied, unless they are simultaneous or
+    /// wait for a node to shut down.
+    fn blockers_in(&self, all: &EntryStates, number: usize) -> impl Iterator<Item = usize> {
+        let entry = &self.schedule[number];
+        (all.over..number).filter(move |&earlier| {
+            let (planned, state) = (&self.schedule[earlier], all.states[earlier]);
+            let is_earlier = planned.at < entry.at;
+            let must_be_applied = if planned.kind.terminates_nodes {
+                is_earlier && planned.kind.is_crash
+            } else {
+                is_earlier || entry.kind.step
+            };
+            let required = if must_be_applied {
                 EntryState::Applied
             } else {
                 EntryState::Running
@@ -127,11 +135,50 @@ impl<'a> ScheduleProgress<'a> {
             let has_started = planned.when.is_some() || state >= required;
             let busy =
                 planned.kind.step && matches!(state, EntryState::Running | EntryState::Applied);
-            let over = state == EntryState::Over || self.groups.ends(earlier) > at;
-            has_started && over && !busy
-        };
-        self.until(|all| (all.over..number).all(|earlier| lets(earlier, all.states[earlier])))
+            let over = state == EntryState::Over || self.groups.ends(earlier) > entry.at;
+            !has_started || !over || busy
+        })
+    }
+
+    /// Waits until the earlier entries allow an entry with `at` to start.
+    pub(crate) async fn wait_for_predecessors(&self, number: usize) {
+        self.until(|all| self.blockers_in(all, number).next().is_none())
             .await;
+    }
+
+    /// Returns the planned gap between an entry with `at` and the entries that it is waiting for. Two steps have no gap,
+    /// because the time between them is meant for the first one.
+    pub(crate) fn gap_after_blockers(&self, number: usize) -> Duration {
+        let entry = &self.schedule[number];
+        let gap = |earlier: usize| {
+            if entry.kind.step && self.schedule[earlier].kind.step {
+                return Duration::ZERO;
+            }
+            let after_start = entry.at.saturating_sub(self.groups.start(earlier));
+            let after_end = entry.at.checked_sub(self.groups.ends(earlier));
+            after_end.unwrap_or(after_start)
+        };
+        let all = self.all.borrow();
+        let gaps = self.blockers_in(&all, number).map(gap);
+        gaps.min().unwrap_or_default()
+    }
+
+    /// Waits until the previous entry with `at` has started.
+    pub(crate) async fn wait_for_previous_group(&self, number: usize) {
+        let previous = number.checked_sub(1);
+        if let Some(anchor) = previous.and_then(|entry| self.groups.anchor(entry)) {
+            self.until(|all| all.states[anchor] >= EntryState::Running)
+                .await;
+        }
+    }
+
+    /// Returns the first entry that is planned to start during a fault with `at`, and has not started.
+    pub(crate) fn pending_overlap(&self, number: usize) -> Option<usize> {
+        let is_timed = |entry: usize| self.schedule[entry].when.is_none();
+        let all = self.all.borrow();
+        (number + 1..self.groups.first_from(self.groups.ends(number)))
+            .filter(|&later| is_timed(number) && is_timed(later))
+            .find(|&later| all.states[later] < EntryState::Running)
     }
 
     /// Waits until it is time to arm the triggers of an entry's group.
@@ -241,12 +288,12 @@ mod tests {
     use crate::{FULL_DISK, FaultKind, KILL, Target};
 
     #[test]
-    fn only_a_step_waits_until_an_overlapping_fault_is_applied() {
+    fn only_a_simultaneous_fault_starts_before_an_overlapping_one_is_applied() {
         static STEP: FaultKind = FaultKind::STEP;
-        for (kind, waits) in [(&STEP, true), (&KILL, false)] {
+        for (kind, at, waits) in [(&STEP, 0, true), (&KILL, 100, true), (&KILL, 0, false)] {
             let schedule = [
                 PlannedFault::held(0, 2_000, &FULL_DISK, Target::Leader),
-                PlannedFault::held(100, 0, kind, Target::Follower),
+                PlannedFault::held(at, 0, kind, Target::Follower),
             ];
             let progress = ScheduleProgress::of(&schedule);
             let is_waiting = || progress.wait_for_predecessors(1).now_or_never().is_none();

@@ -8,17 +8,20 @@ use keyquake_cluster::{Cluster, HeldStep, LogTail, StepPattern, WriteTrap, node_
 
 use super::between::Between;
 use super::responses::{PolledNode, QUERY_TIMEOUT, baseline_responses, query_all};
+use super::timeout::Timeout;
 use super::{Fired, Held, Trigger, WITHIN, Watcher, When};
 use crate::in_flight::InFlight;
+use crate::slow_progress::SlowProgress;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+/// The interval for polling the timeout of a trigger that polls nothing else.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The delay between a response and the next query.
 const QUERY_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(crate) struct ArmedTrigger<'a> {
     watcher: &'a dyn Watcher,
     by: Duration,
-    armed: Instant,
     kind: Kind<'a>,
 }
 
@@ -116,15 +119,19 @@ impl<'a> ArmedTrigger<'a> {
         Self {
             watcher,
             by: when.waits_at_most(),
-            armed: Instant::now(),
             kind,
         }
     }
 
     /// Waits until the trigger has fired and `after` has elapsed. The error explains why the trigger did not fire.
-    pub(crate) async fn reach(self, after: Duration) -> Result<Fired, String> {
+    /// `is_delayed` is true if the trigger was armed later than planned.
+    pub(crate) async fn reach(
+        self,
+        after: Duration,
+        timeout: Timeout<'_>,
+        is_delayed: bool,
+    ) -> Result<Fired, String> {
         let watcher = self.watcher;
-        let deadline = self.armed + self.by;
         let reached = match self.kind {
             Kind::During(flight, call) => {
                 let sent = flight.reach(after).await;
@@ -146,28 +153,33 @@ impl<'a> ArmedTrigger<'a> {
             }
             Kind::Between(between) => return between.reach(after, self.by).await,
             Kind::Applying(flight, call, trap) => return applying(&flight, call, trap).await,
-            Kind::Operations { wanted, before } => {
-                operations(watcher, wanted, before, deadline).await?
+            Kind::Operations { wanted, before } if before >= wanted && !is_delayed => {
+                return Err(format!(
+                    "operation {wanted}: the operation count had already reached {before} when the trigger was armed"
+                ));
             }
-            Kind::Log { text, tails } => log(&text, tails, deadline).await?,
+            Kind::Operations { wanted, .. } => {
+                operations(watcher, wanted, self.by, timeout).await?
+            }
+            Kind::Log { text, tails } => log(&text, tails, timeout).await?,
             Kind::Answer {
                 question: query,
                 of,
-            } => answer(watcher, query, of, deadline).await?,
+            } => answer(watcher, query, of, timeout).await?,
             // The node is blocked in this file operation, so there is no delay to wait for.
-            Kind::File(step, held) => return file(step, held?, deadline).await,
+            Kind::File(step, held) => return file(step, held?, timeout).await,
         };
         tokio::time::sleep_until((reached.since + after).into()).await;
         Ok(reached)
     }
 }
 
-/// Fails once the deadline has passed, describing the awaited event and what was observed instead.
-fn late(what: String, deadline: Instant, seen: &str) -> Result<(), String> {
-    if Instant::now() < deadline {
-        Ok(())
-    } else {
+/// Fails if the timeout has expired, describing the awaited event and what was observed instead.
+fn late(what: String, has_expired: bool, seen: &str) -> Result<(), String> {
+    if has_expired {
         Err(format!("{what}: {seen}"))
+    } else {
+        Ok(())
     }
 }
 
@@ -198,7 +210,7 @@ async fn applying(
     let name = node_name(node);
     let missed = format!("{name} did not write its sidecar before the timeout");
     while !trap.watch.has_started() {
-        late(call.to_owned(), deadline, &missed)?;
+        late(call.to_owned(), Instant::now() >= deadline, &missed)?;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     Ok(Fired {
@@ -211,16 +223,13 @@ async fn applying(
 async fn operations(
     watcher: &dyn Watcher,
     wanted: u64,
-    before: u64,
-    deadline: Instant,
+    planned: Duration,
+    mut timeout: Timeout<'_>,
 ) -> Result<Fired, String> {
-    if before >= wanted {
-        return Err(format!(
-            "operation {wanted}: the operation count had already reached {before} when the trigger was armed"
-        ));
-    }
+    let mut progress = SlowProgress::start(planned);
     loop {
         let done = watcher.operations_done();
+        progress.observe(done);
         if done >= wanted {
             return Ok(Fired {
                 since: Instant::now(),
@@ -229,7 +238,11 @@ async fn operations(
             });
         }
         let message = format!("only {done} operations completed before the timeout");
-        late(format!("operation {wanted}"), deadline, &message)?;
+        late(
+            format!("operation {wanted}"),
+            timeout.has_expired() && !progress.continues(),
+            &message,
+        )?;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -237,7 +250,7 @@ async fn operations(
 async fn log(
     text: &str,
     mut tails: Vec<(String, LogTail)>,
-    deadline: Instant,
+    mut timeout: Timeout<'_>,
 ) -> Result<Fired, String> {
     let mut lines = 0;
     loop {
@@ -259,7 +272,11 @@ async fn log(
             "not found in the output of {} (lines searched: {lines})",
             names.join(", ")
         );
-        late(format!("{text:?} in a log"), deadline, &new_lines)?;
+        late(
+            format!("{text:?} in a log"),
+            timeout.has_expired(),
+            &new_lines,
+        )?;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -267,11 +284,20 @@ async fn log(
 async fn file(
     wanted: &StepPattern,
     (node, mut held): (u16, HeldStep),
-    deadline: Instant,
+    mut timeout: Timeout<'_>,
 ) -> Result<Fired, String> {
-    let reached = tokio::time::timeout_at(deadline.into(), held.reached()).await;
+    let expired = async {
+        while !timeout.has_expired() {
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+        }
+    };
+    let reached = tokio::select! {
+        biased;
+        step = held.reached() => step,
+        () = expired => None,
+    };
     let name = node_name(node);
-    match reached.ok().flatten() {
+    match reached {
         Some(step) => Ok(Fired {
             since: Instant::now(),
             what: if wanted.before_folder_sync {
@@ -297,7 +323,7 @@ async fn answer(
     watcher: &dyn Watcher,
     query: &'static str,
     mut of: Vec<PolledNode>,
-    deadline: Instant,
+    mut timeout: Timeout<'_>,
 ) -> Result<Fired, String> {
     loop {
         let responses = query_all(watcher, query, &of, QUERY_TIMEOUT).await;
@@ -321,7 +347,11 @@ async fn answer(
             format!("{} is still {description}", polled.name)
         });
         let description = still.collect::<Vec<_>>().join(", ");
-        late(format!("a change of {query}"), deadline, &description)?;
+        late(
+            format!("a change of {query}"),
+            timeout.has_expired(),
+            &description,
+        )?;
         tokio::time::sleep(QUERY_INTERVAL).await;
     }
 }

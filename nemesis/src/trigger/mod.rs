@@ -6,6 +6,7 @@
 pub(crate) mod armed;
 mod between;
 mod responses;
+pub(crate) mod timeout;
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct When {
     pub trigger: Trigger,
-    /// The timeout. It starts when the trigger is armed or, for `between`, when the call is sent. The default is 10 s.
+    /// The timeout. It runs while the trigger can fire or, for `between`, once the call is sent. The default is 10 s.
     /// `during` and `sent` have no timeout, because they stop waiting when the step that sends the call has finished.
     /// `applying` always has the default.
     pub within: Option<Duration>,

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{Affected, Cluster, Impairment, LinkCounts, LinkProbes, NodeSpec};
+use keyquake_record::LinkFacts;
 use toml::Value;
 
 use super::datagrams::end_names;
@@ -90,6 +91,21 @@ impl Fault for ImpairedLinks {
         nodes.sort_unstable();
         nodes.dedup();
         nodes
+    }
+
+    fn impaired(&self) -> Option<LinkFacts> {
+        let links = self.links.iter().copied();
+        let (between_nodes, others): (Vec<_>, Vec<_>) =
+            links.partition(|&(from, to)| from.max(to) < self.cluster_size);
+        let plain_hold = Impairment {
+            hold: true,
+            ..Impairment::default()
+        };
+        Some(LinkFacts {
+            between_nodes,
+            with_clients: others.iter().map(|&(from, to)| from.min(to)).collect(),
+            blocks_all: self.settings.port.is_none() && self.settings.impairment == plain_hold,
+        })
     }
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
