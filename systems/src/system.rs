@@ -327,6 +327,17 @@ pub trait System: Send + Sync {
         false
     }
 
+    /// Returns false if [`System::leader`] only guesses, because the nodes cannot be asked.
+    fn reports_leader(&self) -> bool {
+        true
+    }
+
+    /// Returns the stream that holds the registers, if each stream has its own leader. [`System::leader`] then finds only
+    /// the leader of this one.
+    fn register_stream(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the operator for these nodes, or `None` if the store has no operator steps. Must be called inside a
     /// Tokio runtime. Does not connect yet.
     fn operator(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Operator>>;

@@ -41,6 +41,7 @@ named_enum! {
         EarlyProgress = "early-progress",
         EventOutOfOrder = "event-out-of-order",
         FalseCompaction = "false-compaction",
+        WatchStopped = "watch-stopped",
         MissedEvent = "missed-event",
         RepeatedEvent = "repeated-event",
         StaleProgress = "stale-progress",

@@ -6,6 +6,7 @@ use keyquake_record::{Observations, RecordedRun, Timeline};
 
 use crate::availability::{Requirements, requirements};
 use crate::expectations::Expectations;
+use crate::former_leader::FormerLeaders;
 use crate::judgement::Stats;
 use crate::recorded::Recorded;
 use crate::run::Run;
@@ -16,7 +17,8 @@ pub(crate) struct CheckContext<'r> {
     observed: &'r Observations,
     pub survey: Survey,
     pub stats: Stats,
-    timeline: Timeline,
+    pub timeline: Timeline,
+    pub former_leaders: FormerLeaders,
     pub requirements: Requirements,
 }
 
@@ -36,6 +38,7 @@ impl<'r> CheckContext<'r> {
         Ok(CheckContext {
             observed: &recorded.observations,
             requirements: requirements(&run, voters, expectations),
+            former_leaders: FormerLeaders::of(&run, voters, expectations),
             stats,
             timeline,
             survey,

@@ -35,6 +35,8 @@ pub struct Expectations {
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
     /// The positions in the plan of the faults that drop some packets between nodes.
     pub lossy_faults: BTreeSet<u32>,
+    /// The planned duration of each fault, by its position in the plan.
+    pub fault_durations_ns: Vec<u64>,
     /// The periods in which nodes had wrong clocks, with the offsets.
     pub wrong_clocks: Vec<WrongClock>,
     /// The nodes with damaged files, each with the time after which it is no longer required to serve. Any responses
@@ -66,6 +68,10 @@ pub struct Promises {
     pub changes_at_leader_only: bool,
     /// Whether a former leader may serve stale reads until it learns of the new leader.
     pub former_leaders_answer: bool,
+    /// Whether the recorded leaders come from the store. Otherwise, they are a guess.
+    pub reports_leader: bool,
+    /// The stream that holds the registers, if each stream has its own leader. Only its leaders are recorded.
+    pub register_stream: Option<&'static str>,
     /// Whether followers may serve stale reads at any time.
     pub has_stale_followers: bool,
     /// Whether the store follows the rules of the encryption rollout. In other stores, the outcome `halts` only means
@@ -81,6 +87,8 @@ impl Default for Promises {
             stall_recovery_ns: 0,
             changes_at_leader_only: false,
             former_leaders_answer: false,
+            reports_leader: true,
+            register_stream: None,
             has_stale_followers: false,
             has_rollout: true,
         }
@@ -165,6 +173,18 @@ impl Expectations {
         entry.map(|(_, effect)| *effect)
     }
 
+    /// Returns how many operations of a workload must succeed in total, and how many of its reads and of its writes.
+    pub fn min_operations(&self, workload: &str) -> (u64, u64) {
+        // A single client has no interleavings to sample, and its throughput is limited by the store's latency.
+        let divisor = if self.sequential_workloads.contains(&workload) {
+            4
+        } else {
+            1
+        };
+        let total = self.min_ok_per_workload.div_ceil(divisor);
+        (total, total.div_ceil(10))
+    }
+
     /// Returns default thresholds, which suit runs of 30 seconds or more.
     pub fn new(terminating_faults: TerminatingFaults) -> Self {
         Expectations {
@@ -181,6 +201,7 @@ impl Expectations {
             terminating_faults,
             fault_effects: Vec::new(),
             lossy_faults: BTreeSet::new(),
+            fault_durations_ns: Vec::new(),
             wrong_clocks: Vec::new(),
             damaged_nodes: BTreeMap::new(),
             members: None,

@@ -66,7 +66,7 @@ mod survey;
 mod unreadable;
 mod wellformed;
 
-pub use availability::ReconnectBackoff;
+pub use availability::{ReconnectBackoff, RecoveryStarts, recovery_starts};
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
 pub use expectations::{

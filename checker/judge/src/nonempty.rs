@@ -95,10 +95,7 @@ fn operations(
 ) {
     for (name, workload) in workloads {
         let is_sequential = expectations.sequential_workloads.contains(&name.as_str());
-        // A single client has no interleavings to sample, and its throughput is limited by the store's latency.
-        let divisor = if is_sequential { 4 } else { 1 };
-        let wanted = expectations.min_ok_per_workload.div_ceil(divisor);
-        let of_kind = wanted.div_ceil(10);
+        let (wanted, of_kind) = expectations.min_operations(name);
         let mut want = |had: u64, wanted: u64, what: &str| {
             if had < wanted {
                 let (had, wanted) = (counted(had, what), grouped(wanted));

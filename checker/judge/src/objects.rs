@@ -17,18 +17,18 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{ObjectEntry, counted, legacy, node_position, object_entries};
 use serde_json::Value;
 
-use crate::availability::{GapFinder, Rejections, RequestEvent, Requirements, Service};
+use crate::availability::{GapFinder, Rejections, RequestEvent, Service};
 use crate::context::CheckContext;
 use crate::duplicates::{Duplicates, discard_responses};
 use crate::expectations::Expectations;
 use crate::expiry::without_skewed_expiry;
 use crate::finding::{Finding, Location};
-use crate::former_leader::{FaultTimes, may_explain, without_late_reads};
+use crate::former_leader::{ExemptReads, may_explain, without_late_reads};
 use crate::groups::{self, KeyFilter, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
 use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
-use crate::run::{Run, inconclusive};
+use crate::run::inconclusive;
 use crate::stats::Counting;
 use crate::{
     by_model, commands, deletions, late_reads, nonempty, phantoms, queues, register_steps,
@@ -99,12 +99,11 @@ pub(crate) fn check(
     context: &CheckContext<'_>,
     expectations: &Expectations,
 ) -> ObjectVerdicts {
-    let run = context.run(&context.survey.frame);
     let mut verdicts = ObjectVerdicts::default();
     let mut all = Vec::new();
     for history in histories {
         let verdict = history
-            .check(&run, &context.requirements, expectations, &mut verdicts)
+            .check(context, expectations, &mut verdicts)
             .unwrap_or_else(not_checked);
         all.push((history, verdict));
     }
@@ -156,17 +155,16 @@ impl ObjectHistory {
 
     fn check(
         &self,
-        run: &Run<'_>,
-        required: &Requirements,
+        context: &CheckContext<'_>,
         expectations: &Expectations,
         verdicts: &mut ObjectVerdicts,
     ) -> Result<InvariantVerdict, ObjectError> {
         // Open a reader first, because its error for a missing file includes the file name.
         Reader::open(&self.path, None)?;
         if self.model == commands::MODEL {
-            return Ok(commands::check(&self.path, run.timeline.final_ns)?);
+            return Ok(commands::check(&self.path, context.timeline.final_ns)?);
         }
-        let survey = Survey::of(self, required, &mut verdicts.service, expectations)?;
+        let survey = Survey::of(self, context, &mut verdicts.service, expectations)?;
         verdicts
             .invariants
             .extend(survey.malformed.verdict(Some(&self.name)));
@@ -175,12 +173,15 @@ impl ObjectHistory {
             .invariants
             .extend(nonempty::too_few(&stats, expectations));
         verdicts.stats.extend(stats);
-        let unreadable = unreadable::of_objects(&self.path, run.timeline, expectations)?;
+        let unreadable = unreadable::of_objects(&self.path, &context.timeline, expectations)?;
         verdicts
             .invariants
             .extend(unreadable.map(|one| self.locate(one)));
         let (mut verdict, is_own) = match &*self.model {
-            late_reads::MODEL => (late_reads::check(ID, &self.path, required)?, true),
+            late_reads::MODEL => (
+                late_reads::check(ID, &self.path, &context.requirements)?,
+                true,
+            ),
             queues::MODEL => {
                 let verdict = queues::check(ID, &self.path, &expectations.wrong_clocks)?;
                 (verdict, true)
@@ -191,9 +192,10 @@ impl ObjectHistory {
                     Some((rest, excluded)) => {
                         let mut verdict = self.by_model(Some(rest)).unwrap_or_else(not_checked);
                         let excluded = counted(excluded, "operation");
-                        verdict.reason += &format!(
-                            " ({excluded} not checked, because clock skew makes the time of expiry uncertain)"
-                        );
+                        verdict.unchecked.push(format!(
+                            "{excluded} of {} (clock skew makes the time of expiry uncertain)",
+                            self.workload
+                        ));
                         verdict
                     }
                     // Corrupt values are reported below even if the model rejects the history.
@@ -208,16 +210,22 @@ impl ObjectHistory {
             (verdict.findings, verdict.reason) = (again.findings, again.reason);
         }
         if expectations.promises.former_leaders_answer && !is_own && may_explain(&verdict) {
-            let mut faults = FaultTimes::new(expectations.promises.recovery_bound_ns);
-            run.events.iter().for_each(|event| faults.event(event));
             let is_late = |value: &Value| {
-                let reads = ["read", "contains", "size"].map(Value::from);
-                reads.contains(&value["f"])
-                    && value["time"].as_u64().is_some_and(|at| faults.has(at))
+                let node = value["node"].as_str().and_then(node_position);
+                is_read(value["f"].as_str().unwrap_or_default(), || {
+                    value["value"].clone()
+                }) && value["time"]
+                    .as_u64()
+                    .is_some_and(|at| context.former_leaders.may_serve(false, node, at))
             };
             let lines = discard_responses(&self.path, is_late)?;
             let again = self.by_model(Some(lines))?;
             verdict = without_late_reads(&verdict, again);
+        }
+        if !is_own {
+            verdict
+                .unchecked
+                .extend(survey.exempt.describe(self.workload));
         }
         if expectations.key_groups.several().is_some()
             && let Ok(model) = self.model.parse()
@@ -341,6 +349,16 @@ impl Recheck for Transactions<'_> {
     }
 }
 
+/// Returns whether an operation only observes values. `value` is needed only for a transaction.
+fn is_read(function: &str, value: impl FnOnce() -> Value) -> bool {
+    match function {
+        "txn" => value()
+            .as_array()
+            .is_some_and(|steps| steps.iter().all(|step| step[0] == "r")),
+        _ => matches!(function, "read" | "contains" | "size"),
+    }
+}
+
 /// The data collected in one pass over an object history.
 #[derive(Default)]
 struct Survey {
@@ -348,17 +366,18 @@ struct Survey {
     /// The responses with a value that was never written.
     corrupt: Vec<Finding>,
     duplicates: Duplicates,
+    exempt: ExemptReads,
     malformed: MalformedResponses,
 }
 
 impl Survey {
     fn of(
         history: &ObjectHistory,
-        required: &Requirements,
+        context: &CheckContext<'_>,
         service: &mut Service,
         expectations: &Expectations,
     ) -> Result<Survey, ObjectError> {
-        let mut survey = Survey::default();
+        let (mut survey, required) = (Survey::default(), &context.requirements);
         let mut gaps = GapFinder::new(required, history.workload, Some(history.name.clone()));
         let mut rejections = Rejections::new(
             required,
@@ -367,8 +386,8 @@ impl Survey {
             expectations,
         );
         let mut counting = Counting::default();
-        // The invocation index of each process's current operation.
-        let mut open: BTreeMap<u32, u64> = BTreeMap::new();
+        // The invocation index of each process's current operation, and whether it is a read.
+        let mut open: BTreeMap<u32, (u64, bool)> = BTreeMap::new();
         for line in object_entries(&history.path)? {
             let line: ObjectEntry = line?;
             // An entry without a node marks an expiry, and is not a client request.
@@ -380,13 +399,23 @@ impl Survey {
             let writes = line.lifetime_ms.is_some()
                 || !matches!(&*line.function, "read" | "contains" | "size" | "receive");
             let node = node_position(node);
+            // Only the invocation is parsed, because the results of a transaction can be large.
+            let is_read = match line.kind {
+                Kind::Invoke => is_read(&line.function, || line.value()),
+                _ => open.get(&line.process).is_some_and(|(_, is_read)| *is_read),
+            };
+            if is_read && line.kind == Kind::Ok {
+                survey
+                    .exempt
+                    .add(context.former_leaders.may_serve(false, node, line.time_ns));
+            }
             let request = RequestEvent {
                 index: line.index,
                 time_ns: line.time_ns,
                 process: line.process,
                 kind: line.kind,
                 node,
-                writes: writes && line.function != "txn",
+                writes: writes && !(is_read && line.function == "txn"),
                 command: line.command.as_deref(),
                 error: line.error.as_deref(),
             };
@@ -397,10 +426,12 @@ impl Survey {
             let keys = || vec![line.key];
             counting.entry((line.process, line.kind), keys, (reads, writes));
             if line.kind == Kind::Invoke {
-                open.insert(line.process, line.index);
+                open.insert(line.process, (line.index, is_read));
                 continue;
             }
-            let operation = open.remove(&line.process).unwrap_or(line.index);
+            let operation = open
+                .remove(&line.process)
+                .map_or(line.index, |(index, _)| index);
             if let Some(error) = &line.error {
                 survey
                     .malformed

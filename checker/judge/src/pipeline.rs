@@ -48,7 +48,6 @@ pub fn check(
         histories(&*run.path, run, objects, expectations, EVENT_BYTES_MAX)?
     };
     let result = &mut checked.judgement;
-    add_verdicts(result, revisions::check(run, expectations));
     let disks = disks();
     for verdict in disks.invariants {
         result.merge(verdict);
@@ -107,16 +106,22 @@ fn histories<H: Recorded + ?Sized>(
     let objects = objects::check(objects, &context, expectations);
     let mut checked = operations::check(history, &context, objects.service, expectations, held)?;
     if expectations.promises.former_leaders_answer {
+        let former_leaders = &context.former_leaders;
         former_leader::check_again(&mut checked, || {
-            let history = WithoutLateReads::new(history, expectations.promises.recovery_bound_ns)?;
+            let history = WithoutLateReads {
+                history,
+                former_leaders,
+            };
             let context = CheckContext::of(&history, run, expectations)?;
             operations::check(&history, &context, Service::default(), expectations, held)
         })?;
+        former_leaders.state_shares(history, &mut checked.judgement.invariants)?;
     }
     let result = &mut checked.judgement;
     add_verdicts(result, objects.invariants);
     result.stats.workloads.extend(objects.stats);
     add_verdicts(result, context.survey.malformed_responses.verdict(None));
+    add_verdicts(result, revisions::check(run, &context, expectations));
     Ok(checked)
 }
 

@@ -221,6 +221,14 @@ pub(crate) fn seconds(ns: u64) -> String {
     }
 }
 
+/// Formats a share for display. It is rounded up, so that only nothing is "0%".
+pub(crate) fn percent(part: u64, total: u64) -> String {
+    format!(
+        "{}%",
+        (100 * u128::from(part)).div_ceil(total.max(1).into())
+    )
+}
+
 /// Lists the first few items, followed by a count of the rest.
 pub(crate) fn first_few<T: ToString>(items: &[T]) -> String {
     const SHOWN: usize = 6;

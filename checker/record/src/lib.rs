@@ -25,6 +25,7 @@ mod starved;
 mod store_keys;
 mod subject;
 mod timeline;
+mod watch_lag;
 mod wording;
 
 pub use elle_rs::history::FaultStep;
@@ -35,7 +36,8 @@ pub use evidence::{
     MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, SidecarCopy, TimeApart,
 };
 pub use facts::{
-    EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, OutcomeFacts, UnrecoveredNode, facts_line, facts_path,
+    EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, OutcomeFacts, UnrecoveredNode, facts_line,
+    facts_path,
 };
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
@@ -43,7 +45,8 @@ pub use node_log::{PROCESS_STARTED, last_error, node_output, read_node_log};
 pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
 pub use observations::{FailedProcess, Leadership, Observations};
 pub use operations::{
-    KEYS_PER_WORKLOAD, MALFORMED_RESPONSE_CLASS, REJECTION_CLASSES, RecordedOperation, changes,
+    COMPACTED_CLASS, KEYS_PER_WORKLOAD, MALFORMED_RESPONSE_CLASS, REJECTION_CLASSES,
+    RecordedOperation, changes,
 };
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 pub use revisions::{
@@ -56,4 +59,5 @@ pub use starved::StarvedTime;
 pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};
+pub use watch_lag::{WatchLag, WatchStall};
 pub use wording::{counted, fault_number, grouped};

@@ -54,6 +54,9 @@ pub enum WatchMessage {
     Opened {
         prefix: String,
         start: u64,
+        /// Whether the client reads without delay, and resumes on the same node whenever the stream ends.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        resident: bool,
     },
     Events(Vec<NumberedChange>),
     /// The node claims to have delivered all events up to and including this revision.

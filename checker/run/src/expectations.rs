@@ -72,7 +72,7 @@ fn sequential_workloads(plan: &Plan) -> Vec<&'static str> {
 }
 
 /// Returns the expectations for a run of this plan.
-pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
+pub fn run_expectations(plan: &Plan, run: &RecordedRun) -> Expectations {
     let system = keyquake_systems::system(plan.cluster.configured_system());
     let mut general = general_expectations();
     // A node needs the KMS only when it restarts or its keys change. If no KMS fault overlaps another fault or an
@@ -92,6 +92,8 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
             stall_recovery_ns: system.stall_recovery().as_nanos() as u64,
             changes_at_leader_only: system.changes_at_leader_only(),
             former_leaders_answer: system.reads_late_at_former_leaders(),
+            reports_leader: system.reports_leader(),
+            register_stream: system.register_stream(),
             has_stale_followers: system.reads_late_at_followers(),
             has_rollout: system.has_rollout(),
         },
@@ -100,6 +102,11 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         lossy_faults: (0..)
             .zip(&plan.faults)
             .filter_map(|(position, planned)| is_lossy(planned).then_some(position))
+            .collect(),
+        fault_durations_ns: plan
+            .faults
+            .iter()
+            .map(|one| one.hold.as_nanos() as u64)
             .collect(),
         sequential_workloads: sequential_workloads(plan),
         planned_faults: Some(plan.faults.len() as u32),

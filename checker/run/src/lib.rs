@@ -28,7 +28,7 @@ use keyquake_findings::{FindingContext, add_crash_frames, root_causes};
 use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunDir, RunInfo, Summary};
 
-pub use self::expectations::{general_expectations, object_histories};
+pub use self::expectations::{general_expectations, object_histories, run_expectations};
 pub use self::history::History;
 use self::integrity::Integrity;
 use self::manifest::Manifest;
@@ -97,7 +97,7 @@ impl StoredRun {
     /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
         let objects = object_histories(&self.dir, &self.plan);
-        let mut expectations = expectations::of_run(&self.plan, &self.history);
+        let mut expectations = run_expectations(&self.plan, &self.history);
         if let Ok(info) = &self.info {
             expectations.reduced_load_ns = expectations::reduced_load_ns(info);
         }

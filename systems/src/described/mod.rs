@@ -557,6 +557,14 @@ impl System for DescribedSystem {
         self.file().promises.reads == Reads::LateAtFormerLeader
     }
 
+    fn reports_leader(&self) -> bool {
+        self.file().leader.is_some()
+    }
+
+    fn register_stream(&self) -> Option<&'static str> {
+        matches!(self.file().clients.speaks, Some(Speaks::Nats)).then_some(nats::BUCKET)
+    }
+
     fn operator(&self, _: &[NodeSpec]) -> Option<Arc<dyn Operator>> {
         None
     }

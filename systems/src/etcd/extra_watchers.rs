@@ -114,9 +114,13 @@ impl ExtraWatchers {
     }
 
     async fn reside(&self, node: usize) {
+        let style = WatchStyle {
+            is_resident: true,
+            ..WatchStyle::default()
+        };
         let mut next = 1;
         loop {
-            self.watch(node, &mut next, WatchStyle::default()).await;
+            self.watch(node, &mut next, style).await;
             sleep(PAUSE).await;
         }
     }

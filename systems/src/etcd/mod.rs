@@ -108,6 +108,9 @@ impl Connect for Connector {
     }
 
     fn record_revisions(&self, log: RevisionLog) {
+        for (node, watcher) in (0..).zip(&self.watchers) {
+            watcher.log.get_or_init(|| log.of_node(node));
+        }
         self.log.get_or_init(|| log);
     }
 

@@ -36,6 +36,22 @@ pub(super) struct WatchStyle {
     /// How long the client waits after each later response.
     pub read_delay: Duration,
     pub requests_progress: bool,
+    pub is_resident: bool,
+}
+
+/// Records the request for a watch from revision `start`, and returns the watch's ID.
+pub(super) fn record_opening(log: &RevisionLog, prefix: &str, start: i64, resident: bool) -> u64 {
+    let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+    let (prefix, start) = (prefix.to_owned(), unsigned(start));
+    log.watched(
+        id,
+        WatchMessage::Opened {
+            prefix,
+            start,
+            resident,
+        },
+    );
+    id
 }
 
 /// Watches from revision `next` until the stream ends, and keeps `next` updated with the revision to resume from.
@@ -46,9 +62,7 @@ pub(super) async fn follow(
     next: &mut i64,
     style: WatchStyle,
 ) -> Option<()> {
-    let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-    let (prefix, start) = (PREFIX.to_owned(), unsigned(*next));
-    log.watched(id, WatchMessage::Opened { prefix, start });
+    let id = record_opening(log, PREFIX, *next, style.is_resident);
     let (requests, outgoing) = request_stream();
     let create = RequestUnion::CreateRequest(WatchCreateRequest {
         key: PREFIX.into(),
@@ -105,7 +119,7 @@ fn request_stream() -> (
 }
 
 /// Converts a watch response into an entry for the revision log, and advances `next` past the revisions that it covers.
-fn message(response: &WatchResponse, next: &mut i64) -> Option<WatchMessage> {
+pub(super) fn message(response: &WatchResponse, next: &mut i64) -> Option<WatchMessage> {
     if response.compact_revision > 0 {
         *next = response.compact_revision;
         return Some(WatchMessage::Compacted(unsigned(*next)));

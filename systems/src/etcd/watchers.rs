@@ -14,32 +14,37 @@ use etcd_wire::watch_request::RequestUnion;
 use etcd_wire::{KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use futures_util::{StreamExt, stream};
 use keyquake_formats::canary::Canary;
+use keyquake_record::COMPACTED_CLASS;
 use keyquake_workloads::ClientErrorKind::{Aborted, Unsupported};
 use keyquake_workloads::{Completion, ObjectAction, RevisionLog};
 use tokio::sync::watch;
 
 use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, get_all, put};
+use super::watch_stream::{message, record_opening};
 use crate::encoding::ValueReader;
 use crate::{channel, errors};
 
 /// The retry interval for watching a node that is down.
 const PAUSE: Duration = Duration::from_millis(100);
 
+const PREFIX: &str = "kq-w-";
+
 fn name(key: Key) -> String {
-    format!("kq-w-{key}")
+    format!("{PREFIX}{key}")
 }
 
 /// Returns the range of all watched keys. `.` is the character after `-`.
 fn watched() -> KeyRange {
     KeyRange {
-        first: "kq-w-".into(),
+        first: PREFIX.into(),
         end: "kq-w.".into(),
     }
 }
 
 pub(super) struct Watcher {
     pub address: SocketAddr,
+    pub log: OnceLock<RevisionLog>,
     /// The changes that the watcher has received. The watcher is started lazily by the first read.
     known_changes: OnceLock<watch::Receiver<KnownChanges>>,
 }
@@ -60,6 +65,7 @@ impl Watcher {
         let known_changes = OnceLock::new();
         Arc::new(Watcher {
             address,
+            log: OnceLock::new(),
             known_changes,
         })
     }
@@ -72,7 +78,8 @@ impl Watcher {
     fn known_changes(&self) -> watch::Receiver<KnownChanges> {
         let known_changes = self.known_changes.get_or_init(|| {
             let (sender, known_changes) = watch::channel(KnownChanges::default());
-            tokio::spawn(watch_on(self.address, sender));
+            let log = self.log.get().cloned().unwrap_or_default();
+            tokio::spawn(watch_on(self.address, log, sender));
             known_changes
         });
         known_changes.clone()
@@ -124,7 +131,7 @@ pub(super) async fn perform(
         let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
         if known_changes.compacted.contains(name.as_bytes()) {
             return Ok(Completion::Fail(
-                Aborted("compacted")
+                Aborted(COMPACTED_CLASS)
                     .with("changes were compacted before the watcher received them"),
             ));
         }
@@ -143,12 +150,16 @@ pub(super) async fn perform(
 }
 
 /// Keeps a watch open on a node, reconnecting as needed, until all clients have been dropped.
-async fn watch_on(address: SocketAddr, known_changes: watch::Sender<KnownChanges>) {
+async fn watch_on(
+    address: SocketAddr,
+    log: RevisionLog,
+    known_changes: watch::Sender<KnownChanges>,
+) {
     loop {
         tokio::select! {
             () = known_changes.closed() => return,
             // Ignore errors, because a client that waits for a missing change times out on its own.
-            _ = watch_once(address, &known_changes) => {}
+            _ = watch_once(address, &log, &known_changes) => {}
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -158,13 +169,16 @@ async fn watch_on(address: SocketAddr, known_changes: watch::Sender<KnownChanges
 /// the watch stopped.
 async fn watch_once(
     address: SocketAddr,
+    log: &RevisionLog,
     known_changes: &watch::Sender<KnownChanges>,
 ) -> Result<(), String> {
     let KeyRange { first, end } = watched();
+    let mut next = known_changes.borrow().revision + 1;
+    let id = record_opening(log, PREFIX, next, true);
     let create = WatchCreateRequest {
         key: first,
         range_end: end,
-        start_revision: known_changes.borrow().revision + 1,
+        start_revision: next,
     };
     let request = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(create)),
@@ -175,6 +189,9 @@ async fn watch_once(
     let broken = |status: tonic::Status| errors::chain(&status);
     let mut responses = client.watch(requests).await.map_err(broken)?.into_inner();
     while let Some(response) = responses.message().await.map_err(broken)? {
+        if let Some(message) = message(&response, &mut next) {
+            log.watched(id, message);
+        }
         if response.compact_revision > 0 {
             return skip_compacted(address, known_changes).await;
         }

@@ -17,7 +17,7 @@ use super::connection::{Connection, Reply};
 use crate::errors::{self, Effect};
 
 /// The stream of the key-value bucket `kq`.
-const BUCKET: &str = "KV_kq";
+pub(crate) const BUCKET: &str = "KV_kq";
 const BUCKET_SUBJECTS: &str = "$KV.kq";
 /// The stream that stores the elements of lists.
 const LISTS: &str = "kq";

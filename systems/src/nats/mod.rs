@@ -16,6 +16,7 @@ use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Capabilities, Client, Connect, Protocol, RevisionLog};
 
 use client::NatsClient;
+pub(crate) use jetstream::BUCKET;
 use jetstream::Streams;
 
 use crate::system::own_protocol;

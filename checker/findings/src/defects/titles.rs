@@ -62,6 +62,7 @@ pub fn of_anomaly(invariant: &str, anomaly: &str) -> String {
         Some(A::RevisionRegressed) => "Revisions go back",
         Some(A::RevisionReused) => "Two writes get the same revision",
         Some(A::RevisionsDiffer) => "Responses disagree on the revision of a write",
+        Some(A::WatchStopped) => "A watch stops delivering events",
         Some(A::MissedEvent) => "A watch skips an event",
         Some(A::RepeatedEvent) => "A watch delivers an event twice",
         Some(A::EventOutOfOrder) => "A watch delivers events out of order",

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use elle_rs::history::Kind;
-use keyquake_record::{ProbeLog, ProbeOperation};
+use keyquake_record::{COMPACTED_CLASS, ProbeLog, ProbeOperation};
 use rustc_hash::FxHashMap;
 
-use super::errors::ErrorTally;
+use super::errors::{ErrorTally, class};
 use super::requirements::{Activity, Period, Requirements};
 use super::times::Times;
 use crate::finding::Finding;
@@ -141,6 +141,9 @@ impl<'a> GapFinder<'a> {
         let Some((index, invoked_ns, writes)) = self.invocations.remove(&event.process) else {
             return;
         };
+        if event.error.and_then(class) == Some(COMPACTED_CLASS) {
+            return;
+        }
         let period = self.required.at(event.time_ns);
         let (counts, is_ok) = (
             period.counts_requests_to(event.node),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Event, FaultEvent, FaultStep, Phase};
-use keyquake_record::{Leadership, StepOutcome, Timeline};
+use keyquake_record::{Leadership, LinkFacts, StepOutcome, Timeline};
 use keyquake_rollout::Outcome;
 
 use super::backoff::ReconnectBackoff;
@@ -156,6 +156,8 @@ enum Disturbance {
     Degraded(Nodes),
     /// These directed links drop all traffic.
     Cut(Vec<(u16, u16)>),
+    /// These links are slow or unreliable.
+    Impaired(LinkFacts),
     WrongClocks(Nodes),
     /// An operator step, which may take one node at a time out of service, for example to stop it gracefully.
     Step,
@@ -277,6 +279,10 @@ impl Health {
             {
                 Disturbance::Cut(facts.cuts.clone())
             }
+            Some(FaultEffect::CutsLinks) if event.step == FaultStep::Effective => facts
+                .impaired
+                .clone()
+                .map_or(Disturbance::Unknown, Disturbance::Impaired),
             _ => Disturbance::Unknown,
         };
         let activity = match effect {
@@ -341,7 +347,7 @@ impl Health {
     fn majority(&self) -> Nodes {
         let mut up = &self.expected_up() - &self.exited;
         up.retain(|node| !self.halted.contains_key(node));
-        let mut cut = Vec::new();
+        let (mut cut, mut is_partial) = (Vec::new(), false);
         // A stalled node still serves, so it matters only if another fault may require a failover.
         let mut degraded =
             Vec::from_iter(self.stalled.values().filter(|_| !self.active.is_empty()));
@@ -353,6 +359,12 @@ impl Health {
                 Disturbance::Unreachable(nodes) => up = &up - nodes,
                 Disturbance::Degraded(nodes) => degraded.push(nodes),
                 Disturbance::Cut(links) => cut.extend(links),
+                Disturbance::Impaired(links) => {
+                    cut.extend(&links.between_nodes);
+                    up = &up - &links.with_clients;
+                    // Heartbeats may still arrive, so the leader need not be replaced.
+                    is_partial |= !links.blocks_all || !links.with_clients.is_empty();
+                }
                 Disturbance::Step | Disturbance::WrongClocks(_) => {}
             }
         }
@@ -369,7 +381,9 @@ impl Health {
         let by_leader = leader.map(reached_by).filter(is_majority);
         let mut groups = up.iter().map(|node| reached_by(*node)).filter(is_majority);
         let is_clique = |group: &Nodes| group.iter().all(|node| reached_by(*node) == *group);
-        let clique = groups.find(is_clique).filter(|_| degraded.is_empty());
+        let clique = groups
+            .find(is_clique)
+            .filter(|_| degraded.is_empty() && !is_partial);
         clique.or(by_leader).unwrap_or_default()
     }
 

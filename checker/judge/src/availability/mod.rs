@@ -8,6 +8,7 @@
 
 mod backoff;
 mod cause;
+mod ending;
 mod errors;
 mod explain;
 mod gaps;
@@ -20,24 +21,24 @@ mod slowdowns;
 mod stalls;
 mod starvation;
 mod times;
+mod unchecked;
 
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, Phase, Step};
 use keyquake_invariants::Invariant;
-use keyquake_record::{ProbeLog, changes, counted};
+use keyquake_record::{changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
-use self::gaps::{Gap, Source};
+pub use self::ending::{RecoveryStarts, recovery_starts};
 pub(crate) use self::gaps::{GapFinder, RequestEvent, Service};
 pub(crate) use self::health::requirements;
-use self::outages::MeasuredGap;
 pub(crate) use self::rejections::Rejections;
 pub(crate) use self::requirements::Requirements;
 use self::slowdowns::Slowdowns;
 use self::stalls::Stalls;
 pub(crate) use self::starvation::too_busy;
-use self::times::Times;
+pub(crate) use self::times::Times;
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::judgement::{InvariantVerdict, Verdict};
@@ -194,6 +195,9 @@ impl Checker for Availability<'_> {
         if reasons.is_empty() {
             reasons.append(&mut service.unrecovered);
         }
+        if reasons.is_empty() {
+            reasons.extend(probe.and_then(|log| ending::open_outage(log, &service.gaps, required)));
+        }
         if reasons.is_empty() && !service.has_succeeded {
             reasons.push("No fault-free period was long enough to check recovery".to_owned());
         }
@@ -208,11 +212,11 @@ impl Checker for Availability<'_> {
             let longest = longest_ns.map_or("No outage".to_owned(), |ns| {
                 format!("Longest outage {}", seconds(ns))
             });
-            let unchecked = unchecked(run, &service.gaps, &measured, probe);
-            valid(ID, format!("{longest}, limit {bound}{unchecked}"))
+            valid(ID, format!("{longest}, limit {bound}"))
         };
         Some(InvariantVerdict {
             exercised: Some(service.requests),
+            unchecked: unchecked::of(run, required, &service.gaps, expectations),
             ..verdict
         })
     }
@@ -227,51 +231,4 @@ fn position(action: &Action) -> Option<u64> {
         single => single.key(),
     };
     key.map(workload_of)
-}
-
-/// Returns a suffix for the reason of a valid verdict, which states what was not checked.
-fn unchecked(
-    run: &Run<'_>,
-    gaps: &[Gap],
-    measured: &[MeasuredGap<'_>],
-    probe: Option<&ProbeLog>,
-) -> String {
-    let mut text = String::new();
-    let mut by_design = run.events.iter().filter_map(|event| match event {
-        Event::Outage(outage) if outage.begins => Some(outage),
-        _ => None,
-    });
-    if let Some(first) = by_design.next() {
-        text += &format!(
-            "; availability was not checked during {} that the plan is expected to cause (first at {}: {})",
-            counted(1 + by_design.count(), "outage"),
-            seconds(first.time_ns),
-            first.reason
-        );
-    }
-    let Some(log) = probe else {
-        return text
-            + "; availability during operator steps was not checked, because the run had no probe client";
-    };
-    let is_downtime =
-        |gap: &Gap| gap.source == Source::Probe && gap.scope.writes && gap.scope.node.is_none();
-    let downtime = Times::from_iter(
-        gaps.iter()
-            .filter(|gap| is_downtime(gap))
-            .map(|gap| gap.time.clone()),
-    );
-    let checked = measured
-        .iter()
-        .filter(|one| is_downtime(one.gap))
-        .flat_map(|one| one.required.to_vec());
-    match downtime
-        .without(&checked.collect())
-        .overlap_ns(0..log.until_ns)
-    {
-        0 => text,
-        ns => format!(
-            "{text}; {} of downtime not checked (availability was not required)",
-            seconds(ns)
-        ),
-    }
 }

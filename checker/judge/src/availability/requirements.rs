@@ -98,6 +98,14 @@ impl Requirements {
         self.times(|period| period.activity == Activity::Idle && period.members().is_some())
     }
 
+    /// Returns the times that count toward the recovery bound of a node, or of the cluster if `node` is `None`.
+    pub fn counted(&self, node: Option<u16>) -> Times {
+        let counted = |period: &Period| {
+            Some(period.bound_start_ns(node)?.max(period.time.start)..period.time.end)
+        };
+        self.periods.iter().filter_map(counted).collect()
+    }
+
     pub(super) fn times(&self, is_wanted: impl Fn(&Period) -> bool) -> Times {
         let wanted = self.periods.iter().filter(|period| is_wanted(period));
         wanted.map(|period| period.time.clone()).collect()

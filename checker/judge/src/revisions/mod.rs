@@ -5,6 +5,7 @@
 
 mod changes;
 mod order;
+mod stopped_watches;
 #[cfg(test)]
 mod tests;
 mod violations;
@@ -13,7 +14,6 @@ mod watches;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 
-use elle_rs::history::Event;
 use keyquake_invariants::Invariant;
 use keyquake_record::{
     REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
@@ -22,17 +22,26 @@ use keyquake_record::{
 
 use self::changes::Changes;
 use self::order::Order;
+use self::stopped_watches::StoppedWatches;
 use self::violations::{Origin, Violations};
 use self::watches::Watches;
-use crate::expectations::Expectations;
-use crate::former_leader::FaultTimes;
+use crate::context::CheckContext;
+use crate::expectations::{Expectations, Promises};
+use crate::former_leader::FormerLeaders;
 use crate::judgement::InvariantVerdict;
 use crate::run::inconclusive;
 
 /// Checks the revision log of a run. Returns no verdict if the run has none.
-pub(crate) fn check(run: &RecordedRun, expectations: &Expectations) -> Vec<InvariantVerdict> {
+pub(crate) fn check(
+    run: &RecordedRun,
+    context: &CheckContext<'_>,
+    expectations: &Expectations,
+) -> Vec<InvariantVerdict> {
+    if run.path.as_os_str().is_empty() {
+        return Vec::new();
+    }
     match File::open(run.path.with_file_name(REVISION_LOG)) {
-        Ok(file) => check_log(BufReader::new(file), &run.events, expectations),
+        Ok(file) => check_log(BufReader::new(file), context, expectations),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => vec![inconclusive(Invariant::Rev, unreadable(&error))],
     }
@@ -44,16 +53,13 @@ fn unreadable(error: &io::Error) -> String {
 
 fn check_log(
     log: impl BufRead,
-    events: &[Event],
+    context: &CheckContext<'_>,
     expectations: &Expectations,
 ) -> Vec<InvariantVerdict> {
-    let mut former_leaders = FaultTimes::new(expectations.promises.recovery_bound_ns);
-    if expectations.promises.former_leaders_answer {
-        events.iter().for_each(|event| former_leaders.event(event));
-    }
     let mut check = RevisionCheck {
-        former_leaders,
-        has_stale_followers: expectations.promises.has_stale_followers,
+        former_leaders: &context.former_leaders,
+        promises: expectations.promises,
+        stopped: StoppedWatches::new(context),
         order: Order::default(),
         changes: Changes::default(),
         watches: Watches::default(),
@@ -62,7 +68,9 @@ fn check_log(
         reads: 0,
     };
     let read = check.read(log).map_err(|error| unreadable(&error));
-    let watches = check.watches.verdict(&check.changes, read.clone());
+    let watches = check
+        .watches
+        .verdict(&check.changes, check.stopped, read.clone());
     let checked = read.and_then(|()| match check.writes {
         0 => Err("No write was acknowledged with a revision".to_owned()),
         writes => Ok(format!(
@@ -77,14 +85,19 @@ fn check_log(
             .verdict(Invariant::Rev, checked)
             .exercised_by(check.writes + check.reads),
     ];
+    if expectations.promises.has_stale_followers {
+        verdicts[0]
+            .unchecked
+            .push("the order of reads (followers may serve stale ones)".to_owned());
+    }
     verdicts.extend(watches);
     verdicts
 }
 
-struct RevisionCheck {
-    /// The periods in which the store allows stale reads.
-    former_leaders: FaultTimes,
-    has_stale_followers: bool,
+struct RevisionCheck<'a> {
+    former_leaders: &'a FormerLeaders,
+    promises: Promises,
+    stopped: StoppedWatches<'a>,
     order: Order,
     changes: Changes,
     watches: Watches,
@@ -93,7 +106,7 @@ struct RevisionCheck {
     reads: u64,
 }
 
-impl RevisionCheck {
+impl RevisionCheck<'_> {
     fn read(&mut self, mut log: impl BufRead) -> io::Result<()> {
         let (mut text, mut line) = (String::new(), 0);
         loop {
@@ -110,6 +123,7 @@ impl RevisionCheck {
                 node: parsed.node,
                 time_ns: parsed.time_ns,
             };
+            self.stopped.line(&parsed, line);
             match parsed.entry {
                 RevisionEntry::Attempt(changes) => {
                     for change in changes {
@@ -136,7 +150,13 @@ impl RevisionCheck {
             // If followers may be stale, treat every read as possibly stale. Leader changes are recorded with a delay,
             // so it is unknown which reads the leader served.
             RequestKind::Read => {
-                !self.has_stale_followers && !self.former_leaders.has(origin.time_ns)
+                let is_register = self.promises.register_stream == Some(&response.stream);
+                !self.promises.has_stale_followers
+                    && !self.former_leaders.may_serve(
+                        is_register,
+                        Some(origin.node),
+                        origin.time_ns,
+                    )
             }
             RequestKind::PastRead => false,
         };

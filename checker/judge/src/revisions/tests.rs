@@ -1,13 +1,16 @@
 //! Tests for the revision log checks. Each entry's timestamp is its position in the log.
 
+use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_record::{
-    KeyChange, NumberedChange, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
-    WatchMessage,
+    KeyChange, NumberedChange, RecordedRun, RequestKind, RevisionEntry, RevisionLine,
+    RevisionResponse, WatchMessage,
 };
 
 use super::check_log;
+use crate::context::CheckContext;
 use crate::expectations::{Expectations, TerminatingFaults};
 use crate::judgement::{InvariantVerdict, Verdict};
+use crate::recorded::InMemory;
 
 const NONE: [&str; 0] = [];
 
@@ -30,7 +33,18 @@ fn text(entries: &[RevisionEntry]) -> String {
 }
 
 fn verdicts(text: &str) -> Vec<InvariantVerdict> {
-    check_log(text.as_bytes(), &[], &expectations())
+    verdicts_with(text, &expectations())
+}
+
+fn verdicts_with(text: &str, expectations: &Expectations) -> Vec<InvariantVerdict> {
+    let events = &[Event::Phase(PhaseEvent {
+        index: 0,
+        time_ns: 0,
+        phase: Phase::Main,
+    })];
+    let run = RecordedRun::default();
+    let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, &run, expectations);
+    check_log(text.as_bytes(), &context, expectations)
 }
 
 fn anomalies(entries: &[RevisionEntry]) -> Vec<String> {
@@ -106,7 +120,7 @@ fn stale_reads_are_allowed_if_the_store_promises_no_more() {
     let log = text(&[write(0, 5, &put("a", 1)), read(1, 3, &put("a", 0))]);
     let mut expectations = expectations();
     expectations.promises.has_stale_followers = true;
-    let verdicts = check_log(log.as_bytes(), &[], &expectations);
+    let verdicts = verdicts_with(&log, &expectations);
     assert_eq!(verdicts[0].verdict, Verdict::Valid);
 }
 
@@ -169,7 +183,11 @@ fn events(revisions: &[u64]) -> WatchMessage {
 /// acknowledgements of the writes.
 fn watched(start: u64, messages: &[WatchMessage]) -> InvariantVerdict {
     let prefix = "w".to_owned();
-    let opened = [WatchMessage::Opened { prefix, start }];
+    let opened = [WatchMessage::Opened {
+        prefix,
+        start,
+        resident: false,
+    }];
     let mut entries = Vec::from(history().map(RevisionEntry::Attempt));
     for message in opened.iter().chain(messages).cloned() {
         entries.push(RevisionEntry::Watch { id: 7, message });
@@ -244,4 +262,49 @@ fn a_watch_reports_its_first_violation_of_each_kind() {
             "stale-progress"
         ]
     );
+}
+
+/// Returns the anomalies of a watch that is opened from revision 2, while `key` is written at revisions 2 to 99. After
+/// each write, the watch receives the message that `after` returns for its revision. The bound is 20 lines.
+fn followed(resident: bool, key: &str, after: impl Fn(u64) -> Option<WatchMessage>) -> Vec<String> {
+    let watch = |message| RevisionEntry::Watch { id: 7, message };
+    let mut entries = vec![watch(opened(resident))];
+    for revision in 2..100 {
+        let change = put(key, revision as u8);
+        entries.extend([attempt(&change), write(0, revision, &change)]);
+        entries.extend(after(revision).map(watch));
+    }
+    let mut expectations = expectations();
+    expectations.promises.recovery_bound_ns = 20;
+    let findings = verdicts_with(&text(&entries), &expectations)
+        .remove(1)
+        .findings;
+    findings.into_iter().map(|one| one.anomaly).collect()
+}
+
+fn opened(resident: bool) -> WatchMessage {
+    WatchMessage::Opened {
+        prefix: "w".to_owned(),
+        start: 2,
+        resident,
+    }
+}
+
+#[test]
+fn a_resident_watch_may_lag_but_not_stop() {
+    let event =
+        |revision: u64| WatchMessage::Events(vec![numbered(revision, &put("w", revision as u8))]);
+    let stops = |revision| (revision < 50).then(|| event(revision));
+    assert_eq!(followed(true, "w", stops), ["watch-stopped"]);
+    let starts_late = |revision| (revision >= 50).then(|| event(revision - 48));
+    assert_eq!(followed(true, "w", starts_late), ["watch-stopped"]);
+    assert_eq!(
+        followed(true, "w", |_| Some(opened(true))),
+        ["watch-stopped"]
+    );
+
+    let lags = |revision| (revision % 3 == 0).then(|| event(revision / 3 + 1));
+    assert_eq!(followed(true, "w", lags), NONE);
+    assert_eq!(followed(true, "other", |_| None), NONE);
+    assert_eq!(followed(false, "w", stops), NONE);
 }

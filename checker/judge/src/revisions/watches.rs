@@ -1,8 +1,8 @@
 //! WATCH: each watch delivers every change from its start revision on, once and in order.
 //!
 //! A watch is expected to deliver every change that any response or other watch has revealed, so watches are checked
-//! only after the entire log has been read. A watch may lag indefinitely. A change counts as missing only once the
-//! watch has advanced past it. Each watch reports its first violation of each kind.
+//! only after the entire log has been read. A change counts as missing only once the watch has advanced past
+//! it. Each watch reports its first violation of each kind.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use keyquake_record::{NumberedChange, WatchMessage, counted};
 use rustc_hash::FxHashSet;
 
 use super::changes::Changes;
+use super::stopped_watches::StoppedWatches;
 use super::violations::{Origin, Violations, describe};
 use crate::judgement::InvariantVerdict;
 
@@ -24,13 +25,18 @@ impl Watches {
     }
 
     /// Returns `None` if the run opened no watch. `read` is the result of reading the log.
-    pub fn verdict(&self, changes: &Changes, read: Result<(), String>) -> Option<InvariantVerdict> {
+    pub fn verdict(
+        &self,
+        changes: &Changes,
+        stopped: StoppedWatches<'_>,
+        read: Result<(), String>,
+    ) -> Option<InvariantVerdict> {
         if self.0.is_empty() {
             return None;
         }
         let (mut found, mut watches, mut events) = (Violations::default(), 0_u64, 0);
         for messages in self.0.values() {
-            let [(_, WatchMessage::Opened { prefix, start }), rest @ ..] = &messages[..] else {
+            let [(_, WatchMessage::Opened { prefix, start, .. }), rest @ ..] = &messages[..] else {
                 continue;
             };
             let mut watch = Watch {
@@ -53,6 +59,8 @@ impl Watches {
             watches += u64::from(!rest.is_empty());
             events += watch.delivered.len();
         }
+        let unproven = stopped.report(&mut found);
+        let read = read.and(unproven.starved.map_or(Ok(()), Err));
         let checked = read.and_then(|()| match events {
             0 => Err("No watch received an event".to_owned()),
             _ => Ok(format!(
@@ -61,11 +69,12 @@ impl Watches {
                 counted(watches, "watch")
             )),
         });
-        Some(
-            found
+        Some(InvariantVerdict {
+            unchecked: unproven.unchecked,
+            ..found
                 .verdict(Invariant::Watch, checked)
-                .exercised_by(events as u64),
-        )
+                .exercised_by(events as u64)
+        })
     }
 }
 

@@ -7,7 +7,8 @@ use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::{Event, Phase};
 use keyquake_judge::{Expectations, FaultEffect, Judgement, Promises};
 use keyquake_record::{
-    Downtime, Leadership, Observations, ProbeGap, ProbeLog, ProbeOperation, StarvedTime,
+    Downtime, EventFacts, Leadership, LinkFacts, Observations, ProbeGap, ProbeLog, ProbeOperation,
+    StarvedTime,
 };
 
 use crate::build::{
@@ -28,6 +29,7 @@ fn planned() -> Expectations {
             ("pause", FaultEffect::DisablesNodes),
             ("slow-cpu", FaultEffect::DegradesNodes),
             ("clock", FaultEffect::SkewsClocks),
+            ("network-hold", FaultEffect::CutsLinks),
             ("admin", FaultEffect::Step),
             ("roll", FaultEffect::Step),
         ],
@@ -155,11 +157,8 @@ fn states_how_long_an_outage_was_not_checked() {
     ] {
         let result = check(&[fault], &with_gap(&ALL, 500..1_550));
         assert_valid(&result, "AVAIL");
-        let reason = &on(&result, "AVAIL").reason;
-        assert!(
-            reason.ends_with("; 1 s of downtime not checked (availability was not required)"),
-            "{reason}"
-        );
+        let time = &on(&result, "AVAIL").unchecked[0];
+        assert!(time.ends_with("including 1 s of downtime"), "{time}");
     }
 }
 
@@ -245,4 +244,64 @@ fn an_outage_of_starved_nodes_is_inconclusive() {
     };
     assert_inconclusive(&check(&[], &starved(500..850)), "AVAIL", "overloaded");
     assert_violated(&check(&[], &starved(500..700)), "AVAIL", &["unavailable"]);
+}
+
+#[test]
+fn an_outage_without_an_observed_end_is_not_valid() {
+    for nodes in [&ALL[..], &[1]] {
+        let result = check(&[], &with_gap(nodes, END_MS - 50..END_MS));
+        assert_inconclusive(&result, "AVAIL", "The run ended during an outage");
+        assert_valid(
+            &check(&[], &with_gap(nodes, END_MS - 50..END_MS - 1)),
+            "AVAIL",
+        );
+    }
+}
+
+#[test]
+fn a_majority_with_intact_links_serves_during_a_network_fault() {
+    // Without a partition, a leader with bad links may remain the leader.
+    for (node, blocks_all, must_serve) in [(2, false, true), (0, true, true), (0, false, false)] {
+        let mut history = history(&[("network-hold", &ALL, 500..1_400)], |_| {});
+        let others = ALL.into_iter().filter(|other| *other != node);
+        for facts in history.facts.values_mut() {
+            let EventFacts::Fault(facts) = facts else {
+                continue;
+            };
+            facts.impaired = Some(LinkFacts {
+                between_nodes: others
+                    .clone()
+                    .flat_map(|other| [(node, other), (other, node)])
+                    .collect(),
+                blocks_all,
+                ..LinkFacts::default()
+            });
+        }
+        let result = history.check_observed(&planned(), &with_gap(&ALL, 600..1_400));
+        if must_serve {
+            assert_violated(&result, "AVAIL", &["majority-unserved"]);
+        } else {
+            assert_valid(&result, "AVAIL");
+            assert_eq!(
+                on(&result, "AVAIL").unchecked[0],
+                "30% of the run's time (0.9 s without a majority that had to serve), including 0.8 s of downtime"
+            );
+        }
+    }
+}
+
+#[test]
+fn failover_is_unchecked_unless_the_leader_is_away_for_the_bound() {
+    for (nodes, ms, is_unchecked) in [
+        (&[0], 500..700, false),
+        (&[0], 500..550, true),
+        (&[1], 500..700, true),
+    ] {
+        let result = check(&[("kill", nodes, ms)], &with_gap(&[], 0..0));
+        let mut unchecked = on(&result, "AVAIL").unchecked.iter();
+        assert_eq!(
+            unchecked.any(|one| one.starts_with("failover")),
+            is_unchecked
+        );
+    }
 }
