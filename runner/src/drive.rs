@@ -11,7 +11,7 @@ use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
 use keyquake_results::{counted, describe_backoff, describe_targets};
 use keyquake_systems::Canary;
-use keyquake_workloads::{Backoff, LeaderHint, Pass, RunSummary, ScheduleEnd, ScriptRunner, Setup};
+use keyquake_workloads::{Backoff, LeaderHint, Pass, RunSummary, ScriptRunner, Setup};
 use tokio::sync::{SetOnce, watch};
 
 use super::backoff::watch_backoff;
@@ -22,11 +22,14 @@ use super::error::RunError;
 use super::evidence::{Evidence, without_keys};
 use super::exits::watch_exits;
 use super::groups::keep_leaders;
-use super::probe::probe;
+use super::overtime::overtime;
+use super::probe::Probe;
 use super::running_cluster::RunningCluster;
 use super::scheduling::DelayWatch;
 use crate::observer::RunState;
 
+/// How long the clients continue after the last fault or step, so that it is followed by reads and writes.
+const TAIL: Duration = Duration::from_secs(2);
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the final reads after the majority was lost. It is short because a correct store cannot serve reads
@@ -115,7 +118,7 @@ async fn phases(
         leader: running.leader.clone(),
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
-        schedule: (!running.plan.faults.is_empty()).then(ScheduleEnd::default),
+        is_open_ended: true,
         backoff: Backoff::new(running.system.recovery_bound()),
     };
     let revisions = running.recorder.revision_log();
@@ -127,16 +130,12 @@ async fn phases(
         _ = stopped.wait_for(|stop| *stop) => return Err(stopped_early()),
     }
     running.recorder.phase(Phase::Main)?;
-    let (end_main, main_ended) = watch::channel(false);
-    let main = async {
-        let result = main_phase(&running, &setup, stop, stopped).await;
-        end_main.send_replace(true);
-        result
-    };
+    let probe = Probe::default();
+    let overtime = overtime(&running, &probe, &delays);
     let (result, probes, backoff) = tokio::join!(
-        main,
-        probe(&running, main_ended.clone()),
-        watch_backoff(&running, &setup.backoff, main_ended)
+        main_phase(&running, &setup, overtime, stop, stopped.clone()),
+        probe.run(&running, stopped.clone()),
+        watch_backoff(&running, &setup.backoff, stopped)
     );
     let (summary, early) = result?;
     if let Some(text) = describe_backoff(&backoff) {
@@ -206,11 +205,12 @@ async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, O
     Ok((cluster, evidence))
 }
 
-/// Runs the workloads and the nemesis concurrently, until the plan's time has passed and its schedule has finished, or
-/// until the run ends early.
+/// Runs the workloads and the nemesis concurrently, until the plan's time, its schedule and then `overtime` are over, or
+/// until the run ends early. In both cases, `stop` becomes true.
 async fn main_phase(
     running: &Arc<RunningCluster>,
     setup: &Setup,
+    overtime: impl Future<Output = ()>,
     stop: &watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<(RunSummary, EarlyEnd)> {
@@ -236,10 +236,21 @@ async fn main_phase(
             let _ = early.failed_heals.set(cause);
         }
         let time_left = running.plan.time.saturating_sub(started.elapsed());
-        outlast_tcp_backoff(running, time_left, stopped.clone()).await;
-        if let Some(end) = &setup.schedule {
-            end.reach();
+        let tail = if running.plan.faults.is_empty() {
+            time_left
+        } else {
+            time_left.max(TAIL)
+        };
+        let rest = async {
+            tokio::time::sleep(tail).await;
+            overtime.await;
+        };
+        let mut stopped = stopped.clone();
+        tokio::select! {
+            _ = stopped.wait_for(|stop| *stop) => {}
+            () = rest => {}
         }
+        stop.send_replace(true);
     };
     let end_after_failed_heals = async {
         early.failed_heals.wait().await;
@@ -266,22 +277,6 @@ async fn main_phase(
         }
     }
     Ok((summary, early))
-}
-
-/// Delays the end of the schedule if TCP may still be backing off after a lossy link. AVAIL ignores that time, so it
-/// must not use up the `time_left` in which the plan checks recovery.
-async fn outlast_tcp_backoff(
-    running: &RunningCluster,
-    time_left: Duration,
-    mut stopped: watch::Receiver<bool>,
-) {
-    let backoff = Duration::from_nanos(running.reconnected_ns().saturating_sub(running.now_ns()));
-    // A store's own backoff can take minutes, so only the final catch-up waits for it.
-    if backoff.is_zero() || !running.system.max_backoff().is_zero() {
-        return;
-    }
-    let recovery = time_left.min(running.system.recovery_bound());
-    let _ = tokio::time::timeout(backoff + recovery, stopped.wait_for(|stop| *stop)).await;
 }
 
 /// Stops the nemesis when the run is stopped or the majority is permanently lost. In the latter case, clients

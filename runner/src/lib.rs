@@ -21,6 +21,7 @@ mod info;
 mod keys;
 mod majority;
 mod observer;
+mod overtime;
 mod probe;
 mod rehearsal;
 mod releases;

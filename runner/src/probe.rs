@@ -3,17 +3,19 @@
 //! Workloads can miss an outage: their clients may all wait at a dead leader, or may be in a pause. The probe starts
 //! its requests on a timer, so a request that hangs does not block the next one.
 
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use elle_rs::history::{Action, Key};
-use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use keyquake_cluster::NodeStatus;
 use keyquake_record::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 use keyquake_systems::{Canary, SLOTS};
 use keyquake_workloads::{Client, Completion, Connect, Protocol};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::running_cluster::RunningCluster;
@@ -31,67 +33,115 @@ const GAP_MIN_NS: u64 = 1_200_000_000;
 const FIRST_KEY: Key = Key::MAX - 255;
 const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::Read];
 
-/// Probes all nodes until `stop` is true. Returns `None` if the plan turns the probe off or the store has no registers.
-pub async fn probe(running: &RunningCluster, stop: watch::Receiver<bool>) -> Option<ProbeLog> {
-    // Mark the probe's values with a different canary than the workloads use, so that the disk audit does not confuse
-    // them with values in the history.
-    let canary = Canary::of_seed(!running.plan.seed);
-    let connect = running.system.connect(&running.specs, canary);
-    if !running.plan.probe || !connect.capabilities(Protocol::Resp).registers {
-        return None;
+#[derive(Default)]
+pub struct Probe {
+    /// One tracker per node, or none if the probe does not run.
+    trackers: Mutex<Vec<Tracker>>,
+    hurry: Notify,
+}
+
+impl Probe {
+    /// Probes all nodes until `stop` is true. Returns `None` if the plan turns the probe off or the store has no
+    /// registers.
+    pub async fn run(
+        &self,
+        running: &RunningCluster,
+        stop: watch::Receiver<bool>,
+    ) -> Option<ProbeLog> {
+        // Mark the probe's values with a different canary than the workloads use, so that the disk audit does not
+        // confuse them with values in the history.
+        let canary = Canary::of_seed(!running.plan.seed);
+        let connect = running.system.connect(&running.specs, canary);
+        if !running.plan.probe || !connect.capabilities(Protocol::Resp).registers {
+            return None;
+        }
+        let (nodes, from_ns) = (0..running.cluster.node_count(), running.now_ns());
+        *self.trackers() = nodes
+            .clone()
+            .map(|node| Tracker::new(node, from_ns))
+            .collect();
+        join_all(nodes.map(|node| probe_node(self, running, &*connect, node, stop.clone()))).await;
+        self.log(running.now_ns())
     }
-    let from_ns = running.now_ns();
-    let nodes = running.cluster.node_count();
-    let probes = (0..nodes).map(|node| probe_node(running, &*connect, node, stop.clone()));
-    let mut trackers = join_all(probes).await;
-    let until_ns = running.now_ns();
-    let mut log = ProbeLog {
-        nodes,
-        from_ns,
-        until_ns,
-        ..ProbeLog::default()
-    };
-    for tracker in &mut trackers {
-        tracker.finish(until_ns);
-        log.gaps.append(&mut tracker.gaps);
-        log.downtimes.append(&mut tracker.downtimes);
+
+    fn trackers(&self) -> MutexGuard<'_, Vec<Tracker>> {
+        self.trackers.lock().unwrap_or_else(PoisonError::into_inner)
     }
-    Some(log)
+
+    /// Sends the next write and read to every node now.
+    pub fn hurry(&self) {
+        self.hurry.notify_waiters();
+    }
+
+    /// Returns the gap since the last success, however short, for each node and operation.
+    pub fn open_gaps(&self) -> Vec<ProbeGap> {
+        self.trackers()
+            .iter()
+            .flat_map(|tracker| tracker.open.clone())
+            .collect()
+    }
+
+    /// Returns the log as if the probe had stopped at `until_ns`.
+    pub fn log(&self, until_ns: u64) -> Option<ProbeLog> {
+        let trackers = self.trackers().clone();
+        let mut log = ProbeLog {
+            nodes: trackers.len() as u16,
+            from_ns: trackers.first()?.started_ns,
+            until_ns,
+            ..ProbeLog::default()
+        };
+        for mut tracker in trackers {
+            tracker.finish(until_ns);
+            log.gaps.append(&mut tracker.gaps);
+            log.downtimes.append(&mut tracker.downtimes);
+        }
+        Some(log)
+    }
 }
 
 async fn probe_node(
+    probe: &Probe,
     running: &RunningCluster,
     connect: &dyn Connect,
     node: u16,
     mut stop: watch::Receiver<bool>,
-) -> Tracker {
+) {
     // Each node has its own key, so that writes don't conflict. The keys belong to the first Raft group, because the
     // run only records the leader of that group.
     let slots = running.plan.cluster.sharding().slots;
     let slot = slots.iter().position(|group| *group == 1).unwrap_or(0);
     let key = FIRST_KEY + (usize::from(node) * SLOTS + slot) as Key;
-    let mut tracker = Tracker::new(node, running.now_ns());
+    let index = usize::from(node);
     let mut idle: Vec<Box<dyn Client>> = Vec::new();
     let mut requests = FuturesUnordered::new();
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut pacer = Pacer::new(running.system.recovery_bound());
+    let mut hurry = pin!(probe.hurry.notified().fuse());
+    let mut is_hurried = false;
     loop {
         tokio::select! {
-            _ = stop.wait_for(|stop| *stop) => return tracker,
+            _ = stop.wait_for(|stop| *stop) => return,
+            () = &mut hurry => {
+                is_hurried = true;
+                ticks.reset_immediately();
+            }
             Some((sequence, result)) = requests.next() => match (pacer.complete(sequence), result) {
                 (operation, Ok(client)) => {
-                    tracker.succeeded(operation, running.now_ns());
+                    probe.trackers()[index].succeeded(operation, running.now_ns());
                     idle.push(client);
                 }
-                (operation, Err(error)) => tracker.failed(operation, error),
+                (operation, Err(error)) => probe.trackers()[index].failed(operation, error),
             },
             _ = ticks.tick() => {
+                if std::mem::take(&mut is_hurried) {
+                    ticks.reset_immediately();
+                }
                 let pid = match running.cluster.status(node) {
                     NodeStatus::Running { pid } | NodeStatus::Paused { pid } => Some(pid),
                     NodeStatus::NeverStarted | NodeStatus::Exited(_) => None,
                 };
-                tracker.observe_process(pid, running.now_ns());
+                probe.trackers()[index].observe_process(pid, running.now_ns());
                 if pid.is_some() && let Some(sequence) = pacer.tick() {
                     let client = idle.pop().unwrap_or_else(|| connect.connect(Protocol::Resp, node));
                     // Keep at most one idle client. A burst of late responses would otherwise leave many connections
@@ -167,7 +217,9 @@ impl Pacer {
 
 /// Tracks two kinds of periods for one node: gaps, in which no probe request succeeded, and downtimes, in which the
 /// node's process was not running.
+#[derive(Clone)]
 struct Tracker {
+    started_ns: u64,
     /// For writes and for reads, the current gap since the last successful request.
     open: [ProbeGap; 2],
     gaps: Vec<ProbeGap>,
@@ -181,6 +233,7 @@ struct Tracker {
 impl Tracker {
     fn new(node: u16, now_ns: u64) -> Tracker {
         Tracker {
+            started_ns: now_ns,
             open: OPERATIONS.map(|operation| ProbeGap {
                 node,
                 operation,

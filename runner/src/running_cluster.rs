@@ -36,6 +36,8 @@ pub struct RunningCluster {
     /// Runs operator steps and queries nodes. `None` if the store does not implement [`Operator`].
     pub operator: Option<Arc<dyn Operator>>,
     pub recorder: Recorder,
+    /// The file that the recorder writes.
+    pub history: PathBuf,
     pub observer: Arc<dyn Observer>,
     pub leader: Arc<LeaderWatch>,
     pub rollout: Rollout,
@@ -71,6 +73,7 @@ impl RunningCluster {
             system: system.clone(),
             operator: environment.operator.clone(),
             recorder: environment.recorder.clone(),
+            history: environment.folder.history(),
             observer: environment.observer.clone(),
             rollout: rollout(environment),
             active: environment.active.clone(),

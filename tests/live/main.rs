@@ -25,6 +25,7 @@ mod nats;
 mod no_namespaces;
 mod operator_schedules;
 mod output;
+mod progress;
 mod reworded;
 mod scenarios;
 mod store_encryption;

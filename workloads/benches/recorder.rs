@@ -87,7 +87,7 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: recorder.clone(),
-        schedule: None,
+        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);

@@ -37,7 +37,6 @@ pub use backoff::{Backoff, BackoffCounts};
 pub use client::{CORRUPT_VALUE, Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
 pub use client_error::{ClientError, ClientErrorKind};
 pub use commands::ScriptRunner;
-pub use deadline::ScheduleEnd;
 pub use final_reads::{FinalSummary, final_reads};
 pub use generator::{
     APPEND, BANK, COLLECTION, COMMANDS, COUNTER, DELETION, EXPIRY, INSERTS, LISTING, LONG_FORK,
@@ -51,7 +50,7 @@ pub use operation::Operation;
 pub use options::OptionsError;
 pub use recorder::{
     HISTORIES, Invocation, KindLive, Latency, Live, OpName, RecordError, Recorder, Summary,
-    WorkloadLive, object_history,
+    Unserved, WorkloadLive, object_history,
 };
 pub use rereads::reread;
 pub use revision_log::RevisionLog;

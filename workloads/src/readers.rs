@@ -109,7 +109,7 @@ impl Reader {
     async fn read_on(mut self, mut stop: watch::Receiver<bool>) -> Result<u64, RecordError> {
         loop {
             let now = Instant::now();
-            let left = self.deadline.earliest(now).saturating_duration_since(now);
+            let left = self.deadline.expected(now).saturating_duration_since(now);
             if left.is_zero() || *stop.borrow() {
                 return Ok(self.client.sent);
             }

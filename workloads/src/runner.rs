@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::client::{Connect, LeaderHint};
-use crate::deadline::{Deadline, OVERTIME, SUCCESSES_MIN, ScheduleEnd};
+use crate::deadline::Deadline;
 use crate::generator::{COMMANDS, Purpose, generator, stream};
 use crate::lifetimes::Lifetimes;
 use crate::listeners::{Listeners, PendingOperation, Progress};
@@ -49,8 +49,8 @@ pub struct Setup {
     /// The number of nodes, which must be at least 1.
     pub nodes: u16,
     pub recorder: Recorder,
-    /// The end of the faults and steps, or `None` if the run has none.
-    pub schedule: Option<ScheduleEnd>,
+    /// Whether the workloads continue after their planned time, until they are stopped.
+    pub is_open_ended: bool,
     /// The limits for the workloads that may back off.
     pub backoff: Backoff,
 }
@@ -130,8 +130,8 @@ impl Setup {
     }
 }
 
-/// Runs each workload from its `starts_at` until the duration `until` has passed and the schedule has finished, or
-/// until `stop` becomes true.
+/// Runs each workload from its `starts_at` until `stop` becomes true. Unless the setup is open-ended, they also stop
+/// once the duration `until` has passed.
 ///
 /// Returns once every operation that was sent has completed, which takes at most an additional `op_timeout`. Fails
 /// early if the history cannot be written. The caller must record the run's phase changes in the history.
@@ -169,9 +169,6 @@ struct Driver {
     node_rng: ChaCha8Rng,
     arrivals: Arrivals,
     deadline: Deadline,
-    /// Whether the last write failed.
-    is_failing: bool,
-    successes: u32,
     /// `None` if the rate is fixed.
     backoff: Option<Backoff>,
     seed: u64,
@@ -203,10 +200,8 @@ impl Driver {
             ),
             deadline: Deadline {
                 planned: end,
-                schedule: setup.schedule.clone(),
+                is_open_ended: setup.is_open_ended,
             },
-            is_failing: false,
-            successes: 0,
             seed: setup.seed,
             idle: (0..options.clients)
                 .map(|client| {
@@ -265,7 +260,7 @@ impl Driver {
                 self.take_back(done)?;
             }
             let now = Instant::now();
-            let end = self.end(now);
+            let end = self.deadline.expected(now);
             if now >= end || *stop.borrow() {
                 break;
             }
@@ -291,17 +286,6 @@ impl Driver {
         }
         self.operations += readers.finish().await?;
         Ok(self.summary(over))
-    }
-
-    /// Returns when to stop. A single client of the leader waits for the store to recover from the schedule, and
-    /// for a slow store to complete enough operations.
-    fn end(&self, now: Instant) -> Instant {
-        let planned = self.options.rate * self.arrivals.total_duration.as_secs_f64();
-        let is_behind = self.successes < SUCCESSES_MIN && planned >= f64::from(2 * SUCCESSES_MIN);
-        let waits = (is_behind || (self.is_failing && self.deadline.schedule.is_some()))
-            && self.options.clients == 1
-            && self.options.target == Target::Leader;
-        self.deadline.earliest(now) + if waits { OVERTIME } else { Duration::ZERO }
     }
 
     /// Takes the first idle client whose node can accept an operation, and returns it with that node.
@@ -346,7 +330,9 @@ impl Driver {
         let next = is_relay.then_some((node + 1) % self.context.nodes);
         let options = self.options.clone();
         let position = client.position;
-        client.op_timeout = self.listeners.timeout(position, self.end(now) - now);
+        client.op_timeout = self
+            .listeners
+            .timeout(position, self.deadline.expected(now) - now);
         let performing = async move {
             let result = match next {
                 Some(next) => {
@@ -379,8 +365,7 @@ impl Driver {
                 return Ok(());
             }
         };
-        self.successes = self.successes.saturating_add(u32::from(result?));
-        self.is_failing = client.seen.is_failing;
+        result?;
         self.operations += std::mem::take(&mut client.sent);
         if let Some(bug) = client.bug.take() {
             tracing::error!("{bug}");
@@ -399,7 +384,7 @@ impl Driver {
         // Estimate the number of unsent operations from the rate. Generating each arrival time could take longer than
         // the run itself.
         let backlog = over
-            .min(self.deadline.earliest(over))
+            .min(self.deadline.expected(over))
             .saturating_duration_since(self.arrivals.due);
         let unserved = (backlog.as_secs_f64() * self.options.rate).round() as u64;
         let live = self.context.recorder.snapshot();

@@ -93,8 +93,6 @@ pub struct KnownValues {
     expiring: Option<(Collection, Value, u64)>,
     /// The messages that the client has yet to acknowledge, with their queues.
     unacknowledged: VecDeque<(Key, Delivery)>,
-    /// Whether the client's last write failed.
-    pub(crate) is_failing: bool,
     /// The first value that the store rejected since the last successful write.
     rejected: Option<Value>,
     /// A rejected value, if the last operation was the first successful write after it.
@@ -106,7 +104,6 @@ impl KnownValues {
     pub(crate) fn note_outcome(&mut self, written: Option<Value>, error: Option<&ClientError>) {
         self.repeatable = None;
         let Some(value) = written else { return };
-        self.is_failing = error.is_some();
         match error {
             None => self.repeatable = self.rejected.take(),
             Some(error) if REJECTION_CLASSES.contains(&error.kind.class()) => {

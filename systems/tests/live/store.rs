@@ -146,7 +146,7 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
         leader: watch.clone(),
         nodes: NODES,
         recorder: recorder.clone(),
-        schedule: None,
+        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     recorder.phase(Phase::Main).unwrap();

@@ -20,6 +20,8 @@ pub struct Live {
 pub struct WorkloadLive {
     /// The number of operations that took effect.
     pub ok: u64,
+    /// How many of them were writes.
+    pub ok_writes: u64,
     /// The number of operations that definitely did not take effect.
     pub fail: u64,
     /// The number of indeterminate operations.
@@ -139,6 +141,7 @@ pub(super) struct Counters {
 }
 
 struct Workload {
+    ok_writes: u64,
     open: u64,
     kinds: Vec<(OpName, [u64; 3], Times)>,
     lag: Times,
@@ -149,6 +152,7 @@ impl Counters {
         let position = usize::from(position);
         while self.workloads.len() <= position {
             self.workloads.push(Workload {
+                ok_writes: 0,
                 open: 0,
                 kinds: Vec::new(),
                 lag: Times::new(),
@@ -161,7 +165,14 @@ impl Counters {
         self.workload(workload).open += 1;
     }
 
-    pub(super) fn completed(&mut self, workload: u16, name: OpName, kind: Kind, latency_ns: u64) {
+    pub(super) fn completed(
+        &mut self,
+        workload: u16,
+        name: OpName,
+        writes: bool,
+        kind: Kind,
+        latency_ns: u64,
+    ) {
         let workload = self.workload(workload);
         // There are only a few kinds, so a linear search is faster than hashing.
         let index = match workload.kinds.iter().position(|entry| entry.0 == name) {
@@ -175,6 +186,7 @@ impl Counters {
         match kind {
             Kind::Ok => {
                 counts[0] += 1;
+                workload.ok_writes += u64::from(writes);
                 times.add(latency_ns);
             }
             Kind::Fail => counts[1] += 1,
@@ -205,6 +217,7 @@ impl Counters {
             kinds.sort_by_key(|kind| kind.name);
             WorkloadLive {
                 ok: kinds.iter().map(|kind| kind.ok).sum(),
+                ok_writes: workload.ok_writes,
                 fail: kinds.iter().map(|kind| kind.fail).sum(),
                 info: kinds.iter().map(|kind| kind.info).sum(),
                 open: workload.open,

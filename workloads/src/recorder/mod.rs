@@ -17,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use elle_rs::history::{Event, Kind, Op, OutageEvent, Phase, PhaseEvent};
-use keyquake_record::{EventFacts, RevisionEntry, RevisionLine};
+use keyquake_record::{EventFacts, RevisionEntry, RevisionLine, WatchLag, WatchStall};
 use tokio::sync::watch;
 
 use crate::client::Completion;
@@ -26,11 +26,14 @@ use crate::revision_log::{RevisionLog, RevisionSink};
 
 mod live;
 mod objects;
+mod unserved;
 mod writer;
 
 pub use live::{KindLive, Latency, Live, OpName, WorkloadLive};
 use objects::ObjectEntry;
 pub(crate) use objects::ObjectRecord;
+pub use unserved::Unserved;
+use unserved::UnservedRequests;
 
 /// The directory next to `history.kqh` that holds the separate histories of individual workloads.
 pub const HISTORIES: &str = "histories";
@@ -103,6 +106,7 @@ struct Shared {
     /// Signaled when the writer has taken the waiting events.
     has_capacity: Condvar,
     live: Mutex<live::Counters>,
+    unserved: Mutex<UnservedRequests>,
     start: Instant,
     next_process: AtomicU32,
     completed: AtomicU64,
@@ -129,6 +133,7 @@ struct EventQueue {
     /// The next event index of each workload that has its own history, keyed by workload index.
     next_of_objects: BTreeMap<u16, u64>,
     waiting: Vec<Entry>,
+    watch_lag: WatchLag,
     closed: bool,
     failed: Option<String>,
 }
@@ -178,6 +183,7 @@ impl Recorder {
             work: Condvar::new(),
             has_capacity: Condvar::new(),
             live: Mutex::default(),
+            unserved: Mutex::default(),
             start,
             next_process: AtomicU32::new(0),
             completed: AtomicU64::new(0),
@@ -245,7 +251,7 @@ impl Recorder {
             }),
         }?;
         lock(&self.shared.live).invoked(workload);
-        Ok(Invocation {
+        let invocation = Invocation {
             workload,
             process,
             node,
@@ -253,7 +259,9 @@ impl Recorder {
             operation,
             index,
             time_ns,
-        })
+        };
+        lock(&self.shared.unserved).invoked(&invocation);
+        Ok(invocation)
     }
 
     /// Records the outcome of an operation, and returns the index of the completion in its history. Call this only
@@ -264,6 +272,7 @@ impl Recorder {
         outcome: Completion<A>,
     ) -> Result<u64, RecordError> {
         let kind = outcome.kind();
+        lock(&self.shared.unserved).completed(&invocation, kind == Kind::Ok, self.shared.now_ns());
         let (completed, error) = match outcome {
             Completion::Ok(action) => (Some(action), None),
             Completion::Corrupt { action, note } => (Some(action), Some(note)),
@@ -271,6 +280,7 @@ impl Recorder {
         };
         let (process, node) = (invocation.process, invocation.node);
         let name = OpName::of(&invocation.operation);
+        let writes = invocation.operation.changed().is_some();
         let recorded = match completed.map_or(invocation.operation, Into::into) {
             Operation::Action(action) => self.shared.record(|index, time_ns| {
                 Event::Op(Op {
@@ -296,7 +306,7 @@ impl Recorder {
         let (index, time_ns) = recorded?;
         self.shared.completed.fetch_add(1, Ordering::Relaxed);
         let latency_ns = time_ns - invocation.time_ns;
-        lock(&self.shared.live).completed(invocation.workload, name, kind, latency_ns);
+        lock(&self.shared.live).completed(invocation.workload, name, writes, kind, latency_ns);
         Ok(index)
     }
 
@@ -372,6 +382,16 @@ impl Recorder {
         lock(&self.shared.live).snapshot()
     }
 
+    /// Returns the kinds of request that are waiting for a success.
+    pub fn unserved(&self) -> Vec<Unserved> {
+        lock(&self.shared.unserved).all()
+    }
+
+    /// Returns the watchers that are waiting for an event.
+    pub fn watch_stalls(&self) -> Vec<WatchStall> {
+        lock(&self.shared.queue).watch_lag.stalls().collect()
+    }
+
     pub fn elapsed(&self) -> Duration {
         self.shared.start.elapsed()
     }
@@ -423,12 +443,13 @@ impl RevisionSink for Shared {
 
     fn append(&self, node: u16, entry: RevisionEntry) {
         // Recording fails only after the run has ended, or after a write error, which the workloads report.
-        let _ = self.add(|_, time_ns| {
+        let _ = self.add(|queue, time_ns| {
             let line = RevisionLine {
                 time_ns,
                 node,
                 entry,
             };
+            queue.watch_lag.line(&line);
             (0, Entry::Revision(line))
         });
     }

@@ -102,7 +102,7 @@ async fn offer_with_readers(cost: Cost, backoff: Option<Backoff>, readers: u32) 
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: Recorder::create(&dir.path().join("h"), start.into_std()).unwrap(),
-        schedule: None,
+        is_open_ended: false,
         backoff: backoff.unwrap_or_else(limits),
     };
     let (_stop, stopped) = watch::channel(false);

@@ -1,28 +1,20 @@
-//! Tests in simulated time that the clients outlast the schedule.
+//! Tests in simulated time that open-ended workloads continue until they are stopped.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use keyquake_workloads::{
-    Backoff, ClientErrorKind, Completion, Load, REGISTER, Recorder, ScheduleEnd, Setup, Target,
-    WorkloadOptions, run,
-};
+use keyquake_workloads::{Backoff, Load, REGISTER, Recorder, Setup, WorkloadOptions, run};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::memory::{Fixed, Memory, MemoryConnect, Misbehave};
+use super::memory::{Fixed, Memory, MemoryConnect};
 
-/// Runs a workload that is planned for 5 s, with a schedule that takes `schedule_s`. Returns how many seconds the
-/// workload ran, and how many operations it sent after the schedule.
-async fn run_with_schedule(
-    options: WorkloadOptions,
-    schedule_s: u64,
-    misbehave: Misbehave,
-) -> (u64, u64) {
+/// Runs a workload that is planned for 5 s, and stops it after 15 s. Returns how many seconds the workload ran, and how
+/// many operations it sent in the last two.
+async fn run_in_overtime(options: WorkloadOptions) -> (u64, u64) {
     let dir = tempfile::tempdir().unwrap();
-    let memory = Arc::new(Memory::new(misbehave));
-    let schedule = ScheduleEnd::default();
+    let memory = Arc::new(Memory::new(|_, _| None));
     let start = Instant::now();
     let setup = Setup {
         options: vec![options],
@@ -31,29 +23,25 @@ async fn run_with_schedule(
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: Recorder::create(&dir.path().join("h"), start.into_std()).unwrap(),
-        schedule: Some(schedule.clone()),
+        is_open_ended: true,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let sent = || memory.operations.load(Ordering::Relaxed);
-    let nemesis = async {
-        sleep(Duration::from_secs(schedule_s)).await;
-        schedule.reach();
-        sent()
+    let (stop, stopped) = watch::channel(false);
+    let end = async {
+        sleep(Duration::from_secs(13)).await;
+        let before = sent();
+        sleep(Duration::from_secs(2)).await;
+        stop.send_replace(true);
+        before
     };
-    let (_stop, stopped) = watch::channel(false);
-    let (summary, before) = tokio::join!(run(&setup, stopped, Duration::from_secs(5)), nemesis);
+    let (summary, before) = tokio::join!(run(&setup, stopped, Duration::from_secs(5)), end);
     summary.unwrap();
     (start.elapsed().as_secs(), sent() - before)
 }
 
 #[tokio::test(start_paused = true)]
-async fn punctual_schedule_does_not_extend_the_run() {
-    let (ran_s, _) = run_with_schedule(WorkloadOptions::of(&REGISTER), 2, |_, _| None).await;
-    assert_eq!(ran_s, 5);
-}
-
-#[tokio::test(start_paused = true)]
-async fn clients_and_readers_outlast_a_late_schedule() {
+async fn clients_and_readers_continue_without_pauses() {
     // A pause would last from 13 s to 16 s.
     for load in [Load::Steady, Load::Pauses] {
         let options = |readers| WorkloadOptions {
@@ -61,45 +49,10 @@ async fn clients_and_readers_outlast_a_late_schedule() {
             readers,
             ..WorkloadOptions::of(&REGISTER)
         };
-        let (ran_s, sent) = run_with_schedule(options(0), 13, |_, _| None).await;
+        let (ran_s, sent) = run_in_overtime(options(0)).await;
         assert_eq!(ran_s, 15);
         assert!(sent > 500, "{load:?}: {sent}");
-        let (_, with_readers) = run_with_schedule(options(1), 13, |_, _| None).await;
+        let (_, with_readers) = run_in_overtime(options(1)).await;
         assert!(with_readers > sent + 50, "{load:?}: {with_readers}");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn single_client_continues_while_its_writes_fail() {
-    let options = |clients| WorkloadOptions {
-        clients,
-        target: Target::Leader,
-        ..WorkloadOptions::of(&REGISTER)
-    };
-    let fails: Misbehave = |_, _| {
-        let error = ClientErrorKind::Rejected("no-leader").with("no");
-        Some(Box::pin(async { Completion::Fail(error) }))
-    };
-    assert_eq!(run_with_schedule(options(1), 2, fails).await.0, 25);
-    assert_eq!(run_with_schedule(options(2), 2, fails).await.0, 5);
-    assert_eq!(run_with_schedule(options(1), 2, |_, _| None).await.0, 5);
-}
-
-#[tokio::test(start_paused = true)]
-async fn single_client_continues_until_enough_operations_succeed() {
-    let options = WorkloadOptions {
-        clients: 1,
-        target: Target::Leader,
-        backoff: false,
-        ..WorkloadOptions::of(&REGISTER)
-    };
-    let slow: Misbehave = |number, _| {
-        if number > 160 {
-            return None;
-        }
-        let error = ClientErrorKind::Rejected("overloaded").with("no");
-        Some(Box::pin(async { Completion::Fail(error) }))
-    };
-    let (_, sent) = run_with_schedule(options, 0, slow).await;
-    assert!((185..195).contains(&sent), "{sent}");
 }

@@ -66,7 +66,7 @@ async fn string_may_expire_before_write_is_acknowledged() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
-        schedule: None,
+        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);

@@ -198,7 +198,7 @@ async fn full_disk_stops_run_with_error() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
-        schedule: None,
+        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);

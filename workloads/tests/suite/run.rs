@@ -45,7 +45,7 @@ fn setup(misbehave: Misbehave, hint: Option<u16>, recorder: &Recorder) -> Setup 
         leader,
         nodes: NODES,
         recorder: recorder.clone(),
-        schedule: None,
+        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     }
 }

@@ -1,0 +1,77 @@
+//! Keeps the clients running after the planned end of a run, until its history can decide the verdict.
+//!
+//! That takes longer if the store has an [outage](outages), or if a workload has too few [operations].
+
+mod operations;
+mod outages;
+
+use std::time::Duration;
+
+use keyquake_judge::{RecoveryStarts, recovery_starts};
+use keyquake_record::RecordedRun;
+use tokio::time::sleep;
+
+use crate::probe::Probe;
+use crate::running_cluster::RunningCluster;
+use crate::scheduling::DelayWatch;
+
+/// The longest overtime, unless the recovery bound needs more.
+const LIMIT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The time in which a healthy store serves the last requests. Such a run skips reading its own history.
+const PROMPT_NS: u64 = 100_000_000;
+/// The overtime after which the observer is told its reason.
+const NOTICEABLE_NS: u64 = 2_000_000_000;
+
+/// Returns when the clients may stop. Call it at the planned end, after the last fault has been healed.
+pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWatch) {
+    let planned_ns = running.now_ns();
+    let expectations = keyquake_check::run_expectations(&running.plan, &RecordedRun::default());
+    let limits = outages::Limits::new(planned_ns, running.system.recovery_bound(), LIMIT);
+    let (mut starts, mut is_announced) = (None, false);
+    probe.hurry();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if starts.is_none() && running.now_ns() - planned_ns > PROMPT_NS {
+            starts = Some(read_recovery_starts(running, probe).await);
+        }
+        let (now_ns, load) = (running.now_ns(), delays.load());
+        let mut suspects = outages::suspects(running, probe, planned_ns).into_iter();
+        let outage = suspects.find(|one| match &starts {
+            None => true,
+            Some(starts) => starts
+                .get(&one.node)
+                .is_some_and(|start_ns| limits.is_undecided(one, *start_ns, now_ns, &load)),
+        });
+        let reason = outage.map(|one| one.to_string()).or_else(|| {
+            let left = LIMIT.checked_sub(Duration::from_nanos(now_ns - planned_ns))?;
+            operations::shortage(running, &expectations, left)
+        });
+        let Some(reason) = reason else { return };
+        if !is_announced && now_ns - planned_ns > NOTICEABLE_NS {
+            is_announced = true;
+            running.observer.note(&format!(
+                "the run continues beyond its planned time, because {reason}"
+            ));
+        }
+    }
+}
+
+/// Asks the availability checker which nodes must serve now, and since when.
+async fn read_recovery_starts(running: &RunningCluster, probe: &Probe) -> RecoveryStarts {
+    let (path, plan, now_ns) = (
+        running.history.clone(),
+        running.plan.clone(),
+        running.now_ns(),
+    );
+    // Open downtimes end with the log, so it must extend beyond the time in question.
+    let probes = probe.log(now_ns + 1);
+    let read = tokio::task::spawn_blocking(move || {
+        let mut run = RecordedRun::read_timeline(&path).ok()?;
+        run.observations.probes = probes;
+        let expectations = keyquake_check::run_expectations(&plan, &run);
+        Some(recovery_starts(&run, &expectations, now_ns))
+    });
+    // The checker reports an unreadable history, and waiting would not repair it.
+    read.await.ok().flatten().unwrap_or_default()
+}

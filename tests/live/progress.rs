@@ -1,0 +1,69 @@
+//! Runs that take longer than planned, because they follow the store's progress.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use elle_rs::history::file::Reader;
+use elle_rs::history::{Event, FaultStep};
+use keyquake_test_support::{Scene, binary, verdict_of};
+
+#[test]
+fn a_run_continues_until_it_has_enough_operations() {
+    let scene = Scene::new();
+    let plan = scene.file(
+        "plan.toml",
+        r#"
+format = 1
+seed = 1
+time = "1s"
+require = ["LIN"]
+cluster = { system = "reference", release = "6f", nodes = 1 }
+workloads = [{ name = "register", clients = 1, keys = 1, rate = 8 }]
+"#,
+    );
+    let output = scene.run(&["run", "--plan", &plan, "--json"]);
+    assert_eq!(verdict_of(&output.json(), "SELF-NONEMPTY"), "valid");
+}
+
+#[test]
+fn a_slow_restart_delays_later_faults_and_the_timeout_of_its_trigger() {
+    let scene = Scene::new();
+    let launcher = scene.file(
+        "launcher",
+        format!(
+            "#!/bin/sh\nsleep 3\necho awake\nexec '{}' node \"$@\"\n",
+            binary().display()
+        ),
+    );
+    fs::set_permissions(&launcher, Permissions::from_mode(0o755)).unwrap();
+    let plan = scene.file(
+        "plan.toml",
+        r#"
+format = 1
+seed = 1
+time = "4s"
+cluster = { system = "elastickv", release = "6f", nodes = 3 }
+workloads = [{ name = "register", rate = 100 }]
+faults = [
+  { at = "100ms", for = "100ms", fault = "kill", target = "n3" },
+  { when = { log = "awake", node = "n3" }, within = "200ms", for = "100ms", fault = "pause", target = "n2" },
+  { at = "1200ms", for = "1500ms", fault = "pause", target = "n1" },
+  { at = "1800ms", for = "100ms", fault = "pause", target = "n2" },
+]
+"#,
+    );
+    let output = scene.conclusive(&["run", "--plan", &plan, "--binary", &launcher]);
+    assert_eq!(output.code, 0, "{}", output.stdout);
+    let ms = |fault, step| {
+        let mut events = Reader::open(&scene.run_dir().join("history.kqh")).unwrap();
+        let time = events.find_map(|event| match event.unwrap() {
+            Event::Fault(one) if (one.fault, one.step) == (fault, step) => Some(one.time_ns),
+            _ => None,
+        });
+        time.unwrap() / 1_000_000
+    };
+    // A busy host makes gaps longer, so these are only lower bounds.
+    assert!(ms(2, FaultStep::Armed) >= ms(0, FaultStep::Healed) + 700);
+    assert!(ms(3, FaultStep::Armed) >= ms(2, FaultStep::Armed) + 300);
+    assert!(ms(3, FaultStep::Armed) < ms(2, FaultStep::Healed));
+}
