@@ -144,9 +144,9 @@ fn an_outage_by_design_is_not_checked() {
     history.outage(false).ok(write(1, 50));
     let result = history.check();
     assert_valid(&result, "AVAIL");
-    let reason = &on(&result, "AVAIL").reason;
+    let reason = &on(&result, "AVAIL").unchecked.join("; ");
     assert!(
-        reason.contains("during 1 outage that the plan") && reason.contains("2 of 3 members"),
+        reason.contains("1 outage that the plan") && reason.contains("2 of 3 members"),
         "{reason}"
     );
     // The recovery bound applies again after the outage.
