@@ -1,9 +1,6 @@
-//! Decompresses Snappy data, both in V2 envelopes and where it may hide a plaintext leak.
-
-use std::io::Read;
+//! Decompresses raw Snappy blocks, both in V2 envelopes and where they may hide a plaintext leak.
 
 use snap::raw::{Decoder, decompress_len, max_compress_len};
-use snap::read::FrameDecoder;
 
 use crate::envelope::TAG_BYTES;
 
@@ -15,7 +12,6 @@ const RATIO_MAX: usize = 22;
 const HEADER_BYTES_MAX: usize = 32;
 /// What may follow such data: nothing, a checksum, or the space for a tag.
 const TRAILER_BYTES: [usize; 3] = [0, 4, TAG_BYTES];
-const STREAM_MAGIC: &[u8] = b"\xff\x06\0\0sNaPpY";
 
 /// Decompresses a raw block. Returns `None` if it is malformed or too large.
 pub(crate) fn expand(block: &[u8]) -> Option<Vec<u8>> {
@@ -29,19 +25,10 @@ pub(crate) fn expand(block: &[u8]) -> Option<Vec<u8>> {
     Decoder::new().decompress_vec(block).ok()
 }
 
-/// Returns the contents of every raw block or framed stream that fills `bytes`, apart from a header and a trailer.
+/// Returns the contents of every raw block that fills `bytes`, apart from a header and a trailer.
 pub(crate) fn expansions(bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for rest in (0..=HEADER_BYTES_MAX).map_while(|start| bytes.get(start..)) {
-        if rest.starts_with(STREAM_MAGIC) {
-            let mut content = Vec::new();
-            // A truncated stream still reveals its earlier frames.
-            _ = FrameDecoder::new(rest)
-                .take(EXPANDED_BYTES_MAX as u64)
-                .read_to_end(&mut content);
-            all.push(content);
-            break;
-        }
         let ends = TRAILER_BYTES
             .iter()
             .filter_map(|trailer| rest.len().checked_sub(*trailer));

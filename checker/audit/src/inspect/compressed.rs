@@ -1,38 +1,51 @@
-//! Finds values and keys that are compressed but not encrypted.
-//!
-//! Snappy replaces part of a canary with a reference if the same bytes occurred earlier, and the scan of the raw bytes
-//! then misses it.
+//! Finds values and keys that are compressed but not encrypted, which the scan of the raw bytes can miss.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 
 use keyquake_judge::Place;
 
 use super::{Item, Node, Occurrence, Reader, Source};
-use crate::scan::Hit;
-use crate::{disk, snappy};
+use crate::disk::{self, DiskError};
+use crate::scan::{Hit, StreamScan};
+use crate::snappy;
 
-/// The size of the largest file that is read into memory to be decompressed.
-const FILE_BYTES_MAX: u64 = 16 << 20;
+/// The size of the largest file that is read into memory, in case it is one raw Snappy block.
+const BLOCK_BYTES_MAX: u64 = 16 << 20;
 
 impl<'a> Reader<'a> {
-    /// Scans a file in a format that the audit does not parse.
+    /// Scans the compressed data in a file. `raw_hits` are the needles that were found without decompression.
     pub(super) fn scan_compressed_file(
         &mut self,
-        node: &Node<'_>,
-        place: Place,
-        path: &Path,
+        (node, place, path): (&Node<'_>, Place, &Path),
+        raw_hits: &[(Hit, u64)],
     ) -> Vec<Occurrence<'a>> {
-        let is_wanted = matches!(place, Place::Other | Place::Sidecar | Place::Snapshots)
+        let encrypts_itself = self.known.subject.encrypts_itself;
+        if !encrypts_itself && self.known.kek.is_none() && !self.has_cutover() {
+            return Vec::new();
+        }
+        let mut scan = StreamScan::new(self.needles);
+        self.note_failure(node, path, scan.file(path));
+        if (encrypts_itself || matches!(place, Place::Other | Place::Sidecar | Place::Snapshots))
             && path
                 .metadata()
-                .is_ok_and(|file| file.len() <= FILE_BYTES_MAX);
-        // The scan of the raw bytes reports read errors.
-        let Some(Ok(bytes)) = is_wanted.then(|| disk::read_file(path)) else {
-            return Vec::new();
-        };
-        let hits = self.compressed_hits(&bytes).into_iter().map(|hit| (hit, 0));
-        self.occurrences(hits.collect(), "in a compressed block", (node, place, path))
+                .is_ok_and(|file| file.len() <= BLOCK_BYTES_MAX)
+            && let Ok(bytes) = disk::read_file(path)
+        {
+            snappy::expansions(&bytes)
+                .iter()
+                .for_each(|block| scan.block(block));
+        }
+        let mut hits = scan.hits();
+        for (hit, _) in raw_hits {
+            hits.remove(hit);
+        }
+        self.occurrences(
+            Vec::from_iter(hits),
+            "in a compressed block",
+            (node, place, path),
+        )
     }
 
     /// Records the canaries in a value or payload that was not decrypted, whether or not it is compressed. Returns
@@ -51,8 +64,8 @@ impl<'a> Reader<'a> {
             _ => item.place,
         };
         // Nothing can leak from a cluster that never enabled encryption.
-        if self.known.storage_cutover != 0 || self.known.raft_cutover != 0 {
-            let hidden = self.compressed_hits(bytes);
+        if self.has_cutover() {
+            let hidden = self.compressed_hits(node, item.path, bytes);
             let located = hidden.iter().map(|hit| (*hit, item.offset.unwrap_or(0)));
             let leaks = self.occurrences(
                 located.collect(),
@@ -73,15 +86,27 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the canaries and keys that only decompression reveals.
-    fn compressed_hits(&self, bytes: &[u8]) -> BTreeSet<Hit> {
-        let mut hits = BTreeSet::new();
-        for content in snappy::expansions(bytes) {
-            self.needles
-                .each_in(&content, |hit, _| _ = hits.insert(hit));
-        }
+    fn compressed_hits(&mut self, node: &Node<'_>, path: &Path, bytes: &[u8]) -> BTreeSet<Hit> {
+        let mut scan = StreamScan::new(self.needles);
+        self.note_failure(node, path, scan.value(bytes));
+        snappy::expansions(bytes)
+            .iter()
+            .for_each(|block| scan.block(block));
+        let mut hits = BTreeSet::from_iter(scan.hits().into_keys());
         if !hits.is_empty() {
             self.needles.each_in(bytes, |hit, _| _ = hits.remove(&hit));
         }
         hits
+    }
+
+    fn has_cutover(&self) -> bool {
+        self.known.storage_cutover != 0 || self.known.raft_cutover != 0
+    }
+
+    fn note_failure(&mut self, node: &Node<'_>, path: &Path, scanned: io::Result<()>) {
+        if let Err(source) = scanned {
+            let path = path.to_owned();
+            self.tally.gap(node, DiskError::Io { path, source });
+        }
     }
 }

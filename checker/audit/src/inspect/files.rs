@@ -91,8 +91,10 @@ impl<'a> Reader<'a> {
             }
             hits.push((hit, offset));
         });
+        let mut compressed = Vec::new();
         match scanned {
             Ok(bytes) => {
+                compressed = self.scan_compressed_file((node, place, path), &hits);
                 self.tally.scanned.files += 1;
                 self.tally.scanned.bytes += bytes;
                 if node.is_final() && path.starts_with(&node.paths.data_dir) {
@@ -115,7 +117,7 @@ impl<'a> Reader<'a> {
                 self.tally.gap(node, DiskError::Io { path, source });
             }
         }
-        found.extend(self.scan_compressed_file(node, place, path));
+        found.extend(compressed);
         found
     }
 

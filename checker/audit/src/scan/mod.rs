@@ -2,13 +2,14 @@
 //!
 //! Every search pattern (needle) is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes:
 //! wherever a needle starts, it fully contains a sampled window. `shape` and `planted` find canaries, `patterns` finds
-//! keys, and `file` reads the files.
+//! keys, `file` reads the files, and `streams` scans the compressed data in them.
 
 mod bloom_filter;
 mod file;
 mod patterns;
 mod planted;
 mod shape;
+mod streams;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use patterns::{Ends, Patterns};
 use planted::{CandidateWindow, PlantedCanaries};
 pub use shape::Spelling;
 use shape::WINDOW_BYTES;
+pub(crate) use streams::StreamScan;
 
 /// The distance between sampled windows.
 const STRIDE_BYTES: usize = 24;

@@ -20,6 +20,7 @@ mod replicas;
 mod rollback;
 mod rotation;
 mod scan;
+mod streams;
 mod tampered;
 mod unknown_format;
 mod vault;

@@ -9,7 +9,7 @@ use keyquake_audit::{
 const VALUES: u64 = 50;
 
 /// Audits two nodes, each of which has one file containing `bytes`. Values `0..50` of key 1 must be on disk.
-fn audited(bytes: &[u8]) -> Audit {
+pub fn audited(bytes: &[u8]) -> Audit {
     let dir = tempfile::tempdir().unwrap();
     let mut canaries = Canaries::new(Canary::of_seed(3));
     for value in 0..VALUES {
@@ -46,7 +46,7 @@ fn verdicts(audit: &Audit) -> Vec<(&str, Verdict)> {
 }
 
 /// Generates bytes that look like ciphertext.
-fn sealed(length: usize) -> Vec<u8> {
+pub fn sealed(length: usize) -> Vec<u8> {
     let mut state = 1_u64;
     let mut next = || {
         state = state
