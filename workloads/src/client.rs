@@ -159,6 +159,11 @@ pub trait Connect: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the text of value 0 of a key, which replaces `${canary}` in those scripts.
+    fn script_canary(&self, _key: u64) -> String {
+        String::new()
+    }
+
     /// Returns a session for the requests of those scripts.
     fn session(&self, _protocol: Protocol, _node: u16) -> Option<Box<dyn ScriptSession>> {
         None

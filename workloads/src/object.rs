@@ -203,6 +203,8 @@ pub enum ObjectAction {
     /// A request of a script, shortened for the history.
     Scripted {
         request: String,
+        /// If the request has a canary, the key from which it was derived.
+        canary_key: Option<Key>,
     },
 }
 
@@ -300,10 +302,8 @@ impl ObjectAction {
             | Self::Renew { of, .. }
             | Self::Put { to: of, .. }
             | Self::Size { of, .. } => Some(of.key),
-            Self::Txn { .. }
-            | Self::Watched { .. }
-            | Self::Transfer { .. }
-            | Self::Scripted { .. } => None,
+            Self::Txn { .. } | Self::Watched { .. } | Self::Transfer { .. } => None,
+            Self::Scripted { canary_key, .. } => *canary_key,
             // The workload's own bank has no key. Any other bank is identified by its first account.
             Self::Balances { accounts } => accounts
                 .first()
@@ -360,7 +360,7 @@ impl ObjectAction {
             Self::Send { message, group, .. } => json!({"message": message, "group": group}),
             Self::Receive { visibility_s, .. } => json!({"visibility-ms": visibility_s * 1_000}),
             Self::Acknowledge { delivery, .. } => json!({"message": delivery.message}),
-            Self::Scripted { request } => json!(request),
+            Self::Scripted { request, .. } => json!(request),
         }
     }
 

@@ -18,8 +18,20 @@ pub enum ClearAllowed {
     Nowhere,
 }
 
+/// The kind of value that contains a canary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Carrier {
+    /// A value of the main history, which a client writes only once.
+    RegisterOrList,
+    /// A value of any other workload. Clients and stores may write it repeatedly, so it is only checked for leaks.
+    Object,
+    /// Like `Object`, but with a canary from [`Canary::for_bodies`].
+    ObjectBody,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Planted {
+    pub(crate) carrier: Carrier,
     pub(crate) key: Key,
     pub(crate) value: Value,
     pub(crate) clear_allowed: ClearAllowed,
@@ -30,6 +42,10 @@ pub(crate) struct Planted {
 }
 
 impl Planted {
+    pub(crate) fn is_written_once(&self) -> bool {
+        self.carrier == Carrier::RegisterOrList
+    }
+
     /// Annotates `location` with the key and the client operation that wrote this value.
     pub(crate) fn mark(&self, location: Location) -> Location {
         Location {
@@ -50,6 +66,8 @@ pub struct Canaries {
     /// Whether to skip values that are allowed in plaintext anywhere. Values that a final read returns are never
     /// skipped.
     only_restricted: bool,
+    /// The written values that the scan cannot search for, each with the reason.
+    pub unsearched: Vec<String>,
 }
 
 impl Canaries {
@@ -61,6 +79,7 @@ impl Canaries {
             places: FxHashMap::default(),
             reading_back: false,
             only_restricted: false,
+            unsearched: Vec::new(),
         }
     }
 
@@ -120,6 +139,20 @@ impl Canaries {
         self.add(key, value, clear_allowed, None);
     }
 
+    /// Like [`Canaries::plant`], for any kind of value.
+    pub fn plant_in(
+        &mut self,
+        carrier: Carrier,
+        key: Key,
+        value: Value,
+        clear_allowed: ClearAllowed,
+    ) {
+        if has_canary(&(key, value)) {
+            self.plant(key, value, clear_allowed);
+            self.planted[self.places[&(key, value)]].carrier = carrier;
+        }
+    }
+
     fn add(&mut self, key: Key, value: Value, clear_allowed: ClearAllowed, op: Option<u64>) {
         if let Some(index) = self.places.get(&(key, value)) {
             let known = &mut self.planted[*index].clear_allowed;
@@ -128,6 +161,7 @@ impl Canaries {
         }
         self.places.insert((key, value), self.planted.len());
         self.planted.push(Planted {
+            carrier: Carrier::RegisterOrList,
             key,
             value,
             clear_allowed,
@@ -158,8 +192,13 @@ impl Canaries {
 
     /// Returns the canary of each value as a byte string to search for, in the order of [`Canaries::planted`].
     pub(crate) fn needles(&self) -> impl Iterator<Item = [u8; CANARY_BYTES]> {
-        let planted = self.planted.iter();
-        planted.map(|planted| self.canary.canary(planted.key, planted.value))
+        let bodies = self.canary.for_bodies();
+        self.planted
+            .iter()
+            .map(move |planted| match planted.carrier {
+                Carrier::ObjectBody => bodies.canary(planted.key, planted.value),
+                _ => self.canary.canary(planted.key, planted.value),
+            })
     }
 }
 

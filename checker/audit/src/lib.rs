@@ -37,7 +37,7 @@ mod snappy;
 mod subject;
 mod wording;
 
-pub use canaries::{Canaries, ClearAllowed};
+pub use canaries::{Canaries, Carrier, ClearAllowed};
 pub use checks::{audit, audit_with_nonces, audited_invariants};
 pub use contents::Contents;
 pub use disk::sparse::{checksum as checksum_sparse, copy as copy_sparse, punch_holes};

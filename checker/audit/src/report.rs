@@ -169,6 +169,7 @@ impl Serialize for Audit {
                 "verdict": one.verdict,
                 "reason": one.reason,
                 "exercised": one.exercised,
+                "unchecked": one.unchecked,
                 "findings_total": self.findings_total.get(&*one.id).unwrap_or(&0),
                 "findings": Vec::from_iter(findings),
             })
@@ -310,6 +311,9 @@ impl fmt::Display for Audit {
                 &invariant.reason
             };
             writeln!(f, "{id:<19} {verdict:<13} {name}{reason}")?;
+            for item in &invariant.unchecked {
+                writeln!(f, "  Not checked: {item}")?;
+            }
             let mut shown = 0;
             for (index, finding) in invariant.findings.iter().enumerate() {
                 if index < SHOWN_MAX || is_first_in_scope(&invariant.findings[..index], finding) {

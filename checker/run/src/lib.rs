@@ -11,6 +11,7 @@ mod expectations;
 mod history;
 mod integrity;
 mod manifest;
+mod object_canaries;
 mod report;
 mod subject;
 

@@ -12,7 +12,7 @@ use keyquake_record::{changes, node_position};
 use keyquake_results::RunInfo;
 use keyquake_systems::{KeyFiles, colliding_id};
 
-use super::{History, StoredRun, evidence};
+use super::{History, StoredRun, evidence, object_canaries};
 
 impl StoredRun {
     /// Returns the input for the audit, which consists of the run's disks and every value that the run may have
@@ -47,7 +47,6 @@ impl StoredRun {
                 name,
             }
         };
-        let canary = Canary::of_seed(plan.seed);
         let evidence = history.evidence.clone();
         let is_missing = evidence.is_none() && plan.needs_keys();
         let evidence = evidence.unwrap_or_else(|| EvidenceIndex {
@@ -91,14 +90,35 @@ impl StoredRun {
             nodes,
             former_members: Vec::new(),
             reported_cutovers: reported_cutovers(info),
-            canaries: Some(if encrypts_itself {
-                canaries(canary, history, Encryption::Raft, (0, 0))?
-            } else {
-                planted(canary, history, plan)?
-            }),
+            canaries: Some(self.planted(encrypts_itself)?),
             encrypts_itself,
             evidence: Some(evidence),
         })
+    }
+
+    /// Returns the values in the run's histories, and where each may appear in plaintext.
+    fn planted(&self, encrypts_itself: bool) -> anyhow::Result<Canaries> {
+        let (plan, history) = (&self.plan, &self.history);
+        let level = if encrypts_itself {
+            Encryption::Raft
+        } else {
+            plan.cluster.encryption
+        };
+        let (rows_index, rows_ns) = cutover(history, plan, Call::EnableStorageEnvelope);
+        let (log_index, log_ns) = cutover(history, plan, Call::EnableRaftEnvelope);
+        let mut all = canaries(
+            Canary::of_seed(plan.seed),
+            history,
+            level,
+            (rows_index, log_index),
+        )?;
+        if plan.needs_keys() {
+            // Each history has its own indexes, but all share one clock.
+            object_canaries::plant(&mut all, &self.dir, plan, |time_ns| {
+                clear_allowed(level, time_ns, (rows_ns, log_ns))
+            });
+        }
+        Ok(all)
     }
 }
 
@@ -118,27 +138,38 @@ fn reported_cutovers(info: &RunInfo) -> ReportedCutovers {
     }
 }
 
-/// Returns the values in a run's history, and where each may appear in plaintext.
-fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Canaries> {
+/// Returns the history index and the time after which a call had certainly enabled encryption, or `u64::MAX` for both.
+fn cutover(history: &History, plan: &Plan, call: Call) -> (u64, u64) {
     let timeline = &history.timeline;
-    let cutover = |call| {
-        let entries = evidence::started(plan, timeline).into_iter();
-        let effective = entries.filter_map(|(number, planned, fault)| {
-            // A step also gets an `Effective` event if the store rejected it as expected, so check the response to see
-            // whether encryption was really enabled.
-            let response = timeline.response(number);
-            let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
-            // A call that was in flight during a fault may not have taken effect.
-            let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
-                && !may_be_hit(&plan.faults, number as usize)
-                && is_accepted;
-            fault.at(FaultStep::Effective).filter(|_| is_cutover)
-        });
-        effective.map(|event| event.index).min().unwrap_or(u64::MAX)
-    };
-    let storage = cutover(Call::EnableStorageEnvelope);
-    let raft = cutover(Call::EnableRaftEnvelope);
-    canaries(canary, history, plan.cluster.encryption, (storage, raft))
+    let entries = evidence::started(plan, timeline).into_iter();
+    let effective = entries.filter_map(|(number, planned, fault)| {
+        // A step also gets an `Effective` event if the store rejected it as expected, so check the response to see
+        // whether encryption was really enabled.
+        let response = timeline.response(number);
+        let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
+        // A call that was in flight during a fault may not have taken effect.
+        let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
+            && !may_be_hit(&plan.faults, number as usize)
+            && is_accepted;
+        fault.at(FaultStep::Effective).filter(|_| is_cutover)
+    });
+    effective
+        .map(|event| (event.index, event.time_ns))
+        .min()
+        .unwrap_or((u64::MAX, u64::MAX))
+}
+
+/// Returns where a value may appear in plaintext, given the indexes or the times of its write and of both cutovers.
+fn clear_allowed(level: Encryption, written: u64, (rows, log): (u64, u64)) -> ClearAllowed {
+    let sealed_rows = written > rows || level >= Encryption::Storage;
+    let sealed_log = written > log || level >= Encryption::Raft;
+    match (sealed_rows, sealed_log) {
+        (true, true) => ClearAllowed::Nowhere,
+        (true, false) => ClearAllowed::InLog,
+        // Raft log encryption may be enabled before storage encryption, in which case the tables still contain
+        // plaintext values.
+        (false, _) => ClearAllowed::Anywhere,
+    }
 }
 
 /// Returns the values in a history, and where each may appear in plaintext.
@@ -152,22 +183,12 @@ pub fn canaries(
     level: Encryption,
     (rows, log): (u64, u64),
 ) -> anyhow::Result<Canaries> {
-    let clear_allowed = |op: &Op| {
-        let sealed_rows = op.index > rows || level >= Encryption::Storage;
-        let sealed_log = op.index > log || level >= Encryption::Raft;
-        match (sealed_rows, sealed_log) {
-            (true, true) => ClearAllowed::Nowhere,
-            (true, false) => ClearAllowed::InLog,
-            // Raft log encryption may be enabled before storage encryption, in which case the tables still contain
-            // plaintext values.
-            (false, _) => ClearAllowed::Anywhere,
-        }
-    };
+    let of_write = |op: &Op| clear_allowed(level, op.index, (rows, log));
     let mut canaries = if history.is_whole {
         Canaries::new(canary)
     } else {
         Canaries::only_restricted(canary)
     };
-    history.each(|event| canaries.event(event, clear_allowed))?;
+    history.each(|event| canaries.event(event, of_write))?;
     Ok(canaries)
 }

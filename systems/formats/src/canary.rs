@@ -50,6 +50,15 @@ impl Canary {
         }
     }
 
+    /// Returns independent canaries, for the values of the `listing` workload. Its S3 object names contain the regular
+    /// ones, and a store need not encrypt names.
+    #[must_use]
+    pub fn for_bodies(&self) -> Canary {
+        Canary {
+            source: ChaCha8Rng::from_seed(self.source.get_seed().map(|byte| !byte)),
+        }
+    }
+
     /// Returns the canary of a value written to a key.
     pub fn canary(&self, key: u64, value: u64) -> [u8; CANARY_BYTES] {
         let mut source = self.source.clone();

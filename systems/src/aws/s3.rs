@@ -168,7 +168,9 @@ impl S3Client {
         &self,
         action: &ObjectAction,
     ) -> Result<Completion<ObjectAction>, RequestError> {
-        let mut reader = ValueReader::new(&self.canary);
+        let bodies = self.canary.for_bodies();
+        let reads_body = matches!(action, ObjectAction::Contains { .. });
+        let mut reader = ValueReader::new(if reads_body { &bodies } else { &self.canary });
         let mut completed = action.clone();
         // The name of an element's object ends with the element's value, so that listing the names is enough to detect
         // an element that was never written.
@@ -177,7 +179,10 @@ impl S3Client {
             ObjectAction::Add {
                 to, element, added, ..
             } => {
-                let request = self.put(to.key, name(to.key, *element), *element);
+                let request = HttpRequest {
+                    body: encoding::value(&bodies, to.key, *element).into(),
+                    ..self.put(to.key, name(to.key, *element), *element)
+                };
                 let is_new = ("if-none-match", "*".to_owned());
                 *added = Some(self.send_if(to.key, request, is_new).await?.is_some());
             }

@@ -47,6 +47,10 @@ impl Connect for Connector {
         commands::scripts(protocol)
     }
 
+    fn script_canary(&self, key: u64) -> String {
+        self.canary.text(key, 0)
+    }
+
     fn session(&self, protocol: Protocol, node: u16) -> Option<Box<dyn ScriptSession>> {
         Some(commands::session(protocol, &self.nodes[usize::from(node)]))
     }

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use self::pattern::{Variables, excerpt, expand, mismatch};
 use crate::client::Completion;
 use crate::client_error::ClientErrorKind::{ClientBug, Timeout};
-use crate::generator::COMMANDS;
+use crate::generator::{COMMANDS, KEYS_PER_WORKLOAD};
 use crate::object::ObjectAction;
 use crate::operation::Operation;
 use crate::runner::{RunError, Setup};
@@ -20,6 +20,8 @@ pub struct ScriptRunner(Vec<ScriptedWorkload>);
 
 struct ScriptedWorkload {
     position: u16,
+    /// The key from which the last canary was derived.
+    canary_key: u64,
     /// The scripts that have had only correct responses. After any other response, the stored data is unknown.
     scripts: Vec<(Script, Variables)>,
 }
@@ -36,6 +38,7 @@ impl ScriptRunner {
             });
             ScriptedWorkload {
                 position,
+                canary_key: u64::from(position) * KEYS_PER_WORKLOAD,
                 scripts: scripts.collect(),
             }
         })))
@@ -62,9 +65,19 @@ impl ScriptedWorkload {
                     RunError::Bug(format!("the store has no session for {}", options.protocol))
                 })?;
             for line in script.lines(pass) {
+                // Each request gets a new canary, because an earlier one may predate the encryption.
+                let canary_key = line.request.contains("${canary}").then(|| {
+                    self.canary_key += 1;
+                    variables.insert(
+                        "canary".to_owned(),
+                        setup.connect.script_canary(self.canary_key),
+                    );
+                    self.canary_key
+                });
                 let request = expand(&line.request, &variables);
                 let action = Operation::from(ObjectAction::Scripted {
                     request: excerpt(&request, 0),
+                    canary_key,
                 });
                 let command = Some(format!("{} in script {}", line.command, script.name));
                 let invocation = recorder.invoke_as(

@@ -36,7 +36,7 @@ impl InvariantChecker for Barrier {
         let entries = disk.entries().filter(|(_, entry)| {
             cutover != 0 && !entry.overwritten && after_cutover.contains(&entry.index)
         });
-        for (item, entry) in entries.filter(|(item, _)| item.canary.is_some()) {
+        for (item, entry) in entries.filter(|(item, _)| disk.unique_write(item).is_some()) {
             let payload = item
                 .payload()
                 .filter(|payload| key_entry::parse(payload).is_none());

@@ -5,11 +5,23 @@ pub(super) struct Basis {
     pub(super) exercised: u64,
     /// The explanation of a valid verdict (`Ok`) or an inconclusive one (`Err`).
     pub(super) reason: Result<String, String>,
+    /// What the checker could not examine.
+    pub(super) unchecked: Vec<String>,
 }
 
 impl Basis {
     pub(super) fn new(exercised: u64, reason: Result<String, String>) -> Basis {
-        Basis { exercised, reason }
+        Basis {
+            exercised,
+            reason,
+            unchecked: Vec::new(),
+        }
+    }
+
+    /// Adds to what the checker could not examine.
+    pub(super) fn except(mut self, items: impl IntoIterator<Item = String>) -> Basis {
+        self.unchecked.extend(items);
+        self
     }
 
     /// Describes a subject that a run need not have. Without it, the invariant is not exercised, as `absent` explains.

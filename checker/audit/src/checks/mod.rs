@@ -224,6 +224,9 @@ impl AuditState<'_> {
             .as_ref()
             .map_or(0, |basis| basis.exercised)
             .max(found.findings);
+        let unchecked = basis
+            .as_ref()
+            .map_or(Vec::new(), |basis| basis.unchecked.clone());
         let formats = &self.tally.unknown_formats;
         let unknown = formats.message().filter(|_| formats.affect(invariant.id));
         let (verdict, reason) = match basis.map(|basis| unknown.map_or(basis.reason, Err)) {
@@ -245,7 +248,7 @@ impl AuditState<'_> {
             reason,
             findings: found.kept,
             exercised: Some(exercised),
-            unchecked: Vec::new(),
+            unchecked,
         })
     }
 

@@ -63,7 +63,6 @@ impl InvariantChecker for Plain {
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
         let totals =
             [Place::Tables, Place::Snapshots, Place::TableLogs].map(|place| all.tally.total(place));
-        let is_late = |clear_allowed| clear_allowed > ClearAllowed::Anywhere;
         let is_about = all.known.storage_cutover > 0
             || totals.iter().any(|counts| counts.envelopes > 0)
             || all
@@ -75,31 +74,65 @@ impl InvariantChecker for Plain {
             .iter()
             .map(|counts| counts.envelopes + counts.clear_by_wrong)
             .sum();
+        let unsearched = all
+            .known
+            .subject
+            .canaries
+            .as_ref()
+            .map_or(&[][..], |canaries| &canaries.unsearched);
         is_about.then(|| {
-            if all.known.subject.canaries.is_none() {
-                let reason =
-                    "The written values are unknown, so the disks were not scanned for them";
-                return Basis::new(rows, Err(reason.to_owned()));
+            let mut basis = scanned(
+                all,
+                rows,
+                totals.iter().map(|counts| counts.clear_by_right).sum(),
+            );
+            if let Ok(reason) = &mut basis.reason
+                && !unsearched.is_empty()
+            {
+                *reason += &format!("; did not search for {}", unsearched.join(" or "));
             }
-            if all.known.subject.encrypts_itself {
-                let planted = counted(all.known.planted().len(), "canary");
-                let copies = counted(all.tally.evidence.copies, "disk copy");
-                let none = |text| format!("No plaintext leak: scanned the final disks and {copies} for {planted}; {text}");
-                return Basis::new(all.known.planted().len() as u64, all.check_size_for_values().map(none));
-            }
-            if all.known.storage_cutover == 0 {
-                let reason = "No sidecar records that storage encryption was enabled";
-return Basis::new(rows, Err(reason.to_owned()));
-            }
-            // Overwritten values have no row on the final disks, and the rows of objects may have no canary.
-let canaries = all.known.planted().iter().zip(&all.tally.canary_presence);
-let stored = canaries.filter(|(one, seen)| is_late(one.clear_allowed) && seen.as_version).count();
-let by_right: u64 = totals.iter().map(|counts| counts.clear_by_right).sum();
-            Basis::optional(rows.max(stored as u64), "No value was stored after storage encryption was enabled", format!(
-                "No plaintext leak: scanned for {}; ignored {} written before encryption was enabled",
-                counted(all.known.planted().len(), "canary"),
-                counted(by_right, "plaintext value")
-            ))
+            basis.except(unsearched.to_vec())
         })
     }
+}
+
+/// Describes the scan. `rows` is the number of rows that had to be encrypted, and `early_rows` counts the others.
+fn scanned(all: &AuditState<'_>, rows: u64, early_rows: u64) -> Basis {
+    if all.known.subject.canaries.is_none() {
+        let reason = "The written values are unknown, so the disks were not scanned for them";
+        return Basis::new(rows, Err(reason.to_owned()));
+    }
+    if all.known.subject.encrypts_itself {
+        let planted = counted(all.known.planted().len(), "canary");
+        let copies = counted(all.tally.evidence.copies, "disk copy");
+        let none = |text| {
+            format!("No plaintext leak: scanned the final disks and {copies} for {planted}; {text}")
+        };
+        return Basis::new(
+            all.known.planted().len() as u64,
+            all.check_size_for_values().map(none),
+        );
+    }
+    if all.known.storage_cutover == 0 {
+        let reason = "No sidecar records that storage encryption was enabled";
+        return Basis::new(rows, Err(reason.to_owned()));
+    }
+    // Overwritten values have no row on the final disks, and the rows of objects may have no canary.
+    let canaries = all.known.planted().iter().zip(&all.tally.canary_presence);
+    let stored = canaries
+        .filter(|(one, seen)| is_late(one.clear_allowed) && seen.as_version)
+        .count();
+    Basis::optional(
+        rows.max(stored as u64),
+        "No value was stored after storage encryption was enabled",
+        format!(
+            "No plaintext leak: scanned for {}; ignored {} written before encryption was enabled",
+            counted(all.known.planted().len(), "canary"),
+            counted(early_rows, "plaintext value")
+        ),
+    )
+}
+
+fn is_late(clear_allowed: ClearAllowed) -> bool {
+    clear_allowed > ClearAllowed::Anywhere
 }

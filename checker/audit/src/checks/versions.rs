@@ -40,7 +40,7 @@ impl Versions {
                 && !is_malformed
                 && !matches!(item.content, Content::Unknown)
             {
-                self.add(&row.key, item.canary);
+                self.add(&row.key, disk.unique_write(item));
             }
         }
     }
@@ -97,11 +97,12 @@ impl Versions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::canaries::ClearAllowed;
+    use crate::canaries::{Carrier, ClearAllowed};
 
     #[test]
     fn detects_value_that_reappears_after_overwrite() {
         let planted = [30, 31, 32, 33].map(|value| Planted {
+            carrier: Carrier::RegisterOrList,
             key: 4,
             value,
             clear_allowed: ClearAllowed::Anywhere,

@@ -232,6 +232,12 @@ impl<'a> DiskSnapshot<'a> {
         })
     }
 
+    /// Returns the index of an item's canary, if clients write that value only once.
+    pub(crate) fn unique_write(&self, item: &Item<'_>) -> Option<usize> {
+        item.canary
+            .filter(|at| self.known.planted()[*at].is_written_once())
+    }
+
     /// Returns an item's location, annotated with the client write that produced it.
     pub(crate) fn location(&self, item: &Item<'_>) -> Location {
         let planted = self.known.planted();

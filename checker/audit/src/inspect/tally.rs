@@ -165,7 +165,7 @@ impl Tally {
             .planted()
             .iter()
             .zip(&self.canary_presence)
-            .filter(|(_, seen)| !seen.as_version);
+            .filter(|(planted, seen)| planted.is_written_once() && !seen.as_version);
         let values = unseen.map(|(planted, _)| (planted.key, planted.value));
         Some(NeverStored {
             since_ms,

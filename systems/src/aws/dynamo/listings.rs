@@ -15,14 +15,15 @@ pub(super) async fn perform(
     client: &DynamoClient,
     action: &ObjectAction,
 ) -> Result<Completion<ObjectAction>, RequestError> {
-    let mut reader = ValueReader::new(&client.canary);
+    let canary = client.canary.for_bodies();
+    let mut reader = ValueReader::new(&canary);
     let mut completed = action.clone();
     match &mut completed {
         ObjectAction::Add {
             to, element, added, ..
         } => {
             let mut item = primary_key(to.key, *element);
-            item[REGISTER] = string(&client.canary, to.key, *element);
+            item[REGISTER] = string(&canary, to.key, *element);
             let is_new = format!("attribute_not_exists({KEY})");
             let body = json!({"TableName": LISTINGS, "Item": item, "ConditionExpression": is_new});
             *added = Some(client.call_if("PutItem", body).await?.is_some());
