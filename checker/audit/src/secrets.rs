@@ -51,16 +51,20 @@ fn encodings(name: &str, key: &[u8]) -> Vec<Secret> {
 
 /// Returns every encoding of a key that is given as text. A store may use the text itself, or decode it first.
 pub(crate) fn spellings_of_text(name: &str, text: &str) -> Vec<Secret> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    let of_hex: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
-    let decoded = of_hex.or_else(|| STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok());
-    let mut all = decoded.map_or_else(Vec::new, |key| encodings(name, &key));
+    let mut all = decode_text(text).map_or_else(Vec::new, |key| encodings(name, &key));
     for secret in encodings(name, text.as_bytes()) {
         if all.iter().all(|known| known.bytes != secret.bytes) {
             all.push(secret);
         }
     }
     all
+}
+
+/// Decodes a key from hex or base64.
+pub(crate) fn decode_text(text: &str) -> Option<Vec<u8>> {
+    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    let of_hex: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+    of_hex.or_else(|| STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok())
 }
 
 /// Returns the base64 characters that depend only on the key when it is preceded by `before` bytes (modulo 3) and

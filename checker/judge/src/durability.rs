@@ -100,6 +100,7 @@ impl DurabilityCheck {
         self.read.sort();
         let of_nodes = every_node::verdict(&self.final_reads, &self.read, expectations);
         let mut result = self.check_losses(expectations);
+        result.unchecked.extend(every_node::unchecked(expectations));
         if let Some(of_nodes) = of_nodes.filter(|one| one.verdict >= result.verdict) {
             result.reason = if of_nodes.verdict == result.verdict {
                 format!("{}; {}", result.reason, of_nodes.reason)

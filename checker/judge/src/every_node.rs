@@ -79,6 +79,18 @@ pub(crate) fn verdict(
     })
 }
 
+/// Returns what the reads through every node cannot show.
+pub(crate) fn unchecked(expectations: &Expectations) -> Option<String> {
+    expectations.key_rotations_ns.as_ref()?;
+    let item = if expectations.damaged_nodes.is_empty() {
+        // A response does not show which node decrypted the value.
+        "the keys of followers that forward reads (the leader decrypts for them)"
+    } else {
+        "reads through every node (a fault damaged files)"
+    };
+    (expectations.members != Some(1)).then(|| item.to_owned())
+}
+
 /// Describes one node's failed reads of an object, if they persisted while that node served other reads.
 fn persistent_failure(failed: &[&FinalRead], served: &[&FinalRead]) -> Option<String> {
     let last = failed.last()?;

@@ -45,7 +45,7 @@ impl InvariantChecker for KeysSecret {
         }
         let scanned = &all.tally.scanned;
         if let Some(keys) = all.known.store_keys() {
-            return of_store_file(keys, scanned);
+            return of_store_file(keys, all.known.recovered_keys.len(), scanned);
         }
         (all.known.kek.is_some() || all.tally.missing.has_no_kek()).then(|| {
             let keys = keys_in_use(all.known);
@@ -63,7 +63,8 @@ impl InvariantChecker for KeysSecret {
 }
 
 /// Returns `None` if keyquake knows none of the store's keys.
-fn of_store_file(keys: &StoreKeys, scanned: &Scanned) -> Option<Basis> {
+fn of_store_file(keys: &StoreKeys, recovered: usize, scanned: &Scanned) -> Option<Basis> {
+    let count = keys.secrets.len() + recovered;
     let short = keys
         .secrets
         .iter()
@@ -79,10 +80,11 @@ fn of_store_file(keys: &StoreKeys, scanned: &Scanned) -> Option<Basis> {
             "No key exposed: scanned {} in {} for {}",
             counted(scanned.bytes, "byte"),
             counted(scanned.files, "file"),
-            counted(keys.secrets.len(), "known key")
+            counted(count, "known key")
         )),
     };
-    Some(Basis::new(keys.secrets.len() as u64, reason))
+    let unknown = "keys that the store generates (keyquake does not know them)";
+    Some(Basis::new(count as u64, reason).except((recovered == 0).then(|| unknown.to_owned())))
 }
 
 /// Returns the number of keys that the nodes could have exposed: the DEKs, and the KEK if any node loaded it.

@@ -73,7 +73,9 @@ impl InvariantChecker for Nonce {
                     counted(listings.ignored, "listing")
                 );
             }
-            return Some(Basis::new(all.nonces, result.map(|()| summary)));
+            return Some(
+                Basis::new(all.nonces, result.map(|()| summary)).except(listings.unchecked()),
+            );
         }
         let (_, opened) = all.envelopes();
         all.is_encrypting().then(|| {

@@ -175,14 +175,14 @@ impl InvariantChecker for ListedRotations {
             "The key version never decreased across {}",
             counted(versions.len(), "version")
         );
-        Some(match all.check_listings() {
+        let basis = match all.check_listings() {
             None => Basis::optional(
                 changes,
                 unchanged,
                 format!(
                     "{monotonic}; without an `envelopes` command, the key of new data is not checked"
                 ),
-            ),
+            ).except(["the key of new data (the store file has no `envelopes` command)".to_owned()]),
             Some(Err(reason)) => Basis::new(0, Err(reason)),
             Some(Ok(())) if changes == 0 => Basis::new(0, Ok(unchanged.to_owned())),
             Some(Ok(())) => Basis::optional(
@@ -195,6 +195,7 @@ impl InvariantChecker for ListedRotations {
                     counted(self.checked, "new ciphertext")
                 ),
             ),
-        })
+};
+        Some(basis.except(all.tally.listings.unchecked()))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The rest of the audit uses [`DiskContents`], which is the same for every store. `reference` and `elastickv`
 //! implement each store's directory layout. `database` reads the reference store's engine, and `pebble` and `etcd`
-//! read elastickv's. `vault` only lists ciphertexts, with the help of `bbolt` and `msgpack`.
+//! read elastickv's. `vault` and `vault_keys` list only ciphertexts and keys, with the help of `bbolt` and `msgpack`.
 
 mod bbolt;
 mod bytes;
@@ -21,6 +21,7 @@ pub(crate) mod registry;
 mod snapshot;
 pub(crate) mod sparse;
 pub(crate) mod vault;
+pub(crate) mod vault_keys;
 
 use std::fs::{self, File};
 use std::io;

@@ -13,7 +13,7 @@ use super::{DiskError, bbolt, files, msgpack, read_file};
 use crate::listing::{ListedEnvelope, hex};
 
 /// The keyring is encrypted with the root key, although its header always names term 1.
-const KEYRING: &[u8] = b"core/keyring";
+pub(super) const KEYRING: &[u8] = b"core/keyring";
 
 /// The payload of a command in the Raft log.
 #[derive(Clone, PartialEq, Message)]

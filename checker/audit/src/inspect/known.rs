@@ -17,7 +17,7 @@ use super::missing::Missing;
 use super::sidecar_states::SidecarStates;
 use super::{AT_THE_END, Node};
 use crate::canaries::Planted;
-use crate::disk::DEFAULT_GROUP;
+use crate::disk::{DEFAULT_GROUP, vault_keys};
 use crate::evidence::RunEvidence;
 use crate::keyring::Keyring;
 use crate::nonces::SetReuse;
@@ -47,6 +47,8 @@ pub(crate) struct Known<'a> {
     rings: Vec<Keyring>,
     /// Every key that appeared in any sidecar during the run.
     pub(crate) ever: Keyring,
+    /// The name and text of each key that a store file's secrets unlock on the final disks.
+    pub(crate) recovered_keys: BTreeSet<(String, String)>,
     /// The reused nonces found by earlier audits of this cluster.
     pub(crate) earlier_reuses: Vec<SetReuse>,
     /// The nodes that presumably had a sidecar, but whose sidecar is missing.
@@ -72,6 +74,7 @@ impl<'a> Known<'a> {
             first_raft_cutover: 0,
             rings: Vec::new(),
             ever: Keyring::default(),
+            recovered_keys: BTreeSet::new(),
             earlier_reuses: Vec::new(),
             without_sidecar: BTreeSet::new(),
         };
@@ -93,6 +96,7 @@ impl<'a> Known<'a> {
                 known.ever.add(sidecar, kek);
             }
         }
+        known.recovered_keys = known.recover_keys();
         known.complete_rings(missing);
         let reported_cutovers = subject.reported_cutovers;
         let own = known.own_sidecars();
@@ -309,10 +313,21 @@ impl<'a> Known<'a> {
             .store_keys()
             .into_iter()
             .flat_map(|keys| &keys.secrets)
+            .chain(&self.recovered_keys)
             .filter(|(_, text)| text.len() >= SHORTEST_BYTES);
         keys.chain(kek.flat_map(|kek| secrets::spellings("KEK", kek.expose())))
             .chain(texts.flat_map(|(name, text)| secrets::spellings_of_text(name, text)))
             .collect()
+    }
+
+    fn recover_keys(&self) -> BTreeSet<(String, String)> {
+        let mut recovered = BTreeSet::new();
+        for (_, secret) in self.store_keys().into_iter().flat_map(|keys| &keys.secrets) {
+            for node in &self.subject.nodes {
+                recovered.extend(vault_keys::recover(&node.data_dir, secret).unwrap_or_default());
+            }
+        }
+        recovered
     }
 }
 

@@ -95,6 +95,17 @@ impl ListingTally {
         })
     }
 
+    /// Describes the listings that were ignored, if any.
+    pub(crate) fn unchecked(&self) -> Option<String> {
+        (self.ignored > 0).then(|| {
+            format!(
+                "{} of {} (a fault had corrupted data)",
+                self.ignored,
+                counted(self.ignored + self.disks, "disk copy")
+            )
+        })
+    }
+
     /// Returns why the listings cannot support a valid verdict, if they cannot.
     pub(crate) fn check(&self, known: &Known<'_>) -> Result<(), String> {
         if let Some(error) = &self.first_error {

@@ -191,6 +191,12 @@ fn nonce_reuse_is_a_finding_unless_a_fault_corrupted_data() {
     run.assert_finds(&["nonce-reused"]);
     run.evidence.corrupted_ns = Some(SECOND);
     run.assert_finds(&[]);
+    for id in ["ENC-NONCE", "ENC-ROTATE"] {
+        assert_eq!(
+            run.audit().invariant(id).unwrap().unchecked,
+            ["4 of 6 disk copies (a fault had corrupted data)"]
+        );
+    }
 }
 
 #[test]
@@ -317,4 +323,38 @@ fn comparing_no_nonces_with_earlier_runs_is_inconclusive() {
         .add_to(&mut registry, "run", &NonceSet::default())
         .unwrap();
     assert_eq!(audit.verdict, Verdict::Inconclusive, "{audit}");
+}
+
+/// The fixture is the state of a throwaway Vault 2.0.1 node after one rotation. A Python script decrypted its keys.
+#[test]
+fn searches_for_the_keys_that_the_unseal_key_unlocks() {
+    const UNSEAL_KEY: &str = "3510edcb9109fd05e6fe1019e49745ccf9959751851fc4e1cb6fc206af57de61";
+    let packed: &[u8] = include_bytes!("../fixtures/vault/rotated.db.zst");
+    let mut run = Run::clean();
+    run.write("final/data/n1/vault.db", zstd::decode_all(packed).unwrap());
+    let unchecked = |run: &Run| {
+        run.audit()
+            .invariant("ENC-KEYS-SECRET")
+            .unwrap()
+            .unchecked
+            .len()
+    };
+    assert_eq!(unchecked(&run), 1);
+    run.keys.secrets[0].1 = UNSEAL_KEY.to_owned();
+    assert_eq!(unchecked(&run), 0);
+    run.assert_finds(&[]);
+    for (name, hex) in [
+        (
+            "root key",
+            "527faf3a8a60a30d5e0c53e17dcf219f06b35f9cf0327ad81c3d5312d5b67d04",
+        ),
+        (
+            "barrier key 2",
+            "457d8e80a24bbcb13d4fe1798a2f01c7eed0ea04c8a78efb19934b4c0b6b0f73",
+        ),
+    ] {
+        run.write("final/data/n2/dump", hex);
+        run.assert_finds(&["key-in-the-clear"]);
+        assert!(run.audit().to_string().contains(name));
+    }
 }

@@ -160,6 +160,7 @@ fn an_encrypted_store_must_return_its_data_through_every_serving_node() {
         on(&check(|_| [TIMEOUT, None]), "DUR").verdict,
         Verdict::Inconclusive
     );
+    assert!(on(&check(|_| [None; 2]), "DUR").unchecked[0].contains("forward reads"));
     // The node is down, recovers too late for its errors to persist, or finally returns the data.
     for result in [
         check(|_| [NO_KEY; 2]),
