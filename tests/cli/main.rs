@@ -30,6 +30,7 @@ mod matrix;
 mod operator_schedules;
 mod operator_steps;
 mod output;
+mod plaintext;
 mod recorded;
 mod repeat;
 mod scenarios;

@@ -145,12 +145,13 @@ fn cutover(history: &History, plan: &Plan, call: Call) -> (u64, u64) {
     let effective = entries.filter_map(|(number, planned, fault)| {
         // A step also gets an `Effective` event if the store rejected it as expected, so check the response to see
         // whether encryption was really enabled.
-        let response = timeline.response(number);
-        let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
-        // A call that was in flight during a fault may not have taken effect.
-        let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
-            && !may_be_hit(&plan.faults, number as usize)
-            && is_accepted;
+        let is_accepted = match timeline.response(number) {
+            Some(response) => response.observed == Some(Outcome::Accepted),
+            // A call whose response was lost in a fault may not have taken effect.
+            None => !may_be_hit(&plan.faults, number as usize),
+        };
+        let is_cutover =
+            is_accepted && CallRequest::of(planned).is_some_and(|request| request.call == call);
         fault.at(FaultStep::Effective).filter(|_| is_cutover)
     });
     effective
