@@ -38,7 +38,7 @@ impl<'r> CheckContext<'r> {
         Ok(CheckContext {
             observed: &recorded.observations,
             requirements: requirements(&run, voters, expectations),
-            former_leaders: FormerLeaders::of(&run, voters, expectations),
+            former_leaders: FormerLeaders::of(&run, &survey.first_writes, voters, expectations),
             stats,
             timeline,
             survey,

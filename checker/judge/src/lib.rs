@@ -66,7 +66,7 @@ mod survey;
 mod unreadable;
 mod wellformed;
 
-pub use availability::{ReconnectBackoff, RecoveryStarts, recovery_starts};
+pub use availability::{ReconnectBackoff, RecoveryStarts};
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
 pub use expectations::{
@@ -78,7 +78,7 @@ pub use judgement::{
     Verdict, WorkloadStats,
 };
 pub use objects::{ObjectHistory, ObjectVerdicts};
-pub use pipeline::{DiskResults, check, check_events, check_file, check_objects};
+pub use pipeline::{DiskResults, check, check_events, check_file, check_objects, recovery_starts};
 pub use place::Place;
 pub use rollout::intended_outcome;
 pub use stale_read::REPLICA_LAG;

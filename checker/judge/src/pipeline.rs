@@ -4,7 +4,7 @@ use elle_rs::history::file::{ReadError, TornTail};
 use elle_rs::history::{Event, Key, Value};
 use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
 
-use crate::availability::Service;
+use crate::availability::{RecoveryStarts, Service};
 use crate::certified::Judged;
 use crate::context::CheckContext;
 use crate::duplicate_writes::{self, WrittenTwice};
@@ -93,6 +93,18 @@ pub fn check_objects(
     let run = RecordedRun::default();
     let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, &run, expectations);
     objects::check(histories, &context, expectations)
+}
+
+/// Returns what AVAIL requires at `time_ns` of a run in progress. Without recorded leaders, every fault is assumed to have
+/// caused a failover, which gives the latest possible starts.
+pub fn recovery_starts(
+    run: &RecordedRun,
+    expectations: &Expectations,
+    time_ns: u64,
+) -> RecoveryStarts {
+    let (events, torn) = (&run.events[..], None);
+    let Ok(context) = CheckContext::of(&InMemory { events, torn }, run, expectations);
+    context.requirements.starts_at(time_ns)
 }
 
 fn histories<H: Recorded + ?Sized>(

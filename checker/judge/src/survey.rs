@@ -30,9 +30,34 @@ pub(crate) struct Survey {
     /// successful write.
     changing: FxHashMap<u32, u64>,
     pub last_change: Option<u64>,
+    pub first_writes: FirstWrites,
     pub malformed_responses: MalformedResponses,
     /// The index of the last invocation of each process.
     invocations: FxHashMap<u32, u64>,
+}
+
+/// For each node, the first successful write that was sent after each event other than an operation. A write is given
+/// by the index of its invocation and the time of its completion.
+#[derive(Default)]
+pub(crate) struct FirstWrites(FxHashMap<u16, Vec<(u64, u64)>>);
+
+impl FirstWrites {
+    fn add(&mut self, node: u16, write: (u64, u64), last_event: u64) {
+        let writes = self.0.entry(node).or_default();
+        if write.0 > last_event && writes.last().is_none_or(|(index, _)| *index < last_event) {
+            writes.push(write);
+        }
+    }
+
+    /// Returns when a node acknowledged a write that was sent after the event with this index.
+    pub fn after(&self, event: u64, node: u16) -> Option<u64> {
+        let writes = self.0.get(&node)?;
+        Some(
+            writes
+                .get(writes.partition_point(|(index, _)| *index < event))?
+                .1,
+        )
+    }
 }
 
 /// The keys in order of first use, each with the size of its events in bytes.
@@ -81,7 +106,16 @@ impl Survey {
             Kind::Invoke if changes(&op.action) => {
                 self.changing.insert(op.process, op.index);
             }
-            Kind::Ok => self.last_change = self.changing.remove(&op.process).or(self.last_change),
+            Kind::Ok => {
+                let invocation = self.changing.remove(&op.process);
+                self.last_change = invocation.or(self.last_change);
+                if let Some((index, node)) = invocation.zip(op.node)
+                    && !matches!(op.action, Action::Cas { swapped: false, .. })
+                {
+                    let last_event = self.frame.last().map_or(0, Event::index);
+                    self.first_writes.add(node, (index, op.time_ns), last_event);
+                }
+            }
             _ => {
                 self.changing.remove(&op.process);
             }

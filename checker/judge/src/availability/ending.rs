@@ -3,34 +3,25 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::words;
-use keyquake_record::{ProbeLog, RecordedRun};
+use keyquake_record::ProbeLog;
 
 use super::gaps::{Gap, Source};
 use super::requirements::Requirements;
-use crate::context::CheckContext;
-use crate::expectations::Expectations;
-use crate::recorded::InMemory;
 use crate::run::seconds;
 
 /// When the recovery bound starts for each node that must serve, and for the cluster (`None`) if it must.
 pub type RecoveryStarts = BTreeMap<Option<u16>, u64>;
 
-/// Returns the requirements at `time_ns` of a run in progress. Without recorded leaders, every fault is assumed to have
-/// caused a failover, which gives the latest possible starts.
-pub fn recovery_starts(
-    run: &RecordedRun,
-    expectations: &Expectations,
-    time_ns: u64,
-) -> RecoveryStarts {
-    let (events, torn) = (&run.events[..], None);
-    let Ok(context) = CheckContext::of(&InMemory { events, torn }, run, expectations);
-    let period = context.requirements.at(time_ns);
-    let members = period.members().into_iter().flat_map(BTreeMap::keys);
-    members
-        .map(|node| Some(*node))
-        .chain([None])
-        .filter_map(|node| Some((node, period.bound_start_ns(node)?)))
-        .collect()
+impl Requirements {
+    pub fn starts_at(&self, time_ns: u64) -> RecoveryStarts {
+        let period = self.at(time_ns);
+        let members = period.members().into_iter().flat_map(BTreeMap::keys);
+        members
+            .map(|node| Some(*node))
+            .chain([None])
+            .filter_map(|node| Some((node, period.bound_start_ns(node)?)))
+            .collect()
+    }
 }
 
 /// Describes an outage whose end the probe did not observe. A node that is down is left to ROL-RESTART.

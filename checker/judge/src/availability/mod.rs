@@ -30,7 +30,7 @@ use keyquake_invariants::Invariant;
 use keyquake_record::{changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
-pub use self::ending::{RecoveryStarts, recovery_starts};
+pub use self::ending::RecoveryStarts;
 pub(crate) use self::gaps::{GapFinder, RequestEvent, Service};
 pub(crate) use self::health::requirements;
 pub(crate) use self::rejections::Rejections;

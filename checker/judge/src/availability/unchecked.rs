@@ -37,9 +37,7 @@ pub(super) fn of(
         all.push("service during operator steps (the run had no probe)".to_owned());
     }
     if expectations.members.is_some_and(|members| members >= 3) && !tests_failover(run, required) {
-        all.push(
-            "failover (no fault removed the leader for longer than the recovery bound)".to_owned(),
-        );
+        all.push("failover (the leader was never away for the recovery bound)".to_owned());
     }
     all
 }

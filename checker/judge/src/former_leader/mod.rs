@@ -20,6 +20,7 @@ use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 use crate::run::{Run, Workload, percent};
 use crate::stale_read::LOST_UPDATE;
+use crate::survey::FirstWrites;
 
 /// The note added to a verdict when stale reads were tolerated.
 const EXCLUDED_NOTE: &str = "the reads that a former leader may have served were excluded";
@@ -32,7 +33,12 @@ pub(crate) struct FormerLeaders {
 }
 
 impl FormerLeaders {
-    pub fn of(run: &Run<'_>, nodes: u16, expectations: &Expectations) -> Self {
+    pub fn of(
+        run: &Run<'_>,
+        writes: &FirstWrites,
+        nodes: u16,
+        expectations: &Expectations,
+    ) -> Self {
         let promises = &expectations.promises;
         if !promises.former_leaders_answer {
             return FormerLeaders::default();
@@ -43,7 +49,7 @@ impl FormerLeaders {
             } else {
                 &[]
             };
-            Windows::of(run, leaders, nodes, expectations)
+            Windows::of(run, writes, leaders, nodes, expectations)
         };
         FormerLeaders {
             of_registers: windows(promises.reports_leader),

@@ -12,6 +12,7 @@ use keyquake_record::{FaultInterval, Leadership};
 use crate::availability::Times;
 use crate::expectations::{Expectations, FaultEffect};
 use crate::run::Run;
+use crate::survey::FirstWrites;
 
 /// How late a new leader may be recorded, and how long a former leader needs to learn of it once they are connected.
 const LAG_NS: u64 = 1_500_000_000;
@@ -33,6 +34,7 @@ impl Windows {
     /// If `leaders` is empty, any node may have led.
     pub fn of(
         run: &Run<'_>,
+        writes: &FirstWrites,
         leaders: &[Leadership],
         nodes: u16,
         expectations: &Expectations,
@@ -43,6 +45,7 @@ impl Windows {
             let fault = Fault {
                 time: fault.start_ns()..fault.end_ns().unwrap_or(end_ns),
                 recorded: fault,
+                writes,
                 expectations,
                 voters: expectations.members.unwrap_or(nodes),
             };
@@ -71,6 +74,7 @@ impl Windows {
 struct Fault<'a> {
     recorded: &'a FaultInterval,
     time: Range<u64>,
+    writes: &'a FirstWrites,
     expectations: &'a Expectations,
     voters: u16,
 }
@@ -147,11 +151,18 @@ impl Fault<'_> {
             .saturating_add(LAG_NS);
         let replaced_ns = leader.replaced_ns.filter(|ns| *ns <= informed_ns);
         if node == leader.node {
-            let grace_ns = self.expectations.promises.recovery_bound_ns.max(stalled_ns);
+            let latest_ns = self
+                .time
+                .end
+                .saturating_add(self.expectations.promises.recovery_bound_ns);
+            // A node that gets a write committed is connected to the current leader again.
+            let healed = self.recorded.at(FaultStep::Healed);
+            let written_ns = healed.and_then(|event| self.writes.after(event.index, node));
+            let until_ns =
+                written_ns.map_or(latest_ns, |ns| latest_ns.min(ns.saturating_add(LAG_NS)));
             let may_be_replaced =
                 replaced_ns.is_some() || is_isolated && self.lasted_ns() >= ELECTION_NS;
-            return may_be_replaced
-                .then_some(self.time.start..self.time.end.saturating_add(grace_ns));
+            return may_be_replaced.then_some(self.time.start..until_ns.max(informed_ns));
         }
         let mut reachable_ns = self.time.start;
         if self.effect() == Some(FaultEffect::DisablesNodes)

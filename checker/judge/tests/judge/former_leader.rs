@@ -20,6 +20,8 @@ struct Case {
     reader: u32,
     read_ms: u64,
     value: u64,
+    /// The node that acknowledges a write right after the fault.
+    writer: u32,
 }
 
 const PAUSED: Case = Case {
@@ -30,6 +32,7 @@ const PAUSED: Case = Case {
     reader: 0,
     read_ms: 4_100,
     value: 10,
+    writer: 1,
 };
 const ISOLATED: Case = Case {
     fault: "partition-one",
@@ -66,7 +69,9 @@ impl Case {
                 history.on_node(self.reader, read(1, Some(self.value)), None);
                 history.on_node(self.reader, list(2, &[1]), None);
             } else {
-                history.fault_of(self.fault, 0, Healed);
+                history
+                    .fault_of(self.fault, 0, Healed)
+                    .on_node(self.writer, write(3, 1), None);
             }
         }
         let expectations = Expectations {
@@ -188,6 +193,11 @@ fn any_other_stale_read_is_a_violation() {
             ..PAUSED
         },
         // The nodes have had time to learn of the new leader.
+        Case {
+            writer: 0,
+            read_ms: 6_000,
+            ..PAUSED
+        },
         Case {
             reader: 2,
             read_ms: 6_000,
