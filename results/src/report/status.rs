@@ -37,13 +37,13 @@ pub fn tally(judgement: &Judgement) -> String {
     Vec::from_iter(parts.map(|(count, status)| format!("{count} {status}"))).join(", ")
 }
 
-/// Lists what the verdicts do not cover. Each item starts with the label of its invariant.
+/// Lists what the verdicts do not cover, with one item per invariant.
 pub fn unchecked(judgement: &Judgement) -> impl Iterator<Item = String> {
-    judgement.invariants.iter().flat_map(|one| {
-        one.unchecked
-            .iter()
-            .map(|item| format!("{}: {item}", label(&one.id)))
-    })
+    let partial = judgement
+        .invariants
+        .iter()
+        .filter(|one| !one.unchecked.is_empty());
+    partial.map(|one| format!("{}: {}", label(&one.id), one.unchecked.join("; ")))
 }
 
 /// Describes how many ciphertexts the audit read, and which encryption checks did not apply.

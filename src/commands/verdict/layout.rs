@@ -2,6 +2,7 @@
 
 use keyquake_judge::Verdict;
 use keyquake_results::{InvariantLine, Summary, counted, invariant_label, invariant_name};
+use keyquake_terminal::lines::wrapped;
 use keyquake_terminal::screen::{Screen, Tone, TonedText};
 
 use super::areas::{area, listed};
@@ -134,10 +135,11 @@ fn groups(screen: &mut Screen, summary: &Summary, area_lines: usize, unexercised
 
 /// Adds what the verdicts do not cover. These lines qualify the check marks, so they are never shortened.
 fn not_checked(screen: &mut Screen, summary: &Summary) {
-    let label = [format!("{:<MARK_WIDTH$}", "– Not checked").into()];
-    for item in &summary.unchecked {
-        screen.hanging(2, &label, item.as_str());
-    }
+    let label = TonedText::from(format!("{:<MARK_WIDTH$}", "– Not checked"));
+    column(screen, label, |width| {
+        let items = summary.unchecked.iter();
+        items.flat_map(|item| wrapped(item, width)).collect()
+    });
 }
 
 /// Adds the encryption checks that did not apply to an encrypted run.
@@ -161,8 +163,13 @@ fn group(screen: &mut Screen, heading: &str, members: &[&InvariantLine], lines_m
 }
 
 fn names(screen: &mut Screen, label: TonedText, ids: &[&str], lines_max: usize) {
+    column(screen, label, |width| listed(ids, width, lines_max));
+}
+
+/// Adds lines after a label. `lines` receives the available width.
+fn column(screen: &mut Screen, label: TonedText, lines: impl FnOnce(usize) -> Vec<String>) {
     let mut labels = [label];
-    for text in listed(ids, screen.width_after(2, &labels), lines_max) {
+    for text in lines(screen.width_after(2, &labels)) {
         screen.hanging(2, &labels, text);
         labels = [" ".repeat(MARK_WIDTH).into()];
     }
