@@ -68,6 +68,13 @@ install_moto() {
             flask flask-cors
 }
 
+# The built-in store file needs NATS 2.10 or later, which Debian 12 does not have.
+install_nats() {
+    export KEYQUAKE_TEST_NATS=$tools/nats/bin/nats-server
+    [ -x "$KEYQUAKE_TEST_NATS" ] ||
+        GOBIN=$tools/nats/bin CGO_ENABLED=0 go install github.com/nats-io/nats-server/v2@v2.15.3
+}
+
 docker_responds() { has docker && timeout 10 docker info >/dev/null 2>&1; }
 
 dockerd_pid=
@@ -108,8 +115,8 @@ chmod 1777 "$TMPDIR"
 
 has cargo-nextest || install_nextest
 need etcd etcd-server 'test(etcd)'
-need nats-server nats-server 'test(nats::)'
-need redis-server redis-server 'test(/^stores::.*redis_/)'
+need nats-server nats-server 'test(nats::) - binary(live-failures)'
+need redis-server redis-server 'test(/^stores::.*redis_|^failures::.*redis::/)'
 need python3 python3 'test(python) | test(your-store.md)'
 need git git 'test(/^ci_templates::/)'
 need mkfs.ext4 e2fsprogs 'test(ext4)'
@@ -119,6 +126,11 @@ need chromium-headless-shell chromium-headless-shell 'test(/^manual::.*browser::
 if [ "$tier" = slow ]; then
     need qemu-system-x86_64 qemu-system-x86 'test(/^exact::/)'
     need go golang 'test(_in_go) | package(process-clock)'
+    [ -n "${KEYQUAKE_TEST_NATS:-}" ] || install_nats ||
+        missing 'test(/^failures::.*nats::/)' \
+            "NATS could not be built (set KEYQUAKE_TEST_NATS to a current nats-server)"
+    [ -n "${KEYQUAKE_TEST_ELASTICKV:-}" ] ||
+        skip 'test(/^failures::.*elastickv::/)' "elastickv is missing (set KEYQUAKE_TEST_ELASTICKV to its binary)"
 fi
 # The seeded bugs and plans that need a KMS. They may use either server.
 kms_plans='binary(live-plans) & test(/kms|old-kek-destroyed/)'
@@ -126,7 +138,7 @@ has moto_server || install_moto ||
     missing "test(/^aws::|^key_lifecycle::.*moto/) | ($kms_plans)" \
         "moto could not be installed (on Debian: apt-get install python3-venv)"
 has vault || conda_install vault vault=2.0.1 ||
-    missing "test(/^vault::|^key_lifecycle::.*vault/) | ($kms_plans)" \
+    missing "test(/^vault::|^(key_lifecycle|failures)::.*vault/) | ($kms_plans)" \
         "vault is missing (conda install -c conda-forge vault)"
 docker_responds || start_docker ||
     missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
@@ -134,6 +146,8 @@ docker_responds || start_docker ||
 
 # The remaining prerequisites are properties of the host, so they cannot be installed.
 is_root || skip 'test(as_root::) | package(forgetful-disk)' "some tests need root"
+is_root || unshare --user --map-root-user --net true 2>/dev/null ||
+    skip 'binary(live-failures)' "network namespaces need root or unprivileged user namespaces"
 [ -w /dev/fuse ] || skip 'test(/fuse_disk|^crash_points::/) | package(forgetful-disk)' "/dev/fuse is not writable"
 [ -w /dev/net/tun ] || skip 'test(/^links::/)' "/dev/net/tun is not writable"
 grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "the kernel does not support XFS"
@@ -143,6 +157,7 @@ grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "
 # The global limit on concurrent clusters. A cluster mostly waits, and takes about a third of a core.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 export KEYQUAKE_TEST_RETRIES=$TMPDIR/retries
+export KEYQUAKE_TEST_CONTROLS=$TMPDIR/controls
 cargo build --locked --workspace --example run
 status=0
 cargo nextest run --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||

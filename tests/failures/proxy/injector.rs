@@ -1,0 +1,154 @@
+//! Applies a failure to the reads and writes of any protocol.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::Write;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use super::leader::Leadership;
+use crate::setup::{Event, Setup};
+use crate::store::{Node, Store};
+use crate::table::Failure;
+
+/// One in this many puts is dropped.
+const DROP_EVERY: u64 = 20;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Kind {
+    Read,
+    /// An unconditional write of a register.
+    Put,
+    /// Any other write.
+    Write,
+}
+
+/// A read or write that a client has sent.
+pub trait Request {
+    type Response: Clone;
+
+    /// Returns the parts of the request that contain its keys and values.
+    fn parts(&mut self) -> Vec<&mut [u8]>;
+    fn rejection(&self, message: &str) -> Self::Response;
+    async fn forward(self) -> anyhow::Result<Self::Response>;
+
+    /// Returns the response to a put, if the proxy can make one up.
+    fn acknowledgment(&self) -> Option<Self::Response> {
+        None
+    }
+}
+
+pub struct Injector<R> {
+    setup: &'static Setup,
+    node: &'static Node,
+    leadership: &'static Leadership,
+    puts: AtomicU64,
+    /// The last response to each read before the node froze.
+    frozen: Mutex<HashMap<Vec<u8>, R>>,
+}
+
+impl<R: Clone> Injector<R> {
+    pub fn new(
+        setup: &'static Setup,
+        node: &'static Node,
+        leadership: &'static Leadership,
+    ) -> Arc<Self> {
+        Arc::new(Injector {
+            setup,
+            node,
+            leadership,
+            puts: AtomicU64::new(1),
+            frozen: Mutex::default(),
+        })
+    }
+
+    pub async fn handle(
+        &self,
+        kind: Kind,
+        mut request: impl Request<Response = R>,
+    ) -> anyhow::Result<R> {
+        let is_write = kind != Kind::Read;
+        if is_write {
+            self.setup.record(Event::FirstWrite);
+        }
+        let trigger = || self.setup.record(Event::Triggered);
+        let is_active = self.setup.has(Event::Onset);
+        match self.setup.failure {
+            Some(Failure::FrozenNode) if !is_active && !is_write => {
+                let read = request.parts().concat();
+                let response = request.forward().await?;
+                self.frozen.lock().unwrap().insert(read, response.clone());
+                return Ok(response);
+            }
+            _ if !is_active => {}
+            Some(Failure::FrozenNode) if !is_write && self.is_frozen() => {
+                trigger();
+                if let Some(old) = self.frozen.lock().unwrap().get(&request.parts().concat()) {
+                    return Ok(old.clone());
+                }
+                // The frozen data has no other keys.
+                rename_keys(&mut request);
+            }
+            Some(Failure::RejectsWritesEarly | Failure::RejectsWritesLate) if is_write => {
+                trigger();
+                return Ok(request.rejection("writes are disabled"));
+            }
+            Some(Failure::HangsWritesEarly | Failure::HangsWritesLate) if is_write => {
+                trigger();
+                return std::future::pending().await;
+            }
+            Some(Failure::NeverFailsOver) if self.leadership.is_leader_lost() => {
+                trigger();
+                return Ok(request.rejection("the leader is unreachable"));
+            }
+            Some(Failure::DropsWrites) if kind == Kind::Put && self.is_next_put_dropped() => {
+                trigger();
+                if let Some(response) = request.acknowledgment() {
+                    return Ok(response);
+                }
+                // Writing another key yields an acknowledgment with a valid revision.
+                rename_keys(&mut request);
+            }
+            Some(Failure::StoresPlaintext)
+                if kind == Kind::Put && self.setup.store != Store::Nats =>
+            {
+                self.log(request.parts().concat());
+            }
+            _ => {}
+        }
+        request.forward().await
+    }
+
+    fn is_frozen(&self) -> bool {
+        self.leadership.is_follower() && self.setup.claim(&self.node.id)
+    }
+
+    fn is_next_put_dropped(&self) -> bool {
+        self.puts
+            .fetch_add(1, Ordering::Relaxed)
+            .is_multiple_of(DROP_EVERY)
+    }
+
+    /// Appends a request to a file in the data directory. A disk fault may block or fail the write, which must not
+    /// affect the request.
+    fn log(&self, request: Vec<u8>) {
+        let (setup, path) = (self.setup, self.node.data.join("requests"));
+        tokio::task::spawn_blocking(move || {
+            let mut file = File::options().create(true).append(true).open(path)?;
+            file.write_all(&request)?;
+            file.sync_all().map(|()| setup.record(Event::Triggered))
+        });
+    }
+}
+
+/// Redirects a request to keys that no client uses, such as `kz-r-7` for `kq-r-7`. Length fields remain valid.
+fn rename_keys(request: &mut impl Request) {
+    for part in request.parts() {
+        for start in Vec::from_iter(memchr::memmem::find_iter(part, b"kq-")) {
+            // The end of a range has a dot.
+            if matches!(part.get(start + 4), Some(b'-' | b'.')) {
+                part[start + 1] = b'z';
+            }
+        }
+    }
+}

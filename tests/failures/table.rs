@@ -1,0 +1,126 @@
+//! The table of failures: the stores that each applies to, the plan that it needs, and the invariants that it violates.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use keyquake_nemesis::{CRASH_LOOP, KILL, POWER_LOSS, PlannedFault, RESTART, Target};
+use keyquake_plan::Plan;
+use serde::{Deserialize, Serialize};
+
+use crate::store::Store;
+
+/// The time from the first write to an early failure.
+const EARLY: Duration = Duration::from_secs(2);
+/// The time from a late failure to the planned end of the run.
+const LATE: Duration = Duration::from_secs(3);
+/// The minimum duration of a generated plan's long fault.
+const LONG_FAULT: Duration = Duration::from_secs(9);
+
+#[derive(Clone, Copy, PartialEq, ValueEnum, Serialize, Deserialize)]
+pub enum Failure {
+    /// Every node rejects all writes for the rest of the run, but still serves reads.
+    RejectsWritesEarly,
+    RejectsWritesLate,
+    /// Every node leaves all writes without a response for the rest of the run, but still serves reads.
+    HangsWritesEarly,
+    HangsWritesLate,
+    /// A node's data directory is empty after each restart.
+    LosesData,
+    /// Some writes to registers are acknowledged, but not applied.
+    DropsWrites,
+    /// One node serves old data whenever it is a follower.
+    FrozenNode,
+    /// Nodes serve no requests until an unreachable leader is back.
+    NeverFailsOver,
+    /// Every second start of a node crashes.
+    CrashesOnStart,
+    /// Values are stored in plaintext, although encryption is on.
+    StoresPlaintext,
+}
+
+impl Failure {
+    /// Returns the reason why a store cannot have this failure.
+    pub fn not_applicable(self, store: Store) -> Option<&'static str> {
+        match (self, store) {
+            (Self::NeverFailsOver, Store::Redis) => Some("n1 is always the primary"),
+            (Self::StoresPlaintext, Store::Etcd | Store::Redis) => {
+                Some("the store has no encryption at rest")
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns whether only `./test --slow` runs a cell. The live tier has one failure, on the stores that need no build.
+    pub fn is_slow(self, store: Store) -> bool {
+        self != Self::RejectsWritesLate || matches!(store, Store::Elastickv | Store::Nats)
+    }
+
+    /// Returns the invariants of which at least one must have a new finding.
+    pub fn violates(self, store: Store) -> &'static [&'static str] {
+        match self {
+            Self::RejectsWritesEarly
+            | Self::RejectsWritesLate
+            | Self::HangsWritesEarly
+            | Self::HangsWritesLate
+            | Self::NeverFailsOver => &["AVAIL"],
+            // Without its streams or its keyring, the store returns errors instead of wrong values.
+            Self::LosesData if matches!(store, Store::Nats | Store::Vault) => {
+                &["DUR", "AVAIL", "ROL-RESTART"]
+            }
+            Self::LosesData => &["DUR", "LIN", "SSER"],
+            Self::DropsWrites => &["DUR", "LIN"],
+            Self::FrozenNode => &["LIN", "SSER"],
+            Self::CrashesOnStart => &["ROL-RESTART"],
+            Self::StoresPlaintext => &["ENC-PLAIN"],
+        }
+    }
+
+    /// Returns the value of `--encryption`, if the failure needs it. Vault is always encrypted.
+    pub fn encryption(self, store: Store) -> Option<&'static str> {
+        match (self, store) {
+            (Self::StoresPlaintext, Store::Reference | Store::Elastickv) => Some("raft"),
+            (Self::StoresPlaintext, Store::Nats) => Some("storage"),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a plan has the faults that this failure needs.
+    pub fn can_occur_in(self, plan: &Plan) -> bool {
+        let mut faults = plan.faults.iter();
+        match self {
+            Self::RejectsWritesLate | Self::HangsWritesLate => {
+                faults.all(|fault| fault.at + fault.hold < self.onset(plan))
+            }
+            // Replication may legitimately restore the data of a single node.
+            Self::LosesData => faults
+                .find(|fault| restarts(fault))
+                .is_some_and(|fault| fault.target == Target::All),
+            Self::CrashesOnStart => faults.any(restarts),
+            Self::NeverFailsOver => faults.any(|fault| {
+                fault.kind.isolates.is_some()
+                    && fault.target == Target::Leader
+                    && fault.hold >= LONG_FAULT
+            }),
+            _ => true,
+        }
+    }
+
+    /// Returns the time from the first write until the proxies start to fail.
+    pub fn onset(self, plan: &Plan) -> Duration {
+        match self {
+            Self::RejectsWritesLate | Self::HangsWritesLate => plan.time - LATE,
+            Self::RejectsWritesEarly | Self::HangsWritesEarly | Self::FrozenNode => EARLY,
+            _ => Duration::ZERO,
+        }
+    }
+}
+
+fn restarts(fault: &PlannedFault) -> bool {
+    [&KILL, &RESTART, &CRASH_LOOP, &POWER_LOSS].contains(&fault.kind)
+}
+
+/// Returns the kebab-case name of a store or failure.
+pub fn name(value: impl ValueEnum) -> String {
+    let value = value.to_possible_value().expect("no variant is skipped");
+    value.get_name().to_owned()
+}
