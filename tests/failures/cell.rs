@@ -6,16 +6,16 @@ use std::path::Path;
 use anyhow::ensure;
 use keyquake_test_support::{ATTEMPTS, retry};
 
-use crate::run::{Outcome, Run};
+use crate::run::{Finding, Outcome, Run};
 use crate::store::Store;
-use crate::table::Failure;
+use crate::table::{Anomaly, Failure, known_findings};
 
 /// The environment variable that names a new directory, in which the tests' processes share the controls' outcomes.
 const CONTROLS: &str = "KEYQUAKE_TEST_CONTROLS";
 
 pub fn check(store: Store, failure: Failure) -> anyhow::Result<()> {
     let run = Run::first_for(store, failure)?;
-    let expected = failure.violates(store);
+    let expected = failure.expected(store);
     let broken = retry(ATTEMPTS, || match run.execute(Some(failure)) {
         Ok(outcome) if is_starved(&outcome, expected) => Err("CPU starvation".to_owned()),
         other => Ok(other),
@@ -24,33 +24,40 @@ pub fn check(store: Store, failure: Failure) -> anyhow::Result<()> {
 
     ensure!(broken.is_triggered, "the failure never occurred");
     ensure!(!control.is_triggered, "a failure occurred in the control");
-    // elastickv has known bugs, and Redis replicas serve stale reads.
+    let is_known = |finding: &Finding| known_findings(store).contains(&finding.id.as_str());
+    // elastickv and Redis violate their promises in too many ways to list.
     ensure!(
-        control.findings.is_empty() || matches!(store, Store::Elastickv | Store::Redis),
+        control.findings.iter().all(is_known) || matches!(store, Store::Elastickv | Store::Redis),
         "the control is {control}"
     );
     let is_found = broken.findings.iter().any(|finding| {
-        expected.contains(&finding.invariant.as_str())
+        is_expected(finding, expected)
+            && !is_known(finding)
             && control.findings.iter().all(|old| old.id != finding.id)
     });
     ensure!(
         broken.verdict == "violated" && is_found,
-        "expected a new finding of {}\nthe broken store is {broken}\nthe control is {control}",
-        expected.join(" or ")
+        "expected a new finding among {expected:?}\nthe broken store is {broken}\nthe control is {control}"
     );
     Ok(())
 }
 
+fn is_expected(finding: &Finding, expected: &[Anomaly]) -> bool {
+    expected.contains(&(&finding.invariant, &finding.anomaly))
+}
+
 /// Returns whether an overloaded host kept the expected invariants from having a finding. Any other inconclusive
 /// verdict is a miss, and is not retried.
-fn is_starved(outcome: &Outcome, expected: &[&str]) -> bool {
-    let is_expected = |id: &str| expected.contains(&id);
-    let mut inconclusive = outcome.inconclusive.iter();
-    !outcome
+fn is_starved(outcome: &Outcome, expected: &[Anomaly]) -> bool {
+    let is_found = outcome
         .findings
         .iter()
-        .any(|one| is_expected(&one.invariant))
-        && inconclusive.any(|(id, why)| is_expected(id) && why.contains("the host was overloaded"))
+        .any(|one| is_expected(one, expected));
+    !is_found
+        && outcome.inconclusive.iter().any(|(id, reason)| {
+            expected.iter().any(|(invariant, _)| invariant == id)
+                && reason.contains("the host was overloaded")
+        })
 }
 
 /// Runs the control, unless another cell with the same options has done so.

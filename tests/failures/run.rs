@@ -42,6 +42,7 @@ pub struct Outcome {
 pub struct Finding {
     pub id: String,
     pub invariant: String,
+    pub anomaly: String,
     pub title: String,
 }
 
@@ -137,6 +138,7 @@ fn findings(scene: &Scene) -> anyhow::Result<Vec<Finding>> {
     let finding = |finding: &Value| Finding {
         id: text(&finding["id"]),
         invariant: text(&finding["sighting"]["invariant"]),
+        anomaly: text(&finding["sighting"]["anomaly"]),
         title: text(&finding["title"]),
     };
     Ok(listed.iter().map(finding).collect())
@@ -152,8 +154,8 @@ impl fmt::Display for Outcome {
         for finding in &self.findings {
             write!(
                 f,
-                "\n  {} {}: {}",
-                finding.id, finding.invariant, finding.title
+                "\n  {} {} {}: {}",
+                finding.id, finding.invariant, finding.anomaly, finding.title
             )?;
         }
         for (id, reason) in &self.inconclusive {

@@ -16,6 +16,9 @@ const LATE: Duration = Duration::from_secs(3);
 /// The minimum duration of a generated plan's long fault.
 const LONG_FAULT: Duration = Duration::from_secs(9);
 
+/// An invariant's ID and the name of one of its anomalies.
+pub type Anomaly = (&'static str, &'static str);
+
 #[derive(Clone, Copy, PartialEq, ValueEnum, Serialize, Deserialize)]
 pub enum Failure {
     /// Every node rejects all writes for the rest of the run, but still serves reads.
@@ -55,23 +58,34 @@ impl Failure {
         self != Self::RejectsWritesLate || matches!(store, Store::Elastickv | Store::Nats)
     }
 
-    /// Returns the invariants of which at least one must have a new finding.
-    pub fn violates(self, store: Store) -> &'static [&'static str] {
+    /// Returns the anomalies of which at least one must be a new finding. The invariant alone would also match a
+    /// store's own bugs, such as elastickv's duplicate writes.
+    pub fn expected(self, store: Store) -> &'static [Anomaly] {
         match self {
             Self::RejectsWritesEarly
             | Self::RejectsWritesLate
             | Self::HangsWritesEarly
-            | Self::HangsWritesLate
-            | Self::NeverFailsOver => &["AVAIL"],
+            | Self::HangsWritesLate => &[
+                ("AVAIL", "unavailable"),
+                ("AVAIL", "majority-unserved"),
+                ("AVAIL", "member-unserved"),
+            ],
             // Without its streams or its keyring, the store returns errors instead of wrong values.
-            Self::LosesData if matches!(store, Store::Nats | Store::Vault) => {
-                &["DUR", "AVAIL", "ROL-RESTART"]
-            }
-            Self::LosesData => &["DUR", "LIN", "SSER"],
-            Self::DropsWrites => &["DUR", "LIN"],
-            Self::FrozenNode => &["LIN", "SSER"],
-            Self::CrashesOnStart => &["ROL-RESTART"],
-            Self::StoresPlaintext => &["ENC-PLAIN"],
+            Self::LosesData if matches!(store, Store::Nats | Store::Vault) => &[
+                ("DUR", "unreadable"),
+                ("AVAIL", "unavailable"),
+                ("AVAIL", "member-unserved"),
+                ("ROL-RESTART", "member-unserved"),
+            ],
+            Self::LosesData | Self::DropsWrites => &[
+                ("DUR", "lost-write"),
+                ("LIN", "lost-update"),
+                ("LIN", "stale-read"),
+            ],
+            Self::FrozenNode => &[("LIN", "stale-read")],
+            Self::NeverFailsOver => &[("AVAIL", "majority-unserved")],
+            Self::CrashesOnStart => &[("ROL-RESTART", "exit"), ("ROL-RESTART", "failed-restart")],
+            Self::StoresPlaintext => &[("ENC-PLAIN", "canary-in-the-clear")],
         }
     }
 
@@ -112,6 +126,17 @@ impl Failure {
             Self::RejectsWritesEarly | Self::HangsWritesEarly | Self::FrozenNode => EARLY,
             _ => Duration::ZERO,
         }
+    }
+}
+
+/// Returns findings that the unbroken store has in some runs. They never count as new, and a control may have them.
+pub fn known_findings(store: Store) -> &'static [&'static str] {
+    match store {
+        // NATS 2.15.3 fails to start after a key rotation; see docs/track-record.md.
+        Store::Nats => &["F-t9kw"],
+        // Replicas serve stale reads, during faults and without them.
+        Store::Redis => &["F-p0k8", "F-pbrr"],
+        _ => &[],
     }
 }
 
