@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::{Mutex as StdMutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 use crate::cgroup::NodeResources;
 use crate::disk::{
@@ -57,6 +57,8 @@ pub struct Cluster {
     kms: Option<Arc<Kms>>,
     nodes: Vec<Mutex<Node>>,
     ids: Vec<String>,
+    /// Notified on each start of the node at the same position.
+    started: Vec<Notify>,
     /// The intended state of the links, as set by faults.
     wanted: StdMutex<Matrix>,
 }
@@ -91,6 +93,7 @@ impl Cluster {
         }
         Ok(Self {
             ids: specs.iter().map(|spec| spec.id.clone()).collect(),
+            started: specs.iter().map(|_| Notify::new()).collect(),
             wanted: StdMutex::new(Matrix::all_open(network.node_count())),
             nodes: specs
                 .into_iter()
@@ -334,6 +337,14 @@ impl Cluster {
         self.runtime.status(self.id(node))
     }
 
+    /// Waits for a node's next start, even if that process exits immediately. Returns immediately if the node is up.
+    pub async fn wait_start(&self, node: u16) {
+        let started = self.started[usize::from(node)].notified();
+        if !self.status(node).is_up() {
+            started.await;
+        }
+    }
+
     /// Waits for a node to exit. Returns immediately if it already has.
     pub async fn wait_exit(&self, node: u16) -> Result<Ending, ClusterError> {
         Ok(self.runtime.wait_exit(self.id(node)).await?)
@@ -399,6 +410,7 @@ impl Cluster {
         }
         let pid = self.runtime.start(&spec).await?;
         node.starts += 1;
+        self.started[usize::from(spec.index)].notify_waiters();
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
             // Failing to record the PID is harmless in most cases, because `heal` can usually find a node by its

@@ -15,7 +15,7 @@ use super::running_cluster::RunningCluster;
 
 /// The interval for checking whether a node has stalled.
 const STALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval for polling a node that is down, or an admin call that is in flight.
+/// The interval for polling an admin call that is in flight.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a halted process is given to exit on its own.
 const EXIT_GRACE: Duration = Duration::from_secs(3);
@@ -46,10 +46,7 @@ impl RunningCluster {
     /// Watches one node. Returns when the history is closed.
     async fn watch_exits_of(&self, node: u16) {
         loop {
-            // A spare may be started at any time.
-            while !self.cluster.status(node).is_up() {
-                sleep(POLL_INTERVAL).await;
-            }
+            self.cluster.wait_start(node).await;
             let exit_status = tokio::select! {
                 exit_status = self.cluster.wait_exit(node) => exit_status,
                 still = self.wait_for_stall(node) => {
