@@ -24,6 +24,7 @@ pub fn with_long_fault(
     faults: &[PlannedFault],
     time: Duration,
     may_extend: bool,
+    has_pauses: bool,
     store: &dyn System,
 ) -> Option<(Vec<PlannedFault>, Duration)> {
     let position = faults.iter().position(|planned| {
@@ -37,7 +38,14 @@ pub fn with_long_fault(
     let at = faults[position].at;
     // The bound starts only once the nodes have reconnected after the earlier faults.
     let backoff = store.max_backoff().min(at - faults[0].at);
-    let hold = long_hold(store.recovery_bound()) + backoff;
+    let bound = store.recovery_bound();
+    // An outage counts only while clients send requests. The margin covers one pause, but a longer fault has several.
+    let pauses = if has_pauses {
+        long_hold(bound).saturating_sub(SLOT) / 2
+    } else {
+        Duration::ZERO
+    };
+    let hold = long_hold(bound) + backoff + pauses;
     let slot = if may_extend { hold.min(SLOT) } else { hold };
     if at + slot > Duration::from_millis(last_heal(time)) {
         return None;
@@ -70,7 +78,7 @@ mod tests {
         ];
         let long = |faults: &[PlannedFault], store: &str, may_extend| {
             let store = keyquake_systems::system(store.parse().unwrap());
-            let (faults, time) = with_long_fault(faults, time, may_extend, &*store)?;
+            let (faults, time) = with_long_fault(faults, time, may_extend, false, &*store)?;
             let seconds = |one: &PlannedFault| (one.at.as_secs(), one.hold.as_secs());
             Some((Vec::from_iter(faults.iter().map(seconds)), time.as_secs()))
         };
@@ -83,6 +91,9 @@ mod tests {
             long(&generated, "etcd", true)
         );
         assert_eq!(long(&generated, "vault", false), None);
+        let nats = keyquake_systems::system("nats".parse().unwrap());
+        let (paused, _) = with_long_fault(&generated, time, true, true, &*nats).unwrap();
+        assert_eq!(paused[1].hold.as_secs(), 24);
         assert_eq!(long(&generated[3..], "etcd", true), None);
         assert_eq!(long(&generated[..1], "etcd", true), None);
     }

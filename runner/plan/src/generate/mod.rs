@@ -185,6 +185,12 @@ fn plan_with_duration(
         faults: Vec::new(),
         must: None,
     };
+    // The `Pauses` load pattern tests an idle cluster. Turn off the availability probe for it, because the probe would
+    // keep the cluster busy.
+    plan.probe = plan
+        .workloads
+        .iter()
+        .any(|workload| workload.load != Load::Pauses);
     // The rollout rules do not apply to stores defined by a store file.
     let maintenance = store.maintenance(&[]);
     let maintenance_steps = maintenance
@@ -283,8 +289,13 @@ fn plan_with_duration(
         let mut untried = untried::of(&fault_args, &faults);
         let mut time = time;
         if has_long_fault
-            && let Some((others, longer)) =
-                long_fault::with_long_fault(&faults, time, shape.time.is_none(), &*store)
+            && let Some((others, longer)) = long_fault::with_long_fault(
+                &faults,
+                time,
+                shape.time.is_none(),
+                !plan.probe,
+                &*store,
+            )
         {
             let missing = untried::of(&fault_args, &others);
             if missing.len() <= untried.len() {
@@ -312,12 +323,6 @@ fn plan_with_duration(
     };
     let chosen = events::most_eventful((0..candidates).map(with_schedule));
     let mut plan = chosen.unwrap_or(plan);
-    // The `Pauses` load pattern tests an idle cluster. Turn off the availability probe for it, because the probe would
-    // keep the cluster busy.
-    plan.probe = plan
-        .workloads
-        .iter()
-        .any(|workload| workload.load != Load::Pauses);
     if focused.is_some() {
         state::keep_steady(&mut plan);
     } else if is_swarm {
