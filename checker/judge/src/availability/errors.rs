@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use keyquake_record::REJECTION_CLASSES;
+
 /// The classes of errors that a client reports when the store does not respond.
 const NO_RESPONSE: [&str; 4] = ["connect", "connection", "timeout", "truncated"];
 /// The number of distinct messages after which further ones are grouped by their class.
@@ -45,6 +47,20 @@ impl ErrorTally {
             message: message.to_owned(),
             ..TalliedError::default()
         })
+    }
+
+    /// Returns whether most errors are responses that no election, conflict or overload explains.
+    pub fn are_rejections(&self) -> bool {
+        let is_rejection = |error: &&TalliedError| {
+            class(&error.message).is_some_and(|class| REJECTION_CLASSES.contains(&class))
+        };
+        let rejected: u64 = self
+            .0
+            .values()
+            .filter(is_rejection)
+            .map(|error| error.count)
+            .sum();
+        2 * rejected > self.0.values().map(|error| error.count).sum()
     }
 
     /// Returns the most frequent error. If the store did not send it, the store's most frequent error follows.

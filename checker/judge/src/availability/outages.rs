@@ -9,6 +9,9 @@ use super::requirements::{Activity, Demand, Period, Requirements};
 use super::times::Times;
 use crate::judgement::Verdict;
 
+/// How long a store must reject requests, without ever recovering, before CPU starvation no longer explains it.
+const REJECTED_FOR_GOOD_NS: u64 = 45_000_000_000;
+
 /// A gap, and how much of it counts toward the recovery bound.
 pub(super) struct MeasuredGap<'a> {
     pub gap: &'a Gap,
@@ -89,6 +92,11 @@ pub(super) fn measure<'a>(gap: &'a Gap, requirements: &'a Requirements) -> Optio
     }
     let period = decisive?;
     let under_faults = requirements.times(|period| period.activity == Activity::Fault);
+    // The probe records only its first error.
+    let is_rejected_for_good = gap.time.end == u64::MAX
+        && gap.source != Source::Probe
+        && all.highest_ns > REJECTED_FOR_GOOD_NS.max(bound_ns.saturating_mul(2))
+        && gap.attempts.errors.are_rejections();
     Some(MeasuredGap {
         gap,
         counted_ns: all.highest_ns,
@@ -96,7 +104,10 @@ pub(super) fn measure<'a>(gap: &'a Gap, requirements: &'a Requirements) -> Optio
         needs_fault: period.activity == Activity::Fault
             && required.without(&under_faults).total_ns() <= bound_ns,
         required,
-        verdict: match (all.highest_ns > bound_ns, certain.highest_ns > bound_ns) {
+        verdict: match (
+            all.highest_ns > bound_ns,
+            certain.highest_ns > bound_ns || is_rejected_for_good,
+        ) {
             (_, true) => Verdict::Violated,
             (true, false) => Verdict::Inconclusive,
             (false, false) => Verdict::Valid,

@@ -339,3 +339,32 @@ fn quotes_the_error_of_the_store_and_the_nodes_that_return_it() {
         "{explanation}"
     );
 }
+
+#[test]
+fn starvation_does_not_excuse_rejecting_writes_for_good() {
+    let observed = Observations {
+        starved: vec![StarvedTime {
+            from_ns: 0,
+            until_ns: 100_000 * MILLISECOND,
+        }],
+        ..led_by_n1()
+    };
+    for (error, seconds, is_violation) in [
+        ("unknown: read-only", 60, true),
+        ("unknown: read-only", 30, false),
+        ("no-leader: election", 60, false),
+        ("timeout: no response", 60, false),
+    ] {
+        let mut history = History::new();
+        history.ok(write(1, 1));
+        for value in 2..seconds {
+            history.wait(1_000).on_node(0, write(1, value), Some(error));
+        }
+        let result = history.check_observed(&planned(), &observed);
+        if is_violation {
+            assert_violated(&result, "AVAIL", &["unavailable"]);
+        } else {
+            assert_inconclusive(&result, "AVAIL", "overloaded");
+        }
+    }
+}
