@@ -29,9 +29,9 @@ pub enum Failure {
     HangsWritesLate,
     /// A node's data directory is empty after each restart.
     LosesData,
-    /// Some writes to registers are acknowledged, but not applied.
+    /// Some writes are acknowledged, but not applied.
     DropsWrites,
-    /// One node serves old data whenever it is a follower.
+    /// One node serves old data whenever it is a follower. On Redis, whose replicas do that anyway, it is the primary.
     FrozenNode,
     /// Nodes serve no requests until an unreachable leader is back.
     NeverFailsOver,
@@ -79,6 +79,9 @@ impl Failure {
             ],
             Self::LosesData | Self::DropsWrites => &[
                 ("DUR", "lost-write"),
+                ("DUR", "lost-append"),
+                ("OBJ", "lost-element"),
+                ("OBJ", "lost"),
                 ("LIN", "lost-update"),
                 ("LIN", "stale-read"),
             ],

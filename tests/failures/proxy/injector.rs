@@ -11,7 +11,7 @@ use crate::setup::{Event, Setup};
 use crate::store::{Node, Store};
 use crate::table::Failure;
 
-/// One in this many puts is dropped.
+/// One in this many writes is dropped.
 const DROP_EVERY: u64 = 20;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,7 +42,7 @@ pub struct Injector<R> {
     setup: &'static Setup,
     node: &'static Node,
     leadership: &'static Leadership,
-    puts: AtomicU64,
+    writes: AtomicU64,
     /// The last response to each read before the node froze.
     frozen: Mutex<HashMap<Vec<u8>, R>>,
 }
@@ -57,7 +57,7 @@ impl<R: Clone> Injector<R> {
             setup,
             node,
             leadership,
-            puts: AtomicU64::new(1),
+            writes: AtomicU64::new(1),
             frozen: Mutex::default(),
         })
     }
@@ -101,9 +101,9 @@ impl<R: Clone> Injector<R> {
                 trigger();
                 return Ok(request.rejection("the leader is unreachable"));
             }
-            Some(Failure::DropsWrites) if kind == Kind::Put && self.is_next_put_dropped() => {
+            Some(Failure::DropsWrites) if is_write && self.is_next_write_dropped() => {
                 trigger();
-                if let Some(response) = request.acknowledgment() {
+                if let Some(response) = request.acknowledgment().filter(|_| kind == Kind::Put) {
                     return Ok(response);
                 }
                 // Writing another key yields an acknowledgment with a valid revision.
@@ -120,11 +120,14 @@ impl<R: Clone> Injector<R> {
     }
 
     fn is_frozen(&self) -> bool {
+        if self.setup.store == Store::Redis {
+            return self.node.id == "n1";
+        }
         self.leadership.is_follower() && self.setup.claim(&self.node.id)
     }
 
-    fn is_next_put_dropped(&self) -> bool {
-        self.puts
+    fn is_next_write_dropped(&self) -> bool {
+        self.writes
             .fetch_add(1, Ordering::Relaxed)
             .is_multiple_of(DROP_EVERY)
     }
