@@ -39,6 +39,8 @@ pub enum Failure {
     CrashesOnStart,
     /// Values are stored in plaintext, although encryption is on.
     StoresPlaintext,
+    /// Watches stay open, but deliver nothing from late in the run on.
+    StopsWatches,
 }
 
 impl Failure {
@@ -49,6 +51,7 @@ impl Failure {
             (Self::StoresPlaintext, Store::Etcd | Store::Redis) => {
                 Some("the store has no encryption at rest")
             }
+            (Self::StopsWatches, _) if store != Store::Etcd => Some("the client has no watches"),
             _ => None,
         }
     }
@@ -85,6 +88,7 @@ impl Failure {
                 ("LIN", "lost-update"),
                 ("LIN", "stale-read"),
             ],
+            Self::StopsWatches => &[("WATCH", "watch-stopped")],
             Self::FrozenNode => &[("LIN", "stale-read")],
             Self::NeverFailsOver => &[("AVAIL", "majority-unserved")],
             Self::CrashesOnStart => &[("ROL-RESTART", "exit"), ("ROL-RESTART", "failed-restart")],
@@ -112,6 +116,7 @@ impl Failure {
             Self::LosesData => faults
                 .find(|fault| restarts(fault))
                 .is_some_and(|fault| fault.target == Target::All),
+            Self::StopsWatches => plan.workloads.iter().any(|one| one.name.name == "watch"),
             Self::CrashesOnStart => faults.any(restarts),
             Self::NeverFailsOver => faults.any(|fault| {
                 fault.kind.isolates.is_some()
@@ -125,7 +130,9 @@ impl Failure {
     /// Returns the time from the first write until the proxies start to fail.
     pub fn onset(self, plan: &Plan) -> Duration {
         match self {
-            Self::RejectsWritesLate | Self::HangsWritesLate => plan.time - LATE,
+            Self::RejectsWritesLate | Self::HangsWritesLate | Self::StopsWatches => {
+                plan.time - LATE
+            }
             Self::RejectsWritesEarly | Self::HangsWritesEarly | Self::FrozenNode => EARLY,
             _ => Duration::ZERO,
         }

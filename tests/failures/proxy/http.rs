@@ -7,7 +7,7 @@ use bytes::Bytes;
 use etcd_wire::request_op::Request::RequestRange;
 use etcd_wire::{PutRequest, TxnRequest};
 use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use hyper::body::{Frame, Incoming};
 use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Response, StatusCode, Version};
@@ -76,10 +76,16 @@ async fn respond(
     let target = Vec::from(head.uri.path_and_query().map_or("/", |path| path.as_str()));
     if !accesses_data(&head) {
         // Watches and leases are streams, so they cannot be buffered.
-        return Ok(store
-            .send(head, &target, Body::new(body))
-            .await?
-            .map(Body::new));
+        let is_watch = grpc_method(&head) == Some("Watch");
+        let filter = move |frame: Frame<Bytes>| {
+            if is_watch && frame.is_data() && injector.stops_watch() {
+                Frame::data(Bytes::new())
+            } else {
+                frame
+            }
+        };
+        let response = store.send(head, &target, Body::new(body)).await?;
+        return Ok(response.map(|body| Body::new(body.map_frame(filter))));
     }
     let body = body.collect().await?.to_bytes().into();
     let call = Call {

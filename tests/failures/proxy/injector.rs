@@ -119,6 +119,16 @@ impl<R: Clone> Injector<R> {
         request.forward().await
     }
 
+    /// Returns whether to discard the next response of a watch.
+    pub fn stops_watch(&self) -> bool {
+        let stops =
+            self.setup.failure == Some(Failure::StopsWatches) && self.setup.has(Event::Onset);
+        if stops {
+            self.setup.record(Event::Triggered);
+        }
+        stops
+    }
+
     fn is_frozen(&self) -> bool {
         if self.setup.store == Store::Redis {
             return self.node.id == "n1";
