@@ -84,7 +84,7 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let started = Instant::now();
     let reconnected = Duration::from_nanos(running.reconnected_ns());
     let reconnects_within = reconnected.saturating_sub(recorder.elapsed());
-    let until = started + reconnects_within + running.system.recovery_bound();
+    let until = started + reconnects_within + running.system.facts().recovery_bound;
     let groups = 1..=running.plan.cluster.groups;
     let groups = groups.map(|group| progress(running, group, nodes.clone(), until));
     let (mut groups, mut services) = tokio::join!(join_all(groups), services(running, &due, until));
@@ -136,7 +136,7 @@ async fn progress(
     };
     let is_due =
         |node: &Replica| excused(node).is_none() && node.last.is_none_or(|applied| applied < goal);
-    let bound = running.system.recovery_bound();
+    let bound = running.system.facts().recovery_bound;
     let has_time = |node: &Replica| {
         let now = Instant::now();
         now < until || now < until + bound && node.is_advancing(now, bound)

@@ -120,7 +120,7 @@ impl Docker {
 
 fn wanted(plan: &Plan, binaries: &Programs) -> ImageSources {
     let (by_release, other) = binaries.by_release(|source| Some(source.clone()));
-    let built_in = if keyquake_systems::system(plan.cluster.system).is_built_in() {
+    let built_in = if keyquake_systems::facts(plan.cluster.system).is_built_in {
         let mut releases = plan.releases();
         releases.extend(Release::ALL.map(|release| release.to_string()));
         releases.into_iter().collect()

@@ -119,7 +119,7 @@ async fn phases(
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
         is_open_ended: true,
-        backoff: Backoff::new(running.system.recovery_bound()),
+        backoff: Backoff::new(running.system.facts().recovery_bound),
     };
     let revisions = running.recorder.revision_log();
     setup.connect.record_revisions(revisions);
@@ -307,7 +307,7 @@ async fn stop_after_recovery_bound(
     running: &RunningCluster,
     stop: &watch::Sender<bool>,
 ) -> Infallible {
-    tokio::time::sleep(running.system.recovery_bound() + OUTAGE_MARGIN).await;
+    tokio::time::sleep(running.system.facts().recovery_bound + OUTAGE_MARGIN).await;
     stop.send_replace(true);
     std::future::pending().await
 }

@@ -206,7 +206,7 @@ impl Environment {
         kms?;
         self.hooks = self.system.start_hooks(&cluster)?;
         cluster.start_first(self.plan.cluster.nodes).await?;
-        let deadline = tokio::time::Instant::now() + self.system.start_timeout();
+        let deadline = tokio::time::Instant::now() + self.system.facts().start_timeout;
         for spec in self.members() {
             self.ready(&cluster, spec, deadline).await?;
         }

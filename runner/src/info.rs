@@ -66,7 +66,7 @@ pub fn binaries(
     all: &[NodeSpec],
     given: &Programs,
 ) -> anyhow::Result<Vec<BinaryInfo>> {
-    let is_built_in = keyquake_systems::system(plan.cluster.system).is_built_in();
+    let is_built_in = keyquake_systems::facts(plan.cluster.system).is_built_in;
     let in_image = plan.cluster.runtime == RuntimeName::Docker && !is_built_in;
     let mut binaries: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
     for spec in all {
@@ -94,7 +94,7 @@ pub fn binaries(
 fn repeat_command(plan: &Plan, dir: &RunDir, binaries: &Programs) -> String {
     let (system, mut args) = (plan.cluster.system, binary_args(binaries));
     // A binary replaces the built-in store only on request.
-    if !args.is_empty() && keyquake_systems::system(system).is_built_in() {
+    if !args.is_empty() && keyquake_systems::facts(system).is_built_in {
         args = format!("--system {system} {args}");
     }
     keyquake_results::repeat_command(&dir.plan(), &args)

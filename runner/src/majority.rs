@@ -28,7 +28,7 @@ impl RunningCluster {
             if is_disturbed || self.leader.leader().is_some() {
                 led = Instant::now();
             }
-            let leads = led.elapsed() <= self.system.recovery_bound() + LEADER_MARGIN;
+            let leads = led.elapsed() <= self.system.facts().recovery_bound + LEADER_MARGIN;
             let mut members: Vec<u16> = nodes.clone().collect();
             members.retain(|node| !self.rollout.is_outside(*node));
             let lost = self.rollout.lost_majority(&members, leads, |_| false);

@@ -116,7 +116,7 @@ async fn probe_node(
     let mut requests = FuturesUnordered::new();
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut pacer = Pacer::new(running.system.recovery_bound());
+    let mut pacer = Pacer::new(running.system.facts().recovery_bound);
     let mut hurry = pin!(probe.hurry.notified().fuse());
     let mut is_hurried = false;
     loop {

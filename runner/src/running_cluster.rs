@@ -58,7 +58,7 @@ impl RunningCluster {
         requests: Option<Requests>,
     ) -> RunningCluster {
         let (system, specs) = (&environment.system, &environment.specs);
-        let max_backoff_ns = system.max_backoff().as_nanos() as u64;
+        let max_backoff_ns = system.facts().max_backoff.as_nanos() as u64;
         RunningCluster {
             plan: environment.plan.clone(),
             specs: specs.clone(),
@@ -192,7 +192,7 @@ impl LeaderFinder for RunningCluster {
 
     fn election_time(&self) -> Duration {
         // The recovery bound also covers restarts and reconnections.
-        self.system.recovery_bound() / 2
+        self.system.facts().recovery_bound / 2
     }
 
     async fn leader_of(&self, group: u16) -> Option<u16> {

@@ -35,7 +35,7 @@ pub fn example(
     let network = allow_own_networks(NetworkMode::Auto)?;
     let available = match kms {
         None => Available::on_this_host(system, &Programs::default(), &network),
-        Some(kms) if keyquake_systems::system(system).has_rollout() => {
+        Some(kms) if keyquake_systems::facts(system).has_rollout => {
             Available::with_kms(system, kms, &network)
         }
         Some(_) => {

@@ -90,7 +90,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     };
     let is_binary = |source: &ImageSource| matches!(source, ImageSource::Program(_));
     let mut given = options.programs.all();
-    let is_built_in = keyquake_systems::system(plan.cluster.system).is_built_in();
+    let is_built_in = keyquake_systems::facts(plan.cluster.system).is_built_in;
     if is_built_in && !may_replace_built_in && given.any(|(_, one)| is_binary(one)) {
         return Err(input(anyhow!(
             "--binary requires --system, because the reference store is built in"

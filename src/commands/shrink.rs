@@ -138,7 +138,7 @@ fn comment(subject: &Subject, how_often: &str, path: &Path) -> String {
     let mut lines = vec![format!("Reproduces {}{how_often}.", subject.id), what];
     lines.extend(subject.builds.iter().map(|one| format!("Seen on {one}.")));
     lines.push(String::new());
-    let is_built_in = keyquake_systems::system(subject.plan.cluster.system).is_built_in();
+    let is_built_in = keyquake_systems::facts(subject.plan.cluster.system).is_built_in;
     let binary_option = if is_built_in { "" } else { " --binary PATH" };
     lines.push(format!(
         "  keyquake replay {}{binary_option}",

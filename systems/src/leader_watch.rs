@@ -34,8 +34,8 @@ impl LeaderWatch {
     pub fn start(system: Arc<dyn System>, nodes: Vec<NodeSpec>, leader: Option<u16>) -> Self {
         let last = Arc::new(AtomicU32::new(leader.map_or(NONE, u32::from)));
         let changes = Arc::<Mutex<Changes>>::default();
-        let has_stale_followers = system.reads_late_at_followers();
-        let needs_leader = has_stale_followers || system.changes_at_leader_only();
+        let has_stale_followers = system.facts().reads_late_at_followers;
+        let needs_leader = has_stale_followers || system.facts().changes_at_leader_only;
         let task = tokio::spawn({
             let (last, changes) = (last.clone(), changes.clone());
             async move {

@@ -16,6 +16,7 @@ pub mod elastickv;
 mod encoding;
 mod errors;
 pub mod etcd;
+mod facts;
 mod http;
 mod key_inspector;
 mod leader_watch;
@@ -34,6 +35,7 @@ pub use binaries::Programs;
 pub use build_feature::BuildFeature;
 pub use described::{Store, in_directory};
 pub use elastickv::encryption::{KeyFiles, colliding_id};
+pub use facts::StoreFacts;
 pub use key_inspector::KeyInspector;
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;
@@ -46,8 +48,7 @@ pub use system::{System, SystemError, SystemOptions};
 /// into the keyquake binary.
 pub fn system_of(name: SystemName, binaries: Programs) -> Arc<dyn System> {
     match name {
-        SystemName::Reference => elastickv::reference(binaries),
-        SystemName::Elastickv => elastickv::elastickv(binaries),
+        SystemName::Reference | SystemName::Elastickv => elastickv::system(name, binaries),
         SystemName::Described(store) => Arc::new(DescribedSystem::new(store, binaries)),
     }
 }
@@ -55,4 +56,9 @@ pub fn system_of(name: SystemName, binaries: Programs) -> Arc<dyn System> {
 /// Returns the store with this name. It has no binaries, so it can be connected to but not started.
 pub fn system(name: SystemName) -> Arc<dyn System> {
     system_of(name, Programs::NONE)
+}
+
+/// Returns what the store with this name supports and promises.
+pub fn facts(name: SystemName) -> StoreFacts {
+    system(name).facts().clone()
 }

@@ -73,11 +73,6 @@ impl SystemName {
         matches!(self, SystemName::Described(store) if store.has_query_commands())
     }
 
-    /// Returns true if the store can be queried for its leader.
-    pub fn has_leader_query(self) -> bool {
-        !matches!(self, SystemName::Described(store) if store.file().leader.is_none())
-    }
-
     /// Returns true if the store's clients use an adapter.
     pub fn has_adapter(self) -> bool {
         matches!(self, SystemName::Described(store) if store.file().clients.command.is_some())

@@ -9,12 +9,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyquake_cluster::{Cluster, NetworkKind, NodeSpec, node_name};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::{Maintenance, Operator, Release};
+use keyquake_operator::{Maintenance, Operator};
 use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Protocol};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::{BuildFeature, KeyInspector, Sharding};
+use crate::{BuildFeature, KeyInspector, Sharding, StoreFacts};
 
 /// The subdirectory of a run that contains the data of all nodes.
 pub(crate) const NODES: &str = "nodes";
@@ -189,6 +189,8 @@ impl SystemError {
 
 #[async_trait]
 pub trait System: Send + Sync {
+    fn facts(&self) -> &StoreFacts;
+
     /// Builds the specs of the members, followed by the spares: binaries, flags, addresses and directories under
     /// `dir` (`nodes/<id>` for data, `logs` for logs). Nothing is started or created.
     fn prepare(
@@ -203,11 +205,6 @@ pub trait System: Send + Sync {
     /// [`System::prepare`] and before the first start. Dropping the result stops the tasks.
     fn start_hooks(&self, _cluster: &Arc<Cluster>) -> Result<JoinSet<()>, SystemError> {
         Ok(JoinSet::new())
-    }
-
-    /// Returns how long a new cluster may take to serve clients.
-    fn start_timeout(&self) -> Duration {
-        START_TIMEOUT
     }
 
     /// Waits until a node responds on its admin and client ports. It may not know a leader yet.
@@ -225,116 +222,13 @@ pub trait System: Send + Sync {
     /// operation.
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect>;
 
-    /// Returns the operations that the store supports over a protocol.
-    fn capabilities(&self, protocol: Protocol) -> Capabilities;
-
-    /// Returns how long operations may keep failing after the last fault.
-    fn recovery_bound(&self) -> Duration;
-
-    /// Returns a node's maximum backoff before it reconnects to an unreachable peer.
-    fn max_backoff(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    /// Returns how long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong
-    /// clock.
-    fn stall_recovery(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    /// Returns true if all releases of the store are built into the keyquake binary.
-    fn is_built_in(&self) -> bool {
-        false
-    }
-
-    /// Returns true if the user must provide a binary or image for each release, because the store is neither built
-    /// in nor looked up in `PATH`.
-    fn needs_binaries(&self) -> bool {
-        false
-    }
-
-    /// Returns true if the store has the staged encryption rollout, with its releases, encryption levels and operator
-    /// calls.
-    fn has_rollout(&self) -> bool {
-        false
-    }
-
     /// Returns whether a binary has a feature, or `None` if the file does not reveal it.
     fn detect(&self, _binary: &Path, _feature: BuildFeature) -> Option<bool> {
         None
     }
 
-    /// Returns true if the store can encrypt its disks.
-    fn has_encryption(&self) -> bool {
-        false
-    }
-
-    /// Returns true if the store creates its own keys and cannot run without encryption.
-    fn always_encrypts(&self) -> bool {
-        false
-    }
-
     /// Returns access to the keys and ciphertexts of these nodes, if a store file describes the store's encryption.
     fn key_inspector(&self, _nodes: &[NodeSpec]) -> Option<Arc<dyn KeyInspector>> {
-        None
-    }
-
-    /// Returns the names of the store's other configurations, in alphabetical order.
-    fn variants(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the faults or fault families that the store does not promise to survive, each with the reason. If a
-    /// variant is given, the result includes the faults that are specific to that variant.
-    fn unpromised_faults(&self, _variant: Option<&str>) -> BTreeMap<String, String> {
-        BTreeMap::new()
-    }
-
-    /// Returns true if the store can run several Raft groups.
-    fn has_raft_groups(&self) -> bool {
-        false
-    }
-
-    /// Returns the first release of the rollout in which a member can be replaced.
-    fn replaces_members_since(&self) -> Release {
-        Release::DEFAULT
-    }
-
-    /// Returns true if a node refuses to start after a downgrade to a release that does not support the encryption
-    /// already enabled on its disk.
-    fn refuses_downgrades(&self) -> bool {
-        false
-    }
-
-    /// Returns true if the number of log entries between snapshots is configurable.
-    fn takes_snapshots(&self) -> bool {
-        true
-    }
-
-    /// Returns true if nodes other than the leader reject writes by design, in which case such rejections are not
-    /// reported as an outage.
-    fn changes_at_leader_only(&self) -> bool {
-        false
-    }
-
-    /// Returns true if only the leader guarantees that reads return the latest value.
-    fn reads_late_at_followers(&self) -> bool {
-        false
-    }
-
-    /// Returns true if a former leader may serve stale reads until it learns of the new leader.
-    fn reads_late_at_former_leaders(&self) -> bool {
-        false
-    }
-
-    /// Returns false if [`System::leader`] only guesses, because the nodes cannot be asked.
-    fn reports_leader(&self) -> bool {
-        true
-    }
-
-    /// Returns the stream that holds the registers, if each stream has its own leader. [`System::leader`] then finds only
-    /// the leader of this one.
-    fn register_stream(&self) -> Option<&'static str> {
         None
     }
 

@@ -43,7 +43,7 @@ impl Available {
         network: &NetworkKind,
     ) -> Available {
         let host = HostLimits::find(network);
-        let has_kms = keyquake_systems::system(system).is_built_in()
+        let has_kms = keyquake_systems::facts(system).is_built_in
             || any_build_has_kms(system, binaries) == Some(true);
         let mut available = Available::of_build(system, has_kms, |kind| host.prevent(kind));
         for source in std::mem::take(&mut available.kms) {
@@ -78,7 +78,7 @@ impl Available {
     pub fn new(system: SystemName, host_limit: impl Fn(&FaultKind) -> Option<String>) -> Available {
         Available::of_build(
             system,
-            keyquake_systems::system(system).is_built_in(),
+            keyquake_systems::facts(system).is_built_in,
             host_limit,
         )
     }
@@ -88,7 +88,7 @@ impl Available {
         has_kms: bool,
         host_limit: impl Fn(&FaultKind) -> Option<String>,
     ) -> Available {
-        let store = keyquake_systems::system(system);
+        let store = keyquake_systems::facts(system);
         let unpromised = unpromised(system, None);
         let (mut faults, mut excluded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for kind in FAULTS.into_iter().filter(|kind| has_kms || !kind.needs_kms) {
@@ -98,16 +98,16 @@ impl Available {
                 None => faults.push(kind),
             }
         }
-        let mut variants = store.variants();
+        let mut variants = store.variants;
         if !variants.is_empty() {
             variants.insert(0, DEFAULT_VARIANT.to_owned());
         }
-        let encryption = if store.has_rollout() {
+        let encryption = if store.has_rollout {
             use Encryption::{Keys, Off, Raft, Storage};
             vec![Off, Keys, Storage, Raft]
-        } else if store.always_encrypts() {
+        } else if store.always_encrypts {
             vec![Encryption::Storage]
-        } else if store.has_encryption() {
+        } else if store.has_encryption {
             vec![Encryption::Off, Encryption::Storage]
         } else {
             Vec::new()
@@ -116,7 +116,7 @@ impl Available {
             nodes: NODES.into(),
             groups: GROUPS
                 .into_iter()
-                .filter(|_| store.has_raft_groups())
+                .filter(|_| store.has_raft_groups)
                 .collect(),
             has_operator: has_operator(system),
             encryption,
@@ -199,7 +199,8 @@ impl Available {
 /// Returns the faults that a store does not promise to survive, each with the reason.
 pub fn unpromised(system: SystemName, variant: Option<&str>) -> BTreeMap<&'static str, String> {
     let mut faults = BTreeMap::new();
-    for (name, reason) in keyquake_systems::system(system).unpromised_faults(variant) {
+    let varied = variant.and_then(|name| system.with_variant(name));
+    for (name, reason) in keyquake_systems::facts(varied.unwrap_or(system)).unpromised_faults {
         for kind in CATALOGUE.family(&name).unwrap_or_default() {
             faults.insert(kind.name, reason.clone());
         }

@@ -78,7 +78,7 @@ impl Avoidance {
             options.cluster.snapshot_every = Some(NO_SNAPSHOTS);
             return true;
         }
-        let has_calls = keyquake_systems::system(plan.cluster.system).has_rollout()
+        let has_calls = keyquake_systems::facts(plan.cluster.system).has_rollout
             && options.faults.iter().any(|name| name == OPERATOR);
         if has_calls && options.filter.is_none() {
             options.filter = Some(self.filter(plan.clone()));

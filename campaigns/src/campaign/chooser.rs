@@ -110,7 +110,7 @@ impl<'a> Chooser<'a> {
             "none of the binaries supports a KMS; use another build, or remove `kms` and the KMS faults from [combine]"
         );
         ensure!(
-            !(keyquake_systems::system(self.file.system).always_encrypts()
+            !(keyquake_systems::facts(self.file.system).always_encrypts
                 && self.file.combine.encryption.contains(&Encryption::Off)),
             "{} always encrypts its data; remove `off` from `encryption` in [combine]",
             self.file.system
@@ -196,7 +196,7 @@ impl<'a> Chooser<'a> {
     ) -> anyhow::Result<GeneratedPlan> {
         let mut candidates = Vec::new();
         let mut refused = None;
-        let has_rollout = keyquake_systems::system(self.file.system).has_rollout();
+        let has_rollout = keyquake_systems::facts(self.file.system).has_rollout;
         let is_campaign = avoidance.is_some();
         let focus = self
             .round

@@ -31,14 +31,14 @@ impl Templates {
     /// Returns the example file for a store. `spelling` is the value to write for `system`: the store's name or the
     /// path of its store file.
     pub fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
-        let template = if keyquake_systems::system(system).has_rollout() {
+        let template = if keyquake_systems::facts(system).has_rollout {
             self.rollout
         } else {
             self.other
         };
         // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
-        let is_built_in = keyquake_systems::system(system).is_built_in();
-        let time = sustained_time(keyquake_systems::system(system).recovery_bound());
+        let is_built_in = keyquake_systems::facts(system).is_built_in;
+        let time = sustained_time(keyquake_systems::facts(system).recovery_bound);
         let has_kek_file = available.kms.is_empty() || available.kms.contains(&KekSource::FILE);
         let parts = template.split("{kek-file}");
         String::from_iter(parts.step_by(if has_kek_file { 1 } else { 2 }))

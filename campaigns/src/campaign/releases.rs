@@ -60,9 +60,9 @@ fn stage(name: &str) -> Option<Release> {
 
 /// Checks whether the file asks for operator steps that depend on the rollout stage of an external store.
 fn needs_stage(file: &CampaignFile) -> bool {
-    let store = keyquake_systems::system(file.system);
-    store.has_rollout()
-        && !store.is_built_in()
+    let store = keyquake_systems::facts(file.system);
+    store.has_rollout
+        && !store.is_built_in
         && file.combine.faults.iter().any(|name| name == OPERATOR)
 }
 

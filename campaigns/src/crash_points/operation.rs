@@ -64,16 +64,15 @@ impl CrashedOperation {
         let mut plan = Plan::parse(&text)?;
         match &cluster {
             Some(cluster) => plan.cluster = cluster.clone(),
-            None if keyquake_systems::system(system).is_built_in() => {}
+            None if keyquake_systems::facts(system).is_built_in => {}
             None => {
                 plan.cluster.system = system;
                 UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);
             }
         }
         check_known(&operation, plan.cluster.system)?;
-        let maintenance = keyquake_systems::system(plan.cluster.system).maintenance(&[]);
         if operation == ClusterOperation::RotateKey
-            && maintenance.is_some_and(|store| store.rotates_online())
+            && keyquake_systems::facts(plan.cluster.system).rotates_online()
         {
             // The rotation syncs the same files as any write, so the probe's writes would shift its disk steps.
             plan.probe = false;
@@ -169,8 +168,7 @@ impl CrashedOperation {
 /// the operation unchanged.
 fn prefer_task(operation: ClusterOperation, system: SystemName) -> ClusterOperation {
     let name = operation.to_string();
-    let maintenance = keyquake_systems::system(system).maintenance(&[]);
-    let is_task = maintenance.is_some_and(|store| store.tasks().contains(&name.as_str()));
+    let is_task = keyquake_systems::facts(system).tasks().contains(&name);
     if operation.is_lifecycle() && is_task {
         ClusterOperation::Task(name)
     } else {
@@ -185,9 +183,7 @@ fn check_known(operation: &ClusterOperation, system: SystemName) -> anyhow::Resu
     };
     let built_in = ClusterOperation::value_variants().iter();
     let mut known: Vec<String> = built_in.map(ToString::to_string).collect();
-    if let Some(maintenance) = keyquake_systems::system(system).maintenance(&[]) {
-        known.extend(maintenance.tasks().into_iter().map(str::to_owned));
-    }
+    known.extend_from_slice(keyquake_systems::facts(system).tasks());
     ensure!(
         known.contains(name),
         "unknown operation `{name}` for {system}; expected one of {}",

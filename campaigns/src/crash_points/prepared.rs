@@ -33,12 +33,12 @@ impl ClusterOperation {
 
     /// Changes the cluster so that the operation is possible.
     pub(super) fn prepare(&self, cluster: &mut ClusterPlan) {
-        let store = keyquake_systems::system(cluster.system);
-        if self.is_lifecycle() && store.is_built_in() {
+        let store = keyquake_systems::facts(cluster.system);
+        if self.is_lifecycle() && store.is_built_in {
             cluster.release = Release::R9.to_string();
             cluster.releases.clear();
         }
-        let has_levels = store.has_rollout();
+        let has_levels = store.has_rollout;
         cluster.encryption = match (self, cluster.encryption) {
             (ClusterOperation::RotateKey, _) => Encryption::Storage,
             (_, of_the_plan) if !has_levels => of_the_plan.for_store(cluster.system),

@@ -46,9 +46,9 @@ impl GateBuilds {
         }
         for plan in plans.filter(|_| self.candidate.all().next().is_none()) {
             let system = plan.cluster.system;
-            let store = keyquake_systems::system(system);
+            let store = keyquake_systems::facts(system);
             ensure!(
-                !(store.needs_binaries() || store.is_built_in() && self.previous.is_some()),
+                !(store.needs_binaries || store.is_built_in && self.previous.is_some()),
                 "the gate has no candidate build of the store `{system}`; pass --binary or --image, or set `binary` in \
                  the gate file"
             );

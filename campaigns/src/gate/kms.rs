@@ -19,7 +19,7 @@ pub(super) fn for_suite(
 ) -> Option<SuiteKms> {
     let release = release.unwrap_or(Release::DEFAULT.as_str());
     let has_kms = |build: &Programs| {
-        if keyquake_systems::system(file.system).is_built_in() {
+        if keyquake_systems::facts(file.system).is_built_in {
             return release.parse() == Ok(Release::R9);
         }
         let detected = build.detect(file.system, release, BuildFeature::Kms);

@@ -125,7 +125,7 @@ fn built_in(
 ) -> anyhow::Result<Suite> {
     let rules = &file.gate;
     ensure!(
-        !rules.startup_guards || keyquake_systems::system(file.system).has_rollout(),
+        !rules.startup_guards || keyquake_systems::facts(file.system).has_rollout,
         "`startup-guards` needs a store with the staged encryption rollout; remove it from [gate]"
     );
     ensure!(

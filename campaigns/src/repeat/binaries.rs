@@ -11,7 +11,7 @@ use keyquake_trials::progress::warn;
 /// Returns the binaries and images of a run. Fails if a binary has changed.
 pub fn binaries_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Programs> {
     let mut binaries = Programs::default();
-    let is_built_in = keyquake_systems::system(cluster.system).is_built_in();
+    let is_built_in = keyquake_systems::facts(cluster.system).is_built_in;
     for binary in &run.binaries {
         let path = Path::new(&binary.path);
         let is_same = digest_file(path).is_ok_and(|digest| digest == binary.digest);

@@ -45,10 +45,7 @@ pub fn features(plan: &Plan) -> Features {
     }
     if let Some(variant) = &cluster.variant {
         add(Kind::Variant, variant);
-    } else if !keyquake_systems::system(cluster.system)
-        .variants()
-        .is_empty()
-    {
+    } else if !keyquake_systems::facts(cluster.system).variants.is_empty() {
         add(Kind::State, "with default settings");
     }
     if restarts_empty_store(plan) {

@@ -106,7 +106,7 @@ fn misses_required(
 /// Prefixes signatures with the store's name, so that the findings of different stores are never merged. Stores that
 /// support the staged encryption rollout get no prefix, because they share one design and can have the same bugs.
 fn of_store(system: SystemName, occurrences: Vec<FindingOccurrence>) -> Vec<FindingOccurrence> {
-    if keyquake_systems::system(system).has_rollout() {
+    if keyquake_systems::facts(system).has_rollout {
         return occurrences;
     }
     let prefixed = |signature: &Signature| Signature::new(format!("{system}, {signature}"));

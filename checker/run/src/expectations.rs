@@ -73,7 +73,7 @@ fn sequential_workloads(plan: &Plan) -> Vec<&'static str> {
 
 /// Returns the expectations for a run of this plan.
 pub fn run_expectations(plan: &Plan, run: &RecordedRun) -> Expectations {
-    let system = keyquake_systems::system(plan.cluster.configured_system());
+    let system = keyquake_systems::facts(plan.cluster.configured_system());
     let mut general = general_expectations();
     // A node needs the KMS only when it restarts or its keys change. If no KMS fault overlaps another fault or an
     // operator step, the store must therefore stay available as if there were no fault.
@@ -87,15 +87,15 @@ pub fn run_expectations(plan: &Plan, run: &RecordedRun) -> Expectations {
     }
     Expectations {
         promises: Promises {
-            recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
-            max_backoff_ns: system.max_backoff().as_nanos() as u64,
-            stall_recovery_ns: system.stall_recovery().as_nanos() as u64,
-            changes_at_leader_only: system.changes_at_leader_only(),
-            former_leaders_answer: system.reads_late_at_former_leaders(),
-            reports_leader: system.reports_leader(),
-            register_stream: system.register_stream(),
-            has_stale_followers: system.reads_late_at_followers(),
-            has_rollout: system.has_rollout(),
+            recovery_bound_ns: system.recovery_bound.as_nanos() as u64,
+            max_backoff_ns: system.max_backoff.as_nanos() as u64,
+            stall_recovery_ns: system.stall_recovery.as_nanos() as u64,
+            changes_at_leader_only: system.changes_at_leader_only,
+            former_leaders_answer: system.reads_late_at_former_leaders,
+            reports_leader: system.reports_leader,
+            register_stream: system.register_stream,
+            has_stale_followers: system.reads_late_at_followers,
+            has_rollout: system.has_rollout,
         },
         members: Some(plan.cluster.nodes),
         member_changes: member_changes(plan),
@@ -122,7 +122,7 @@ pub fn run_expectations(plan: &Plan, run: &RecordedRun) -> Expectations {
             .unwrap_or(0),
         wrong_clocks: wrong_clocks(plan, &run.timeline),
         damaged_nodes: damaged_nodes(&run.timeline),
-        key_rotations_ns: (plan.needs_keys() && !system.has_rollout())
+        key_rotations_ns: (plan.needs_keys() && !system.has_rollout)
             .then(|| key_rotations_ns(&run.timeline)),
         ..general
     }

@@ -95,10 +95,8 @@ pub fn build(
     let plan_toml = dir
         .read_plan()
         .context("failed to read the plan for the report")?;
-    let system = keyquake_systems::system(plan.cluster.configured_system());
-    let rotates_online = system
-        .maintenance(&[])
-        .is_some_and(|store| store.rotates_online());
+    let system = keyquake_systems::facts(plan.cluster.configured_system());
+    let rotates_online = system.rotates_online();
     let sources = ReportSources {
         objects: object_histories(dir, plan),
         // The verdict already reports unreadable evidence, and the rest of the report is still useful.

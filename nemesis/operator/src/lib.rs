@@ -34,8 +34,8 @@ pub use keyquake_rollout::{
     SidecarPath, Switch, Tamper, UNNAMED_RELEASE, split_build,
 };
 pub use maintenance::{
-    Maintained, Maintenance, MemberRequests, ROTATE_KEY, TASK, check_step, exit_line,
-    find_exit_line, is_go_segfault, log_until,
+    KeyRotation, Maintained, Maintenance, MemberRequests, ROTATE_KEY, SupportedSteps, TASK,
+    check_step, exit_line, find_exit_line, is_go_segfault, log_until,
 };
 pub use operator::{
     Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,

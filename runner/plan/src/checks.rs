@@ -18,7 +18,7 @@ impl Plan {
     pub fn check(&self) -> anyhow::Result<()> {
         self.validate()?;
         self.check_build_names()?;
-        let system = keyquake_systems::system(self.cluster.configured_system());
+        let system = keyquake_systems::facts(self.cluster.configured_system());
         for workload in &self.workloads {
             workload.check_against(system.capabilities(workload.protocol))?;
             ensure!(
@@ -28,19 +28,19 @@ impl Plan {
         }
         let level = self.cluster.encryption;
         ensure!(
-            system.has_rollout() || [Encryption::Off, Encryption::Storage].contains(&level),
+            system.has_rollout || [Encryption::Off, Encryption::Storage].contains(&level),
             "{} does not support encryption `{level}`, because its disk encryption is either on or off; use `storage`",
             self.cluster.system
         );
         ensure!(
-            level != Encryption::Off || !system.always_encrypts(),
+            level != Encryption::Off || !system.always_encrypts,
             "{} always encrypts its disks; use encryption `storage`",
             self.cluster.system
         );
-        let maintenance = system.maintenance(&[]);
+        let maintenance = system.maintenance.as_ref();
         for (number, step) in self.faults.iter().enumerate() {
             let refused = || place(number, step);
-            let checked = check_step(step, maintenance.as_deref());
+            let checked = check_step(step, maintenance);
             checked
                 .map_err(|error| anyhow!(error))
                 .with_context(refused)?;
@@ -51,17 +51,17 @@ impl Plan {
             );
         }
         let name = self.cluster.system.as_str();
-        if !self.cluster.bugs.is_empty() && !system.is_built_in() {
+        if !self.cluster.bugs.is_empty() && !system.is_built_in {
             return Err(SystemError::NoBugs(name).into());
         }
-        if self.cluster.snapshot_every.is_some() && !system.takes_snapshots() {
+        if self.cluster.snapshot_every.is_some() && !system.takes_snapshots {
             return Err(SystemError::NoSnapshots(name).into());
         }
-        if level != Encryption::Off && !system.has_encryption() {
+        if level != Encryption::Off && !system.has_encryption {
             return Err(SystemError::NoEncryption(name).into());
         }
         // The following checks only apply to the reference store, because its releases are the only ones known here.
-        if system.is_built_in() {
+        if system.is_built_in {
             for bug in &self.cluster.bugs {
                 let known: Vec<_> = keyquake_node::bugs::catalogue()
                     .iter()

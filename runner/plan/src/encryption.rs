@@ -40,7 +40,7 @@ impl Encryption {
     #[must_use]
     pub fn for_store(self, system: SystemName) -> Encryption {
         match self {
-            Encryption::Off if keyquake_systems::system(system).always_encrypts() => {
+            Encryption::Off if keyquake_systems::facts(system).always_encrypts => {
                 Encryption::Storage
             }
             level => level,

@@ -37,12 +37,12 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
     );
     if groups > 1 {
         ensure!(
-            keyquake_systems::system(cluster.system).has_raft_groups(),
+            keyquake_systems::facts(cluster.system).has_raft_groups,
             "{} supports only one Raft group; remove `groups`",
             cluster.system
         );
         ensure!(
-            cluster.nodes > 1 || keyquake_systems::system(cluster.system).is_built_in(),
+            cluster.nodes > 1 || keyquake_systems::facts(cluster.system).is_built_in,
             "{} needs at least two voters in each of several Raft groups; use more nodes, or one group",
             cluster.system
         );

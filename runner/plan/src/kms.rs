@@ -16,9 +16,9 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         }
         return Ok(());
     };
-    let store = keyquake_systems::system(cluster.system);
+    let store = keyquake_systems::facts(cluster.system);
     ensure!(
-        store.has_rollout(),
+        store.has_rollout,
         "{} cannot use a KMS, because it does not have the staged encryption rollout; remove --kms or `kms`",
         cluster.system
     );

@@ -49,7 +49,7 @@ impl Plan {
     /// Fails if a named build has no binary or image of its own. With the default binary in its place, an upgrade
     /// would pass without having been tested. The built-in store serves as every build if no binaries are given.
     pub fn reject_missing_builds(&self, binaries: &Programs) -> anyhow::Result<()> {
-        let is_built_in = keyquake_systems::system(self.cluster.system).is_built_in();
+        let is_built_in = keyquake_systems::facts(self.cluster.system).is_built_in;
         if is_built_in && binaries.all().next().is_none() {
             return Ok(());
         }
@@ -60,7 +60,7 @@ impl Plan {
 
     /// Returns the releases that need a binary or image and are not named in `binaries`.
     pub fn unnamed_releases(&self, binaries: &Programs) -> Vec<String> {
-        if !keyquake_systems::system(self.cluster.system).needs_binaries() {
+        if !keyquake_systems::facts(self.cluster.system).needs_binaries {
             return Vec::new();
         }
         let releases = self.releases().into_iter();

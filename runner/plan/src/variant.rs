@@ -21,7 +21,7 @@ pub(super) fn check(cluster: &ClusterPlan) -> anyhow::Result<()> {
         return Ok(());
     };
     let system = cluster.system;
-    let known = keyquake_systems::system(system).variants();
+    let known = keyquake_systems::facts(system).variants;
     if known.is_empty() {
         bail!("{system} has no variants; remove `variant` from [cluster]");
     }

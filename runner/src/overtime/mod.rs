@@ -27,7 +27,7 @@ const NOTICEABLE_NS: u64 = 2_000_000_000;
 pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWatch) {
     let planned_ns = running.now_ns();
     let expectations = keyquake_check::run_expectations(&running.plan, &RecordedRun::default());
-    let limits = outages::Limits::new(planned_ns, running.system.recovery_bound(), LIMIT);
+    let limits = outages::Limits::new(planned_ns, running.system.facts().recovery_bound, LIMIT);
     let (mut starts, mut is_announced) = (None, false);
     probe.hurry();
     loop {

@@ -61,7 +61,7 @@ pub(super) fn suspects(running: &RunningCluster, probe: &Probe, planned_ns: u64)
     all.retain(|one| {
         one.node.is_none_or(|node| {
             running.cluster.status(node).is_up()
-                && !(one.what == WRITES && running.system.changes_at_leader_only())
+                && !(one.what == WRITES && running.system.facts().changes_at_leader_only)
         })
     });
     all

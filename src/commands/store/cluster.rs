@@ -62,7 +62,7 @@ impl TestCluster {
 
     /// Waits until the cluster serves requests, and returns its leader.
     pub async fn serves(&self) -> anyhow::Result<u16> {
-        let deadline = tokio::time::Instant::now() + self.system.start_timeout();
+        let deadline = tokio::time::Instant::now() + self.system.facts().start_timeout;
         let exited =
             futures_util::future::select_all(self.specs.iter().map(|spec| {
                 Box::pin(async move { (spec, self.cluster.wait_exit(spec.index).await) })

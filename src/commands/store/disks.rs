@@ -32,7 +32,7 @@ pub(super) async fn check(
         Some(_) => check_rotation(three, leader, &passed).await?,
         None => None,
     };
-    if !three.system.capabilities(Protocol::Resp).registers {
+    if !three.system.facts().capabilities(Protocol::Resp).registers {
         return Ok(());
     }
     let started = Instant::now();

@@ -17,9 +17,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) async fn check(three: &TestCluster, leader: u16) -> anyhow::Result<Option<u16>> {
     let name = three.cluster.id(leader);
     three.cluster.kill(leader).await?;
-    let limit = three.system.recovery_bound() + SLACK;
+    let limit = three.system.facts().recovery_bound + SLACK;
     let deadline = Instant::now() + limit;
-    let has_registers = three.system.capabilities(Protocol::Resp).registers;
+    let has_registers = three.system.facts().capabilities(Protocol::Resp).registers;
     let successor = loop {
         let result = match three
             .system
@@ -34,7 +34,7 @@ pub(super) async fn check(three: &TestCluster, leader: u16) -> anyhow::Result<Op
             Ok(next) => break Some(next),
             Err(_) if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
             // A store file does not state whether replicas can replace their primary.
-            Err(_) if three.system.changes_at_leader_only() => break None,
+            Err(_) if three.system.facts().changes_at_leader_only => break None,
             Err(error) => {
                 return Err(error.context(format!(
                     "no node took over within {limit:?} after {name} was killed; check that [ready] waits until a \

@@ -15,7 +15,7 @@ use std::time::Instant;
 use anyhow::{Context, anyhow};
 use keyquake_operator::InFlight;
 use keyquake_runner::with_causes;
-use keyquake_systems::{Programs, SystemName, SystemOptions, system};
+use keyquake_systems::{Programs, SystemName, SystemOptions, facts};
 use keyquake_workloads::Protocol;
 
 use self::cluster::TestCluster;
@@ -90,15 +90,15 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
     let three = TestCluster::start(name, binaries, 3, &plain).await?;
     let checked = try_three(&three).await;
     three.end(checked).await?;
-    let store = system(name);
-    for variant in store.variants() {
+    let store = facts(name);
+    for variant in store.variants {
         let varied = name.with_variant(&variant).unwrap_or(name);
         let setting = format!("the variant `{variant}`");
         try_configuration(varied, binaries, &plain, &setting).await?;
     }
     // Skip stores that implement the encryption rollout. They are not defined by a store file, and they need key files
     // that only a run creates.
-    if store.has_encryption() && !store.has_rollout() && !store.always_encrypts() {
+    if store.has_encryption && !store.has_rollout && !store.always_encrypts {
         let encrypted = SystemOptions {
             encryption: true,
             ..plain
@@ -134,7 +134,7 @@ async fn try_one(one: &TestCluster) -> anyhow::Result<()> {
     let started = Instant::now();
     one.serves().await?;
     passed(started, "n1 starts, becomes ready, and stores a value");
-    let capabilities = one.system.capabilities(Protocol::Resp);
+    let capabilities = one.system.facts().capabilities(Protocol::Resp);
     for (what, outcome) in operations::each(&*one.connect(), capabilities).await {
         let started = Instant::now();
         outcome.with_context(|| format!("check failed: {what}"))?;
@@ -171,7 +171,7 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
         ),
     }
     try_tasks(three).await?;
-    disks::check(three, three.system.always_encrypts(), passed).await
+    disks::check(three, three.system.facts().always_encrypts, passed).await
 }
 
 async fn try_tasks(three: &TestCluster) -> anyhow::Result<()> {

@@ -3,7 +3,7 @@
 use anyhow::Context;
 use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::{ClusterPlan, Plan, Programs};
-use keyquake_systems::{SystemName, system};
+use keyquake_systems::{SystemName, facts};
 
 /// The number of seeds to try. The seed selects the workloads.
 const SEEDS: u64 = 4;
@@ -11,7 +11,7 @@ const SEEDS: u64 = 4;
 /// Generates and validates default plans for the store and for each of its variants.
 pub(super) fn check(name: SystemName) -> anyhow::Result<()> {
     check_default_plans(name).context("`keyquake run` would reject the store")?;
-    for variant in system(name).variants() {
+    for variant in facts(name).variants {
         check_default_plans(name.with_variant(&variant).unwrap_or(name))
             .with_context(|| format!("`keyquake run` would reject the variant `{variant}`"))?;
     }

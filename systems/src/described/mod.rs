@@ -8,6 +8,7 @@ mod adapter;
 mod ask;
 mod check;
 mod command;
+mod facts;
 mod file;
 mod hooks;
 mod keys;
@@ -20,7 +21,6 @@ mod store;
 mod tests;
 mod text;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -31,23 +31,23 @@ use elle_rs::history::{Action, Key};
 use futures_util::future::join_all;
 use keyquake_cluster::{Cluster, NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::{Maintenance, Operator, UNNAMED_RELEASE};
+use keyquake_operator::{Maintenance, Operator, SupportedSteps, UNNAMED_RELEASE};
 use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
-use keyquake_workloads::{Capabilities, ClientError, Completion, Connect, ObjectAction, Protocol};
+use keyquake_workloads::{ClientError, Completion, Connect, ObjectAction, Protocol};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use self::adapter::{Adapter, AdapterConnect};
-use self::file::{Can, Changes, Clients, Reads, Speaks, StoreFile};
+use self::file::{Clients, Speaks, StoreFile};
 use self::hooks::Hooks;
 use self::maintenance::{FileMaintenance, InitNames};
 use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::binaries::Programs;
 use crate::key_inspector::KeyInspector;
-use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
-use crate::{addresses, aws, errors, etcd, nats, resp, vault};
+use crate::system::{NODES, System, SystemError, SystemOptions, absolute};
+use crate::{StoreFacts, addresses, aws, errors, etcd, nats, resp, vault};
 
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
@@ -63,6 +63,7 @@ const PROBED: Key = Key::MAX;
 pub(crate) struct DescribedSystem {
     store: Store,
     binaries: Programs,
+    facts: OnceLock<StoreFacts>,
     /// The adapter, if the clients use one.
     adapter: OnceLock<Arc<Adapter>>,
     /// All nodes of the run, which any node's templates may refer to.
@@ -78,6 +79,7 @@ impl DescribedSystem {
         DescribedSystem {
             store,
             binaries,
+            facts: OnceLock::new(),
             adapter: OnceLock::new(),
             nodes: Mutex::default(),
             members: AtomicU16::new(u16::MAX),
@@ -165,7 +167,7 @@ impl DescribedSystem {
         let connect = self.connect(nodes, Canary::of_seed(0));
         let mut client = connect.connect(Protocol::Resp, index);
         errors::within(PROBE_TIMEOUT, async {
-            let completion = if self.capabilities(Protocol::Resp).queues {
+            let completion = if self.facts().capabilities(Protocol::Resp).queues {
                 // A queue store has no register to write. A new client creates its queue first, which tests that writes
                 // work.
                 client
@@ -245,6 +247,11 @@ impl DescribedSystem {
 
 #[async_trait]
 impl System for DescribedSystem {
+    fn facts(&self) -> &StoreFacts {
+        let steps = || SupportedSteps::of(&self.file_maintenance(&[]));
+        self.facts.get_or_init(|| facts::of(self.file(), steps()))
+    }
+
     fn prepare(
         &self,
         nodes: u16,
@@ -260,7 +267,7 @@ impl System for DescribedSystem {
         if options.snapshot_every.is_some() {
             return Err(SystemError::NoSnapshots(name));
         }
-        if options.encryption && !self.has_encryption() {
+        if options.encryption && !self.facts().has_encryption {
             return Err(SystemError::NoEncryption(name));
         }
         let dir = absolute(dir)?;
@@ -324,10 +331,6 @@ impl System for DescribedSystem {
         let (hooks, tasks) = Hooks::start(self.file_maintenance(&nodes), cluster, nodes);
         self.hooks.get_or_init(|| hooks);
         Ok(tasks)
-    }
-
-    fn start_timeout(&self) -> Duration {
-        self.file().start.timeout
     }
 
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
@@ -448,7 +451,7 @@ impl System for DescribedSystem {
         let Clients {
             speaks, command, ..
         } = &self.file().clients;
-        let capabilities = self.capabilities(Protocol::Resp);
+        let capabilities = self.facts().capabilities(Protocol::Resp);
         match (speaks, command) {
             (Some(Speaks::Redis), _) => resp::connector(addresses, canary, capabilities),
             (Some(Speaks::Nats), _) => nats::connector(addresses, canary, capabilities),
@@ -475,94 +478,10 @@ impl System for DescribedSystem {
         }
     }
 
-    fn capabilities(&self, protocol: Protocol) -> Capabilities {
-        let file = self.file();
-        let Clients { speaks, can, .. } = &file.clients;
-        let can = |one| can.contains(&one);
-        let all = match speaks {
-            Some(Speaks::Redis) => resp::CAPABILITIES,
-            Some(Speaks::Nats) => nats::CAPABILITIES,
-            Some(Speaks::Etcd) => etcd::CAPABILITIES,
-            Some(Speaks::Vault) => vault::CAPABILITIES,
-            Some(speaks) if let Some(service) = speaks.service() => service.capabilities(),
-            _ => Capabilities {
-                registers: true,
-                compare_and_set: can(Can::Cas),
-                lists: can(Can::Txn),
-                transactions: can(Can::Txn),
-                mixed_transactions: can(Can::Txn),
-                ..Capabilities::NONE
-            },
-        };
-        let promised = match file.promises.reads {
-            Reads::Latest | Reads::LatestAtLeader | Reads::LateAtFormerLeader => all,
-            // Only the `late-reads` workload, which tolerates stale values, is supported. Any other workload with reads
-            // would be checked against a guarantee that the store does not make.
-            Reads::Late => Capabilities {
-                late_reads: true,
-                ..Capabilities::NONE
-            },
-        };
-        let service = speaks.and_then(Speaks::service);
-        own_protocol(
-            service.map_or(protocol, |service| service.as_own(protocol)),
-            promised,
-        )
-    }
-
-    fn recovery_bound(&self) -> Duration {
-        self.file().recovers_within
-    }
-
-    fn stall_recovery(&self) -> Duration {
-        self.file().stall_recovery
-    }
-
-    fn variants(&self) -> Vec<String> {
-        self.file().variants.keys().cloned().collect()
-    }
-
-    fn unpromised_faults(&self, variant: Option<&str>) -> BTreeMap<String, String> {
-        let varied = variant.and_then(|name| self.store.with_variant(name));
-        let file = varied.unwrap_or(self.store).file();
-        file.promises.may_not_survive.clone()
-    }
-
-    fn has_encryption(&self) -> bool {
-        self.file().encryption.is_some()
-    }
-
-    fn always_encrypts(&self) -> bool {
-        self.has_encryption() && self.file().key_template().is_none()
-    }
-
     fn key_inspector(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn KeyInspector>> {
-        self.has_encryption()
+        self.facts()
+            .has_encryption
             .then(|| Arc::new(keys::FileKeyInspector(self.file_maintenance(nodes))) as _)
-    }
-
-    fn takes_snapshots(&self) -> bool {
-        false
-    }
-
-    fn changes_at_leader_only(&self) -> bool {
-        self.file().promises.changes == Changes::AtLeader
-    }
-
-    fn reads_late_at_followers(&self) -> bool {
-        self.file().promises.reads == Reads::LatestAtLeader
-    }
-
-    fn reads_late_at_former_leaders(&self) -> bool {
-        self.file().promises.reads == Reads::LateAtFormerLeader
-    }
-
-    fn reports_leader(&self) -> bool {
-        self.file().leader.is_some()
-    }
-
-    fn register_stream(&self) -> Option<&'static str> {
-        matches!(self.file().clients.speaks, Some(Speaks::Nats)).then_some(nats::BUCKET)
     }
 
     fn operator(&self, _: &[NodeSpec]) -> Option<Arc<dyn Operator>> {

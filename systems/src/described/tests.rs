@@ -51,18 +51,23 @@ fn variant_changes_command_and_promises() {
         specs(fast)[1].launch.args,
         ["--sync=never", "--cache=/run/nodes/n2"]
     );
-    assert!(!system(name).reads_late_at_followers());
-    assert!(system(fast).reads_late_at_followers() && system(fast).changes_at_leader_only());
-    assert_eq!(system(name).variants(), ["fast"]);
+    assert!(!system(name).facts().reads_late_at_followers);
+    assert!(
+        system(fast).facts().reads_late_at_followers && system(fast).facts().changes_at_leader_only
+    );
+    assert_eq!(system(name).facts().variants, ["fast"]);
     assert_eq!(name.with_variant("slow"), None);
 }
 
 #[test]
 fn variant_adds_unpromised_faults() {
-    let store = system(parse(STORE).unwrap());
-    let faults = |variant| Vec::from_iter(store.unpromised_faults(variant).into_keys());
-    assert_eq!(faults(None), ["clock"]);
-    assert_eq!(faults(Some("fast")), ["clock", "disk"]);
+    let store = parse(STORE).unwrap();
+    let faults = |name| Vec::from_iter(crate::facts(name).unpromised_faults.into_keys());
+    assert_eq!(faults(store), ["clock"]);
+    assert_eq!(
+        faults(store.with_variant("fast").unwrap()),
+        ["clock", "disk"]
+    );
 }
 
 #[test]
@@ -145,8 +150,8 @@ fn hooks_and_encryption_survive_embedding_in_a_plan() {
     let name = parse(&VAULT.replace("name = \"vault\"", "name = \"mine\"")).unwrap();
     let text = toml::to_string(&name).unwrap();
     assert_eq!(toml::from_str::<SystemName>(&text).unwrap(), name);
-    assert!(system(name).always_encrypts());
-    assert!(!system("nats".parse().unwrap()).always_encrypts());
+    assert!(system(name).facts().always_encrypts);
+    assert!(!system("nats".parse().unwrap()).facts().always_encrypts);
 }
 
 #[test]

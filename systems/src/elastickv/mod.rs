@@ -1,20 +1,18 @@
 //! elastickv, and the reference store, which speaks the same protocols.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::{Operator, Release};
-use keyquake_workloads::{Capabilities, Connect, Protocol};
+use keyquake_operator::Operator;
+use keyquake_workloads::Connect;
 use tokio::time::Instant;
 
 use crate::binaries::Programs;
 use crate::system::{System, SystemError, SystemOptions};
-use crate::{BuildFeature, SystemName};
+use crate::{BuildFeature, StoreFacts, SystemName};
 
 mod change;
 mod commands;
@@ -22,6 +20,7 @@ mod connect;
 pub mod disk;
 pub mod encryption;
 pub mod exit_reason;
+mod facts;
 mod features;
 mod groups;
 mod grpc;
@@ -43,20 +42,24 @@ struct Elastickv {
     name: SystemName,
     /// Empty for the reference store, which is built into the keyquake binary.
     binaries: Programs,
+    facts: StoreFacts,
 }
 
-pub(crate) fn elastickv(binaries: Programs) -> Arc<dyn System> {
-    let name = SystemName::Elastickv;
-    Arc::new(Elastickv { name, binaries })
-}
-
-pub(crate) fn reference(binaries: Programs) -> Arc<dyn System> {
-    let name = SystemName::Reference;
-    Arc::new(Elastickv { name, binaries })
+pub(crate) fn system(name: SystemName, binaries: Programs) -> Arc<dyn System> {
+    let facts = facts::of(name);
+    Arc::new(Elastickv {
+        name,
+        binaries,
+        facts,
+    })
 }
 
 #[async_trait]
 impl System for Elastickv {
+    fn facts(&self) -> &StoreFacts {
+        &self.facts
+    }
+
     fn prepare(
         &self,
         nodes: u16,
@@ -83,65 +86,8 @@ impl System for Elastickv {
         Arc::new(connect::Connector::new(self.name, nodes, canary))
     }
 
-    fn capabilities(&self, protocol: Protocol) -> Capabilities {
-        connect::capabilities(self.name, protocol)
-    }
-
-    fn recovery_bound(&self) -> Duration {
-        Duration::from_secs(match self.name {
-            SystemName::Reference => 5,
-            // An elastickv election takes 2 to 4 s, and the old leader's 1.7 s lease must expire first.
-            _ => 15,
-        })
-    }
-
-    fn max_backoff(&self) -> Duration {
-        Duration::from_secs(match self.name {
-            SystemName::Reference => 0,
-            // gRPC's default backoff starts at 1 s and grows by a factor of 1.6 up to 120 s, with 20% jitter.
-            _ => 144,
-        })
-    }
-
-    fn is_built_in(&self) -> bool {
-        self.name == SystemName::Reference
-    }
-
-    fn unpromised_faults(&self, _variant: Option<&str>) -> BTreeMap<String, String> {
-        let reason = "its storage engine treats a damaged journal as a torn write";
-        let damage = ("file-damage".to_owned(), reason.to_owned());
-        self.is_built_in().then_some(damage).into_iter().collect()
-    }
-
-    fn needs_binaries(&self) -> bool {
-        !self.is_built_in()
-    }
-
     fn detect(&self, binary: &Path, feature: BuildFeature) -> Option<bool> {
         features::detect(binary, feature)
-    }
-
-    fn has_rollout(&self) -> bool {
-        true
-    }
-
-    fn has_encryption(&self) -> bool {
-        true
-    }
-
-    fn has_raft_groups(&self) -> bool {
-        true
-    }
-
-    fn replaces_members_since(&self) -> Release {
-        match self.name {
-            SystemName::Reference => Release::R5D,
-            _ => Release::DEFAULT,
-        }
-    }
-
-    fn refuses_downgrades(&self) -> bool {
-        self.name == SystemName::Reference
     }
 
     fn operator(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Operator>> {

@@ -9,7 +9,7 @@ use keyquake_operator::{
     check_step,
 };
 use keyquake_plan::{ClusterPlan, Encryption, FORMAT, Plan};
-use keyquake_systems::System;
+use keyquake_systems::StoreFacts;
 use serde::de::DeserializeSeed;
 use toml::{Table, Value};
 
@@ -20,16 +20,16 @@ use crate::campaign::available::unpromised;
 /// Returns the plan, or `None` if the template does not apply to the store.
 pub(super) fn plan(
     template: &Template,
-    store: &dyn System,
+    store: &StoreFacts,
     options: &SuiteOptions<'_>,
 ) -> anyhow::Result<Option<Plan>> {
-    let release = options.release.unwrap_or(if store.has_rollout() {
+    let release = options.release.unwrap_or(if store.has_rollout {
         Release::DEFAULT.as_str()
     } else {
         UNNAMED_RELEASE
     });
     let stage = store
-        .has_rollout()
+        .has_rollout
         .then(|| release.to_ascii_lowercase().parse::<Release>())
         .transpose()?;
     let since: Option<Release> = template.since.as_deref().map(str::parse).transpose()?;
@@ -62,19 +62,18 @@ pub(super) fn plan(
         .map(|entry| with_release(entry, release));
     let entries = CATALOGUE.deserialize(Value::from(Vec::from_iter(entries)))?;
     let mut faults = without_optional_steps(entries, store, stage);
-    if !options.system.has_leader_query() {
+    if !store.reports_leader {
         faults.iter_mut().for_each(replace_role);
     }
     let mut time = humantime::parse_duration(&template.time)?;
     if let Some(last) = faults.last_mut().filter(|_| template.adds_recovery_bound) {
-        last.hold += store.recovery_bound();
-        time += store.recovery_bound();
+        last.hold += store.recovery_bound;
+        time += store.recovery_bound;
     }
     let unpromised = unpromised(options.system, None);
-    let maintenance = store.maintenance(&[]);
+    let maintenance = store.maintenance.as_ref();
     let is_supported = faults.iter().all(|fault| {
-        !unpromised.contains_key(fault.kind.name)
-            && check_step(fault, maintenance.as_deref()).is_ok()
+        !unpromised.contains_key(fault.kind.name) && check_step(fault, maintenance).is_ok()
     });
     let lacks_members = cluster.spares > 0 && faults.iter().all(|fault| fault.kind != &MEMBER);
     let workloads = workloads::of(template, store, time)?;
@@ -82,13 +81,10 @@ pub(super) fn plan(
         return Ok(None);
     }
 
-    let has_envelopes = store
-        .key_inspector(&[])
-        .is_some_and(|keys| keys.has_envelopes());
     let is_checked = |id: &&str| match stage {
         Some(_) => !(is_encryption_missing && id.starts_with("ENC-")),
         None if *id == Invariant::EncPlain.as_str() => cluster.encryption != Encryption::Off,
-        None if template.store_file && has_envelopes && id.starts_with("ENC-") => true,
+        None if template.store_file && store.lists_envelopes && id.starts_with("ENC-") => true,
         // The other disk checks need to parse the store's files.
         None => !id.starts_with("ENC-") && *id != Invariant::Conv.as_str(),
     };
@@ -144,12 +140,12 @@ fn replace_role(fault: &mut PlannedFault) {
     }
 }
 
-fn highest_encryption(store: &dyn System, stage: Option<Release>) -> Encryption {
+fn highest_encryption(store: &StoreFacts, stage: Option<Release>) -> Encryption {
     match stage {
         Some(stage) if stage >= Call::EnableRaftEnvelope.needs() => Encryption::Raft,
         Some(stage) if stage >= Call::EnableStorageEnvelope.needs() => Encryption::Storage,
         Some(stage) if stage >= Release::FIRST_WITH_KEYS => Encryption::Keys,
-        None if store.has_encryption() => Encryption::Storage,
+        None if store.has_encryption => Encryption::Storage,
         _ => Encryption::Off,
     }
 }
@@ -158,17 +154,17 @@ fn highest_encryption(store: &dyn System, stage: Option<Release>) -> Encryption 
 /// removed call gets a fixed start time.
 fn without_optional_steps(
     entries: Vec<PlannedFault>,
-    store: &dyn System,
+    store: &StoreFacts,
     stage: Option<Release>,
 ) -> Vec<PlannedFault> {
-    let maintenance = store.maintenance(&[]);
+    let maintenance = store.maintenance.as_ref();
     let is_supported = |entry: &PlannedFault| {
         if let Some(request) = CallRequest::of(entry) {
             stage >= Some(request.call.needs().max(Release::FIRST_WITH_KEYS))
         } else if let Some(member) = Member::of(entry) {
             let is_too_old = member.change == MemberChange::Replace
-                && stage.is_some_and(|stage| stage < store.replaces_members_since());
-            !is_too_old && check_step(entry, maintenance.as_deref()).is_ok()
+                && stage.is_some_and(|stage| stage < store.replaces_members_since);
+            !is_too_old && check_step(entry, maintenance).is_ok()
         } else {
             entry.kind != &TRANSFER || stage.is_some()
         }

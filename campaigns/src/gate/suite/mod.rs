@@ -69,9 +69,9 @@ pub struct Suite {
 /// # Errors
 /// The store has an encryption rollout, and the release is not one of its stages.
 pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
-    let store = keyquake_systems::system(options.system);
+    let store = keyquake_systems::facts(options.system);
     let mut suite = Suite::default();
-    for (name, text) in sources(&*store) {
+    for (name, text) in sources(&store) {
         if (name.starts_with("upgrade") && !options.upgrade)
             || (name == "rollback" && !options.rollback)
         {
@@ -85,7 +85,7 @@ pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
         {
             continue;
         }
-        let Some(plan) = adapt::plan(&template, &*store, options).with_context(context)? else {
+        let Some(plan) = adapt::plan(&template, &store, options).with_context(context)? else {
             continue;
         };
         let no_server = kms.and_then(|kms| kms.host_limit.clone());

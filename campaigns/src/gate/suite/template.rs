@@ -3,7 +3,7 @@
 //! A `release` is either `candidate` (the default) or `previous`. An entry that needs time to pass after an admin call
 //! uses a `sent` trigger, because the gaps between `at` times vanish when a busy host delays the schedule.
 
-use keyquake_systems::System;
+use keyquake_systems::StoreFacts;
 use serde::Deserialize;
 use toml::Table;
 
@@ -109,16 +109,15 @@ pub(super) struct Template {
 }
 
 /// Returns the name and text of each template, with one copy of the task template for each of the store's tasks.
-pub(super) fn sources(store: &dyn System) -> Vec<(String, String)> {
-    let maintenance = store.maintenance(&[]);
+pub(super) fn sources(store: &StoreFacts) -> Vec<(String, String)> {
     let mut sources = Vec::new();
     for &(name, text) in SOURCES {
         if !text.contains(TASK) {
             sources.push((name.to_owned(), text.to_owned()));
             continue;
         }
-        for task in maintenance.iter().flat_map(|store| store.tasks()) {
-            let quoted = toml::Value::from(task).to_string();
+        for task in store.tasks() {
+            let quoted = toml::Value::from(task.as_str()).to_string();
             sources.push((format!("{name}-{task}"), text.replace(TASK, &quoted)));
         }
     }

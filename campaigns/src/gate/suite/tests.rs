@@ -160,7 +160,7 @@ fn failover_outlasts_the_recovery_bound() {
         let suite = suite_of(system, |_| {});
         let failover = suite.plans.iter().find(|one| one.name == "failover");
         let plan = &failover.unwrap().plan;
-        let bound = keyquake_systems::system(plan.cluster.system).recovery_bound();
+        let bound = keyquake_systems::facts(plan.cluster.system).recovery_bound;
         assert!(plan.faults.last().unwrap().hold > bound, "{system}");
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keyquake_invariants::Invariant;
-use keyquake_systems::System;
+use keyquake_systems::StoreFacts;
 use keyquake_workloads::{APPEND, Protocol, REGISTER, Target, WORKLOADS, WorkloadOptions};
 use toml::{Table, Value};
 
@@ -15,7 +15,7 @@ const OPERATIONS: f64 = 120.0;
 /// Returns the workloads for a run of length `time`. The result is empty if the template does not apply.
 pub(super) fn of(
     template: &Template,
-    store: &dyn System,
+    store: &StoreFacts,
     time: Duration,
 ) -> anyhow::Result<Vec<WorkloadOptions>> {
     let mut workloads = Vec::new();
@@ -47,7 +47,7 @@ pub(super) fn of(
 
 fn supported(
     mut table: Table,
-    store: &dyn System,
+    store: &StoreFacts,
     time: Duration,
 ) -> anyhow::Result<Option<WorkloadOptions>> {
     // A single client that waits for the leader's responses causes no races. Otherwise, one old concurrency bug would
@@ -64,7 +64,7 @@ fn supported(
     let mut options: WorkloadOptions = table.try_into()?;
     let capabilities = store.capabilities(options.protocol);
     options.cas &= capabilities.compare_and_set;
-    if store.reads_late_at_followers() {
+    if store.reads_late_at_followers {
         options.target = Target::Leader;
         options.readers = 0;
         options.relays = 0;

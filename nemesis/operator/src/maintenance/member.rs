@@ -49,12 +49,13 @@ pub trait MemberRequests: Send + Sync {
 }
 
 /// Rejects a change that the store does not support.
-pub(super) fn check(
-    step: &PlannedFault,
-    members: Option<&dyn MemberRequests>,
-) -> Result<(), String> {
-    let members = members
-        .ok_or("this store does not support `member`: its store file has no [members] section")?;
+pub(super) fn check(step: &PlannedFault, defined: &[MemberChange]) -> Result<(), String> {
+    if defined.is_empty() {
+        return Err(
+            "this store does not support `member`: its store file has no [members] section"
+                .to_owned(),
+        );
+    }
     let Member { change, roll } =
         Member::of(step).ok_or("the step does not specify a valid `change`")?;
     if roll != Roll::default() || !Expect::of(step).is_empty() {
@@ -63,12 +64,12 @@ pub(super) fn check(
              node's release in [cluster.releases]"
         ));
     }
-    let has = |needed: &[MemberChange]| needed.iter().all(|one| members.has(*one));
+    let has = |needed: &[MemberChange]| needed.iter().all(|one| defined.contains(one));
     let adds_voter = has(&[MemberChange::AddVoter]) || has(&AS_LEARNER);
     let is_known = match change {
         MemberChange::AddVoter => adds_voter,
-        MemberChange::Replace => adds_voter && members.has(MemberChange::Remove),
-        _ => members.has(change),
+        MemberChange::Replace => adds_voter && has(&[MemberChange::Remove]),
+        _ => has(&[change]),
     };
     if is_known {
         Ok(())
@@ -96,7 +97,6 @@ pub(super) fn make<'a>(
     step: &PlannedFault,
     nodes: &[u16],
 ) -> Result<Box<dyn Fault + 'a>, String> {
-    check(step, members)?;
     let (members, member) = members
         .zip(Member::of(step))
         .ok_or("the step does not specify a valid `change`")?;

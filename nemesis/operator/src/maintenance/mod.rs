@@ -12,6 +12,7 @@ mod task;
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
+use keyquake_rollout::MemberChange;
 
 use self::restart::Change;
 use crate::operator::Releases;
@@ -100,7 +101,7 @@ impl Supervisor for Maintained<'_> {
         nodes: Vec<u16>,
         flight: Option<&InFlight>,
     ) -> Result<Box<dyn Fault + '_>, String> {
-        check_step(planned, Some(self.maintenance))?;
+        check_step(planned, Some(&SupportedSteps::of(self.maintenance)))?;
         match planned.kind {
             kind if kind == &TASK => task::make(self.maintenance, planned, nodes, flight),
             _ if Member::of(planned).is_some() => {
@@ -118,12 +119,53 @@ impl Supervisor for Maintained<'_> {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyRotation {
+    /// A request rotates the key.
+    Online,
+    /// Each node restarts with its next key.
+    Rolling,
+}
+
+/// The steps that a store file defines.
+#[derive(Clone, Debug)]
+pub struct SupportedSteps {
+    pub rotation: Option<KeyRotation>,
+    pub tasks: Vec<String>,
+    /// The membership changes that have their own request.
+    pub member_changes: Vec<MemberChange>,
+}
+
+impl SupportedSteps {
+    pub fn of(store: &dyn Maintenance) -> SupportedSteps {
+        let has = |change: &MemberChange| {
+            store
+                .membership()
+                .is_some_and(|members| members.has(*change))
+        };
+        let rotation = if store.rotates_online() {
+            KeyRotation::Online
+        } else {
+            KeyRotation::Rolling
+        };
+        SupportedSteps {
+            rotation: store.has_keys().then_some(rotation),
+            tasks: store.tasks().into_iter().map(str::to_owned).collect(),
+            member_changes: MemberChange::ALL.into_iter().filter(has).collect(),
+        }
+    }
+
+    /// Checks whether voters can be both added and removed.
+    pub fn changes_voters(&self) -> bool {
+        [MemberChange::AddVoter, MemberChange::Remove]
+            .iter()
+            .all(|change| self.member_changes.contains(change))
+    }
+}
+
 /// Rejects a step that the store does not support. `maintenance` is set for a store defined by a store file. Other
 /// stores have an [`Operator`](crate::Operator) instead.
-pub fn check_step(
-    step: &PlannedFault,
-    maintenance: Option<&dyn Maintenance>,
-) -> Result<(), String> {
+pub fn check_step(step: &PlannedFault, maintenance: Option<&SupportedSteps>) -> Result<(), String> {
     let kind = step.kind;
     let is_maintenance = [&ROTATE_KEY, &TASK].contains(&kind);
     match maintenance {
@@ -133,10 +175,13 @@ pub fn check_step(
         )),
         None => Ok(()),
         Some(maintenance) if Member::of(step).is_some() => {
-            member::check(step, maintenance.membership())
+            member::check(step, &maintenance.member_changes)
         }
-        Some(maintenance) if kind == &TASK => task::check(step, &maintenance.tasks()),
-        Some(maintenance) if is_maintenance => rotate::check(step, maintenance),
+        Some(maintenance) if kind == &TASK => task::check(
+            step,
+            &Vec::from_iter(maintenance.tasks.iter().map(String::as_str)),
+        ),
+        Some(maintenance) if is_maintenance => rotate::check(step, maintenance.rotation),
         Some(_) if Roll::of(step).is_some() => restart::rolled_release(step).map(drop),
         Some(_) => Err(format!(
             "this store does not support `{kind}`; a store defined by a store file supports `roll`, \

@@ -9,9 +9,9 @@ use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{Context, Fault, FaultKind, InFlight, PlannedFault, Target, Targets};
 use keyquake_record::RotationFacts;
 
-use super::Maintenance;
 use super::interruption::{self, Failure};
 use super::key_change::KeyVersions;
+use super::{KeyRotation, Maintenance};
 
 const NAME: &str = "rotate-key";
 /// The delay before a failed query for the key version is repeated.
@@ -37,11 +37,11 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
 };
 
 /// Rejects a `rotate-key` step that the store does not support.
-pub(super) fn check(step: &PlannedFault, store: &dyn Maintenance) -> Result<(), String> {
-    if !store.has_keys() {
+pub(super) fn check(step: &PlannedFault, rotation: Option<KeyRotation>) -> Result<(), String> {
+    if rotation.is_none() {
         return Err("this store has no key to rotate: its store file has no [encryption] section with `text` or `rotate`".to_owned());
     }
-    if step.target != Target::All && !store.rotates_online() {
+    if step.target != Target::All && rotation == Some(KeyRotation::Rolling) {
         return Err(format!(
             "the target of `{NAME}` must be \"all\", because this store restarts each node with its next key"
         ));

@@ -54,7 +54,7 @@ pub fn restart_first(
         enabled,
         steps,
         TrialSchedule::Random,
-        keyquake_systems::system(plan.cluster.system).recovery_bound(),
+        keyquake_systems::facts(plan.cluster.system).recovery_bound,
     ) {
         if entry.when.is_none() {
             entry.at += start;

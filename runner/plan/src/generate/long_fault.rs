@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyquake_nemesis::generate::last_heal;
 use keyquake_nemesis::{PlannedFault, Target};
-use keyquake_systems::System;
+use keyquake_systems::StoreFacts;
 
 /// The time by which a long fault outlasts the recovery bound.
 const MARGIN: Duration = Duration::from_secs(4);
@@ -25,7 +25,7 @@ pub fn with_long_fault(
     time: Duration,
     may_extend: bool,
     has_pauses: bool,
-    store: &dyn System,
+    store: &StoreFacts,
 ) -> Option<(Vec<PlannedFault>, Duration)> {
     let position = faults.iter().position(|planned| {
         let hits_one = match &planned.target {
@@ -37,8 +37,8 @@ pub fn with_long_fault(
     })?;
     let at = faults[position].at;
     // The bound starts only once the nodes have reconnected after the earlier faults.
-    let backoff = store.max_backoff().min(at - faults[0].at);
-    let bound = store.recovery_bound();
+    let backoff = store.max_backoff.min(at - faults[0].at);
+    let bound = store.recovery_bound;
     // An outage counts only while clients send requests. The margin covers one pause, but a longer fault has several.
     let pauses = if has_pauses {
         long_hold(bound).saturating_sub(SLOT) / 2
@@ -77,8 +77,8 @@ mod tests {
             fault(16_000, &KILL),
         ];
         let long = |faults: &[PlannedFault], store: &str, may_extend| {
-            let store = keyquake_systems::system(store.parse().unwrap());
-            let (faults, time) = with_long_fault(faults, time, may_extend, false, &*store)?;
+            let store = keyquake_systems::facts(store.parse().unwrap());
+            let (faults, time) = with_long_fault(faults, time, may_extend, false, &store)?;
             let seconds = |one: &PlannedFault| (one.at.as_secs(), one.hold.as_secs());
             Some((Vec::from_iter(faults.iter().map(seconds)), time.as_secs()))
         };
@@ -91,8 +91,8 @@ mod tests {
             long(&generated, "etcd", true)
         );
         assert_eq!(long(&generated, "vault", false), None);
-        let nats = keyquake_systems::system("nats".parse().unwrap());
-        let (paused, _) = with_long_fault(&generated, time, true, true, &*nats).unwrap();
+        let nats = keyquake_systems::facts("nats".parse().unwrap());
+        let (paused, _) = with_long_fault(&generated, time, true, true, &nats).unwrap();
         assert_eq!(paused[1].hold.as_secs(), 24);
         assert_eq!(long(&generated[3..], "etcd", true), None);
         assert_eq!(long(&generated[..1], "etcd", true), None);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use keyquake_nemesis::{PlannedFault, SeededRng, Target};
 use keyquake_operator::{
-    MEMBER, Maintenance, Member, MemberChange, ROTATE_KEY, Roll, TASK, planned,
+    KeyRotation, MEMBER, Member, MemberChange, ROTATE_KEY, Roll, SupportedSteps, TASK, planned,
 };
 use toml::Table;
 
@@ -43,15 +43,10 @@ impl MaintenanceSteps {
     ///
     /// # Errors
     /// The store supports no steps at all.
-    pub fn of(cluster: &ClusterPlan, store: &dyn Maintenance) -> anyhow::Result<MaintenanceSteps> {
-        let has = |change| {
-            store
-                .membership()
-                .is_some_and(|members| members.has(change))
-        };
-        let can_remove = has(MemberChange::Remove) && has(MemberChange::AddVoter);
-        let has_keys = store.has_keys() && cluster.encryption != Encryption::Off;
-        let rotated = if store.rotates_online() {
+    pub fn of(cluster: &ClusterPlan, store: &SupportedSteps) -> anyhow::Result<MaintenanceSteps> {
+        let can_remove = store.changes_voters();
+        let has_keys = store.rotation.is_some() && cluster.encryption != Encryption::Off;
+        let rotated = if store.rotation == Some(KeyRotation::Online) {
             Target::Leader
         } else {
             Target::All
@@ -61,7 +56,7 @@ impl MaintenanceSteps {
             spare: (can_remove && spares(cluster.nodes) > 0).then_some(cluster.nodes),
             // With only two members, removing one would leave no majority.
             replaces: can_remove && cluster.nodes > 2,
-            tasks: store.tasks().into_iter().map(str::to_owned).collect(),
+            tasks: store.tasks.clone(),
             rotation: has_keys.then(|| PlannedFault::held(0, 0, &ROTATE_KEY, rotated)),
         };
         ensure!(
@@ -160,8 +155,8 @@ mod tests {
              [[workloads]]\nname = \"register\"\n"
         );
         let cluster = Plan::parse(&text).unwrap().cluster;
-        let store = keyquake_systems::system(cluster.system).maintenance(&[]);
-        MaintenanceSteps::of(&cluster, &*store.unwrap())
+        let store = keyquake_systems::facts(cluster.system).maintenance;
+        MaintenanceSteps::of(&cluster, &store.unwrap())
     }
 
     #[test]

@@ -83,14 +83,14 @@ pub fn candidate_plan(
 
 /// Checks whether operator steps can be generated for a store, assuming that storage encryption is enabled.
 pub fn has_operator(system: SystemName) -> bool {
-    let store = keyquake_systems::system(system);
+    let store = keyquake_systems::facts(system);
     let cluster = ClusterPlan {
         encryption: Encryption::Storage,
         ..ClusterPlan::new(system, 3)
     };
-    match store.maintenance(&[]) {
-        Some(maintenance) => MaintenanceSteps::of(&cluster, &*maintenance).is_ok(),
-        None => store.has_rollout(),
+    match &store.maintenance {
+        Some(maintenance) => MaintenanceSteps::of(&cluster, maintenance).is_ok(),
+        None => store.has_rollout,
     }
 }
 
@@ -150,18 +150,14 @@ fn plan_with_duration(
     }
     let (release, releases) = releases(&list("--release", &shape.release)?)?;
     let system = cluster.system;
-    let store = keyquake_systems::system(system);
+    let store = keyquake_systems::facts(system);
     let release = release
-        .or_else(|| (store.is_built_in() && has_kms).then(|| Release::R9.to_string()))
-        .or_else(|| store.is_built_in().then(default_release))
+        .or_else(|| (store.is_built_in && has_kms).then(|| Release::R9.to_string()))
+        .or_else(|| store.is_built_in.then(default_release))
         .or_else(|| newest_of_all(&releases, cluster.nodes))
         .unwrap_or_else(|| UNNAMED_RELEASE.to_owned());
     // The reference store preallocates nothing.
-    let logs = if store.is_built_in() {
-        1
-    } else {
-        cluster.groups
-    };
+    let logs = if store.is_built_in { 1 } else { cluster.groups };
     let mut plan = Plan {
         format: FORMAT,
         seed,
@@ -192,9 +188,8 @@ fn plan_with_duration(
         .iter()
         .any(|workload| workload.load != Load::Pauses);
     // The rollout rules do not apply to stores defined by a store file.
-    let maintenance = store.maintenance(&[]);
+    let maintenance = store.maintenance.as_ref();
     let maintenance_steps = maintenance
-        .as_deref()
         .filter(|_| operator)
         .map(|store| MaintenanceSteps::of(&plan.cluster, store))
         .transpose()?;
@@ -246,7 +241,7 @@ fn plan_with_duration(
     let focused = match shape.schedule {
         _ if operator => None,
         TrialSchedule::Sustained => {
-            sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound())
+            sustained::generate(seed, time, cluster.nodes, &enabled, store.recovery_bound)
         }
         TrialSchedule::Links => links::generate(seed, time, cluster.nodes, &by_name),
         _ => None,
@@ -273,7 +268,7 @@ fn plan_with_duration(
                 &enabled,
                 maintenance_steps.as_ref(),
                 shape.schedule,
-                store.recovery_bound(),
+                store.recovery_bound,
             ),
             None => keyquake_nemesis::generate::generate(seed, time, cluster.nodes, &enabled),
         };
@@ -294,7 +289,7 @@ fn plan_with_duration(
                 time,
                 shape.time.is_none(),
                 !plan.probe,
-                &*store,
+                &store,
             )
         {
             let missing = untried::of(&fault_args, &others);
@@ -424,11 +419,11 @@ fn workloads(
     seed: u64,
     time: Duration,
 ) -> anyhow::Result<Vec<WorkloadOptions>> {
-    let store = keyquake_systems::system(shape.cluster.configured_system());
+    let store = keyquake_systems::facts(shape.cluster.configured_system());
     let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
     let named = list("--workload", &shape.workload)?;
     let chosen = if named.is_empty() {
-        variety::workloads(seed, time, &*store, shape.schedule, protocol)
+        variety::workloads(seed, time, &store, shape.schedule, protocol)
     } else {
         named
             .iter()
@@ -460,7 +455,7 @@ fn workloads(
             options.rate = shape.rate.unwrap_or(options.rate);
             options.backoff = shape.rate.is_none();
             options.clients = shape.clients.unwrap_or(options.clients);
-            if store.reads_late_at_followers() {
+            if store.reads_late_at_followers {
                 // This store's followers return stale values by design, so send all requests to the leader.
                 options.target = Target::Leader;
             } else {

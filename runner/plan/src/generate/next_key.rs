@@ -11,8 +11,9 @@ use crate::{Encryption, Plan};
 const TAKES: Duration = Duration::from_secs(6);
 
 pub fn can_rotate_key(plan: &Plan) -> bool {
-    let maintenance = keyquake_systems::system(plan.cluster.system).maintenance(&[]);
-    let has_keys = maintenance.is_some_and(|maintenance| maintenance.has_keys());
+    let has_keys = keyquake_systems::facts(plan.cluster.system)
+        .key_rotation()
+        .is_some();
     has_keys && plan.cluster.encryption != Encryption::Off && plan.time > TAKES
 }
 

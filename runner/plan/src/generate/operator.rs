@@ -49,8 +49,8 @@ pub(super) fn initial_cluster(
     };
     let setups: anyhow::Result<Vec<_>> = (0..cluster.nodes).map(setup).collect();
     let setups = setups?;
-    let store = keyquake_systems::system(cluster.system);
-    let mut releases = if store.is_built_in() {
+    let store = keyquake_systems::facts(cluster.system);
+    let mut releases = if store.is_built_in {
         Release::ALL.to_vec()
     } else {
         let given = binaries
@@ -76,8 +76,8 @@ pub(super) fn initial_cluster(
         collides: cluster.collide,
         calls: cluster.encryption.changes().to_vec(),
         releases,
-        replaces_since: store.replaces_members_since(),
-        refuses_downgrades: store.refuses_downgrades(),
+        replaces_since: store.replaces_members_since,
+        refuses_downgrades: store.refuses_downgrades,
         snapshot_every: cluster.snapshot_every,
         snapshot_within: None,
         without,

@@ -4,7 +4,7 @@ use anyhow::{bail, ensure};
 use humantime::format_duration;
 use keyquake_invariants::Invariant;
 use keyquake_operator::{Scenario, UNNAMED_RELEASE};
-use keyquake_systems::{System, SystemName};
+use keyquake_systems::{StoreFacts, SystemName};
 use keyquake_workloads::{APPEND, REGISTER, Target, Workload, WorkloadOptions};
 
 use super::PlanOptions;
@@ -25,16 +25,10 @@ pub fn plan(
     shape: &PlanOptions,
 ) -> anyhow::Result<Plan> {
     let cluster = &shape.cluster;
-    let store = keyquake_systems::system(cluster.system);
+    let store = keyquake_systems::facts(cluster.system);
     let scenario = match scenario.with_online_rotation() {
-        _ if store.has_rollout() => scenario,
-        Some(online)
-            if store
-                .maintenance(&[])
-                .is_some_and(|store| store.rotates_online()) =>
-        {
-            online
-        }
+        _ if store.has_rollout => scenario,
+        Some(online) if store.rotates_online() => online,
         online => bail!(
             "scenario {} needs a store with the staged encryption rollout{}, which {} does not have; \
              choose another --system, such as {}",
@@ -94,15 +88,15 @@ pub fn plan(
         faults: scenario.schedule(seed, time, cluster.kms.is_some()),
         must: None,
     };
-    if !store.has_rollout() {
-        fit_to_store_file(&mut plan, &*store);
+    if !store.has_rollout {
+        fit_to_store_file(&mut plan, &store);
     }
     plan.check()?;
     Ok(plan)
 }
 
 /// Limits a plan to what a store file supports, and requires every check for which the file has the facts.
-fn fit_to_store_file(plan: &mut Plan, store: &dyn System) {
+fn fit_to_store_file(plan: &mut Plan, store: &StoreFacts) {
     UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);
     plan.cluster.encryption = Encryption::Storage;
     plan.workloads.retain_mut(|workload| {
@@ -114,15 +108,12 @@ fn fit_to_store_file(plan: &mut Plan, store: &dyn System) {
             // A client may rewrite the whole list for each append, so only finished lists stay under an old key.
             workload.appends_per_key = 8;
         }
-        if store.reads_late_at_followers() || store.changes_at_leader_only() {
+        if store.reads_late_at_followers || store.changes_at_leader_only {
             workload.target = Target::Leader;
         }
         workload.check_against(capabilities).is_ok()
     });
-    if store
-        .key_inspector(&[])
-        .is_some_and(|keys| keys.has_envelopes())
-    {
+    if store.lists_envelopes {
         plan.require
             .extend([Invariant::EncNonce, Invariant::EncRotate].map(|id| id.as_str().to_owned()));
     }

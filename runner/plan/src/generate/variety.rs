@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use keyquake_systems::{System, SystemName};
+use keyquake_systems::{StoreFacts, SystemName};
 use keyquake_workloads::{
     APPEND, COMMANDS, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, REGISTER, WORKLOADS,
     WorkloadOptions,
@@ -48,8 +48,8 @@ pub fn load(seed: u64) -> Load {
 
 /// Returns the number of entries between snapshots.
 pub fn snapshot_every(seed: u64, system: SystemName) -> Option<u64> {
-    let store = keyquake_systems::system(system);
-    pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots())
+    let store = keyquake_systems::facts(system);
+    pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots)
 }
 
 /// Checks whether the plan for this seed has one long fault. Half of all seeds do, spread over all load patterns.
@@ -78,7 +78,7 @@ pub fn quitters(seed: u64, options: &WorkloadOptions) -> u32 {
 pub fn workloads(
     seed: u64,
     time: Duration,
-    store: &dyn System,
+    store: &StoreFacts,
     schedule: TrialSchedule,
     protocol: Option<Protocol>,
 ) -> Vec<WorkloadOptions> {

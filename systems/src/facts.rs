@@ -1,0 +1,82 @@
+//! What a store supports and promises.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use keyquake_operator::{KeyRotation, Release, SupportedSteps};
+use keyquake_workloads::{Capabilities, Protocol};
+
+/// The constant properties of a store under one variant. They don't depend on its nodes or binaries.
+#[derive(Clone, Debug)]
+pub struct StoreFacts {
+    /// Whether all releases are built into the keyquake binary.
+    pub is_built_in: bool,
+    /// Whether the user must provide a binary or image for each release, because the store is neither built in nor
+    /// looked up in `PATH`.
+    pub needs_binaries: bool,
+    /// The names of the store's other configurations, in alphabetical order.
+    pub variants: Vec<String>,
+    pub(crate) protocols: Vec<(Protocol, Capabilities)>,
+
+    /// How long a new cluster may take to serve clients.
+    pub start_timeout: Duration,
+    /// How long operations may keep failing after the last fault.
+    pub recovery_bound: Duration,
+    /// A node's maximum backoff before it reconnects to an unreachable peer.
+    pub max_backoff: Duration,
+    /// How long a node may be unable to take part in a failover after it was paused, slowed, or given a wrong clock.
+    pub stall_recovery: Duration,
+    /// The faults or fault families that the store does not promise to survive, each with the reason.
+    pub unpromised_faults: BTreeMap<String, String>,
+    /// Whether nodes other than the leader reject writes by design. Such rejections are not an outage.
+    pub changes_at_leader_only: bool,
+    /// Whether only the leader guarantees that reads return the latest value.
+    pub reads_late_at_followers: bool,
+    /// Whether a former leader may serve stale reads until it learns of the new leader.
+    pub reads_late_at_former_leaders: bool,
+
+    /// Whether the nodes can be queried for the leader. Otherwise, keyquake only guesses.
+    pub reports_leader: bool,
+    /// The stream that holds the registers, if each stream has its own leader. Only this stream's leader is reported.
+    pub register_stream: Option<&'static str>,
+    pub has_raft_groups: bool,
+    /// Whether the number of log entries between snapshots is configurable.
+    pub takes_snapshots: bool,
+
+    /// Whether the store can encrypt its disks.
+    pub has_encryption: bool,
+    /// Whether the store creates its own keys and cannot run without encryption.
+    pub always_encrypts: bool,
+    /// Whether the store file has a command that lists the ciphertexts on a disk.
+    pub lists_envelopes: bool,
+    /// Whether the store has the staged encryption rollout, with its releases, encryption levels and admin calls.
+    pub has_rollout: bool,
+    /// The first release of the rollout in which a member can be replaced.
+    pub replaces_members_since: Release,
+    /// Whether a node refuses to start on a release that does not support the encryption already enabled on its disk.
+    pub refuses_downgrades: bool,
+    /// The steps that the store file defines, if the store has one.
+    pub maintenance: Option<SupportedSteps>,
+}
+
+impl StoreFacts {
+    /// Returns the operations that the store supports over a protocol.
+    pub fn capabilities(&self, protocol: Protocol) -> Capabilities {
+        let found = self.protocols.iter().find(|(one, _)| *one == protocol);
+        found.map_or(Capabilities::NONE, |(_, capabilities)| *capabilities)
+    }
+
+    /// Returns the names of the maintenance tasks.
+    pub fn tasks(&self) -> &[String] {
+        self.maintenance.as_ref().map_or(&[], |steps| &steps.tasks)
+    }
+
+    /// Returns how the `rotate-key` step works, if the store has it.
+    pub fn key_rotation(&self) -> Option<KeyRotation> {
+        self.maintenance.as_ref()?.rotation
+    }
+
+    pub fn rotates_online(&self) -> bool {
+        self.key_rotation() == Some(KeyRotation::Online)
+    }
+}
