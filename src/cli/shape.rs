@@ -117,7 +117,6 @@ impl ShapeArgs {
             protocol: self.protocol.clone(),
             target: self.target.clone(),
             cas: self.cas,
-            schedule: Default::default(),
             filter: None,
         }
     }

@@ -110,7 +110,7 @@ pub(super) mod tests {
     use std::time::Duration;
 
     use keyquake_plan::Programs;
-    use keyquake_plan::generate::{HostCapabilities, candidate_plan};
+    use keyquake_plan::generate::{HostCapabilities, candidate_plan, kinds};
 
     use super::*;
 
@@ -177,7 +177,14 @@ pub(super) mod tests {
             power: true,
         };
         let generate = |options: &PlanOptions| {
-            candidate_plan(options, &Programs::default(), host, &BTreeMap::new()).unwrap()
+            candidate_plan(
+                &kinds::STEPS,
+                options,
+                &Programs::default(),
+                host,
+                &BTreeMap::new(),
+            )
+            .unwrap()
         };
         // With this setting, the campaign cannot disable snapshots instead.
         let combine = Combine {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, ensure};
 use keyquake_nemesis::SeededRng;
 use keyquake_operator::Leaders;
-use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
+use keyquake_plan::generate::{self, HostCapabilities, PlanOptions, TrialKind};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
 use keyquake_trials::plan_features::features;
@@ -15,10 +15,11 @@ use toml::{Table, Value};
 use super::avoidance::Avoidance;
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
-use super::focus::{FocusRound, for_lifecycle, overdue};
 use super::kms::{KekSource, any_build_has_kms, needs_kms, releases_with_kms};
 use super::named::{Named, NamedKind};
+use super::preferences::{for_lifecycle, narrow, overdue, within};
 use super::releases::{assumed_release, warn_of_unknown_stages};
+use super::round::Round;
 
 /// The number of random plans from which each trial is chosen.
 const CANDIDATES: usize = 20;
@@ -33,6 +34,7 @@ const SKIPS_MAX: usize = 2;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
+    kind: &'static TrialKind,
     shape: PlanOptions,
     /// A trigger that replaces the start time of a fault.
     when: Option<Table>,
@@ -57,7 +59,7 @@ pub struct Chooser<'a> {
     turn: usize,
     /// The campaign file values that appear in the plans chosen so far.
     planned: BTreeSet<Named>,
-    round: FocusRound,
+    round: Round,
     /// The release of every trial, if the campaign file lists none.
     assumed_release: Option<String>,
     /// The values of `release` that support a KMS. Empty if the campaign file lists no KMS.
@@ -81,7 +83,7 @@ impl<'a> Chooser<'a> {
             shard,
             turn: shard.number() as usize - 1,
             planned: BTreeSet::new(),
-            round: FocusRound::default(),
+            round: Round::default(),
             assumed_release: assumed_release(file, binaries),
             kms_releases: if file.combine.has_kms() {
                 releases_with_kms(file.system, &file.combine.release, binaries)
@@ -196,23 +198,27 @@ impl<'a> Chooser<'a> {
     ) -> anyhow::Result<GeneratedPlan> {
         let mut candidates = Vec::new();
         let mut refused = None;
-        let has_rollout = keyquake_systems::facts(self.file.system).has_rollout;
+        let store = keyquake_systems::facts(self.file.system);
         let is_campaign = avoidance.is_some();
-        let focus = self
-            .round
-            .next(&mut self.rng, has_rollout, is_campaign)
-            .within(&self.file.combine);
-        let mix = FaultMix::random(&mut self.rng, focus);
+        let kind = within(
+            self.round.next(&mut self.rng, &store, is_campaign),
+            &self.file.combine,
+        );
+        let mix = FaultMix::random(&mut self.rng, kind, &store);
         let omitted = avoidance
             .map(|one| &one.of_accepted)
             .filter(|features| !features.is_empty() && self.rng.once_in(2));
         let avoidance = avoidance.filter(|_| steers);
         let overdue = overdue(&self.file.combine, &self.planned);
-        let mut narrowed = focus.narrow(&self.file.combine, &overdue);
-        if has_rollout {
-            focus.prefer_kms_releases(&mut narrowed, &self.kms_releases, &overdue);
-            focus.narrow_for_rollout(&mut narrowed, &overdue, &mut self.rng);
-        }
+        let mut narrowed = self.file.combine.clone();
+        narrow(
+            &mut narrowed,
+            kind,
+            &store,
+            &self.kms_releases,
+            &overdue,
+            &mut self.rng,
+        );
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
             // If few values in the campaign file are compatible with each other, the first `CANDIDATES` plans may all
@@ -298,7 +304,13 @@ impl<'a> Chooser<'a> {
     }
 
     fn plan(&self, choice: &Choice, tried: &BTreeMap<String, u32>) -> anyhow::Result<Plan> {
-        let mut plan = generate::candidate_plan(&choice.shape, self.programs, self.machine, tried)?;
+        let mut plan = generate::candidate_plan(
+            choice.kind,
+            &choice.shape,
+            self.programs,
+            self.machine,
+            tried,
+        )?;
         if let Some(when) = &choice.when {
             plan = triggered(&plan, when)?;
         }
@@ -372,7 +384,6 @@ impl<'a> Chooser<'a> {
             protocol,
             target,
             cas: false,
-            schedule: mix.schedule,
             filter: None,
             release: split(release.as_ref().or(self.assumed_release.as_ref())),
         };
@@ -391,7 +402,12 @@ impl<'a> Chooser<'a> {
             .chain(Named::all(NamedKind::Leaders, leaders))
             .chain(Named::all(NamedKind::Runtime, runtime))
             .collect();
-        Choice { shape, when, named }
+        Choice {
+            kind: mix.kind,
+            shape,
+            when,
+            named,
+        }
     }
 }
 

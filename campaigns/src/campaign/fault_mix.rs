@@ -2,17 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_nemesis::{
-    CLOCK, DISK_SLOW, FILE_DAMAGE, FULL_DISK, FaultKind, KILL, NETWORK_DEGRADED, PAUSE, POWER_LOSS,
-    RESTART, SeededRng,
-};
+use keyquake_nemesis::{FILE_DAMAGE, FaultKind, SeededRng};
 use keyquake_operator::CATALOGUE;
-use keyquake_plan::generate::TrialSchedule;
+use keyquake_plan::generate::{FaultClass, OtherFaults, TrialKind, kinds};
 use keyquake_plan::untried::{NONE, OPERATOR};
+use keyquake_systems::StoreFacts;
 
 use super::available::unpromised;
 use super::file::CampaignFile;
-use super::focus::Focus;
 use super::kms::needs_kms;
 use super::named::{Named, NamedKind};
 
@@ -21,47 +18,36 @@ const FAULTS_MAX: u64 = 3;
 /// The maximum number of a trial's faults that are reserved for faults that stop nodes.
 const STOPPING_MAX: u64 = 2;
 
-/// A set of fault kinds, defined by a predicate.
-type FaultClass = fn(&FaultKind) -> bool;
-
 /// The classes of faults that a trial must include, if the campaign file lists them.
 ///
 /// The mix is decided before candidate plans are compared by coverage. Otherwise, every trial would have operator
 /// steps, which add many combinations, and faults that stop nodes would be no more common than other faults.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(super) struct FaultMix {
     pub operates: bool,
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
     /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
-    /// The trial concentrates on one fault of each of these classes.
-    pub required: &'static [FaultClass],
-    /// Whether to omit other faults, provided that the campaign file lists a required one.
-    pub is_exclusive: bool,
-    pub schedule: TrialSchedule,
+    pub kind: &'static TrialKind,
+}
+
+impl Default for FaultMix {
+    fn default() -> FaultMix {
+        FaultMix {
+            operates: false,
+            stops_nodes: false,
+            kind: &kinds::ANY_FAULTS,
+        }
+    }
 }
 
 impl FaultMix {
-    pub fn random(rng: &mut SeededRng, focus: Focus) -> FaultMix {
-        let required = required_classes(focus);
-        let is_exclusive = matches!(
-            focus,
-            Focus::Tasks
-                | Focus::CrashPoints
-                | Focus::Empty
-                | Focus::EmptySteps
-                | Focus::Crashes
-                | Focus::StandaloneKills
-                | Focus::StandalonePowerLosses
-                | Focus::Failover
-                | Focus::Lag
-        );
+    pub fn random(rng: &mut SeededRng, kind: &'static TrialKind, store: &StoreFacts) -> FaultMix {
         FaultMix {
-            operates: focus.operates(),
-            stops_nodes: focus == Focus::Sustained || (required.is_empty() && !rng.once_in(3)),
-            required,
-            is_exclusive,
-            schedule: focus.schedule(),
+            operates: (kind.has_steps)(store),
+            stops_nodes: kind.other_faults == OtherFaults::Stopping
+                || (kind.faults.is_empty() && !rng.once_in(3)),
+            kind,
         }
     }
 
@@ -76,11 +62,11 @@ impl FaultMix {
             listed.into_iter().partition(|name| name == OPERATOR);
         let mut rest = rng.shuffled(&others);
         let mut faults = Vec::new();
-        for &class in self.required {
+        for &class in self.kind.faults {
             faults.extend(rest.extract_if(.., |name| has_kind(name, class)).take(1));
         }
         let has_required = !faults.is_empty();
-        if has_required && self.is_exclusive {
+        if has_required && self.kind.other_faults == OtherFaults::Untried {
             // Keep the faults that no trial has included yet, because a short gate is inconclusive without them.
             rest.retain(|name| !planned.contains(&Named::new(NamedKind::Fault, name)));
         }
@@ -107,27 +93,6 @@ impl FaultMix {
         }
         faults
     }
-}
-
-fn required_classes(focus: Focus) -> &'static [FaultClass] {
-    match focus {
-        // A restart would discard the state in memory that the snapshot has to replace.
-        Focus::CatchUp | Focus::Lag => &[|kind| kind == &PAUSE],
-        Focus::Sustained => &[|kind| kind == &CLOCK],
-        Focus::Links => &[|kind| kind == &NETWORK_DEGRADED],
-        Focus::Tasks => &[is_crash, |kind| kind == &FULL_DISK],
-        Focus::CrashPoints => &[is_crash, is_crash],
-        Focus::Empty | Focus::EmptySteps => &[is_crash, |kind| kind == &RESTART],
-        Focus::Crashes => &[is_crash, |kind| is_crash(kind) || kind == &RESTART],
-        Focus::StandaloneKills => &[|kind| kind == &KILL, |kind| kind == &RESTART],
-        Focus::StandalonePowerLosses => &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],
-        Focus::Failover => &[|kind| kind.isolates.is_some(), |kind| kind == &DISK_SLOW],
-        _ => &[],
-    }
-}
-
-fn is_crash(kind: &FaultKind) -> bool {
-    kind.is_crash
 }
 
 fn stops_nodes(name: &str) -> bool {
@@ -214,9 +179,13 @@ mod tests {
         assert!(all.iter().all(|faults| faults.len() <= 3));
     }
 
-    fn focused_picks(focus: Focus, planned: &str, listed: &str) -> BTreeSet<String> {
+    fn focused_picks(kind: &'static TrialKind, planned: &str, listed: &str) -> BTreeSet<String> {
         let mut rng = SeededRng::new([1; 32], 1);
-        let mix = FaultMix::random(&mut rng, focus);
+        let mix = FaultMix::random(
+            &mut rng,
+            kind,
+            &keyquake_systems::facts("etcd".parse().unwrap()),
+        );
         let planned = BTreeSet::from([Named::new(NamedKind::Fault, planned)]);
         let mut pick = || {
             mix.pick(
@@ -230,14 +199,14 @@ mod tests {
 
     #[test]
     fn required_fault_may_be_listed_by_its_family() {
-        let all = focused_picks(Focus::Links, "kill", "kill clock pause network");
+        let all = focused_picks(&kinds::LINKS, "kill", "kill clock pause network");
         assert!(all.iter().all(|one| one.starts_with("network")), "{all:?}");
     }
 
     #[test]
     fn crash_trials_have_other_faults_only_if_necessary() {
         let picks = |planned, listed| {
-            Vec::from_iter(focused_picks(Focus::StandaloneKills, planned, listed))
+            Vec::from_iter(focused_picks(&kinds::STANDALONE_KILLS, planned, listed))
         };
         assert_eq!(picks("clock", "kill clock restart"), ["kill restart"]);
         assert_eq!(

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use keyquake_nemesis::generate::{FAULT_GAP, last_heal};
-use keyquake_nemesis::{PlannedFault, SeededRng, Target};
+use keyquake_nemesis::generate::{FAULT_GAP, generate, last_heal};
+use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng, Target};
 use keyquake_operator::{ADMIN, Call, CallRequest, SPLIT, TRANSFER, planned};
 use keyquake_systems::{SLOTS, slot_prefix};
 use toml::Table;
@@ -19,6 +19,18 @@ const STEP_EVERY: Duration = Duration::from_millis(2 * FAULT_GAP.1);
 /// The characters that follow the slot prefix in the names of the workloads' keys. Key ranges are split at these
 /// characters.
 const KINDS: &str = "abcdehlrstz";
+
+/// Generates one fault after another, spread over the cluster's groups.
+pub fn consecutive_faults(
+    seed: u64,
+    time: Duration,
+    cluster: &ClusterPlan,
+    enabled: &[&'static FaultKind],
+) -> Vec<PlannedFault> {
+    let mut faults = generate(seed, time, cluster.nodes, enabled);
+    aim_at_groups(&mut faults, cluster.groups, seed);
+    faults
+}
 
 /// Redirects each fault that targets the leader of group 1 to the leader of a random group.
 pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{HostCapabilities, PlanOptions, Purpose, plan_with_duration, random_seed};
+use super::draft::Request;
+use super::kinds::RUN;
+use super::options::{HostCapabilities, PlanOptions};
 use crate::{Plan, Programs, untried};
 
 /// The default duration of a run.
@@ -28,10 +30,14 @@ pub fn plan(
     binaries: &Programs,
     host: HostCapabilities<'_>,
 ) -> anyhow::Result<PlanWithNote> {
-    let seed = shape.seed.unwrap_or_else(random_seed);
-    let tried = BTreeMap::new();
-    let generate =
-        |time| plan_with_duration(time, (seed, Purpose::Run), shape, binaries, host, &tried);
+    let seed = shape.seed_or_random();
+    let request = Request {
+        options: shape,
+        binaries,
+        host,
+        tried: &BTreeMap::new(),
+    };
+    let generate = |time| RUN.generate(request, seed, time);
     let usual = shape.time.unwrap_or(USUAL);
     let plan = generate(usual)?;
     plan.check()?;

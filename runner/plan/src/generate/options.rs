@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use keyquake_cluster::NetworkKind;
 use keyquake_operator::ScheduleFilter;
 
 use crate::ClusterPlan;
@@ -33,45 +34,24 @@ pub struct PlanOptions {
     pub target: Option<String>,
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
-    /// The kind of schedule for a trial.
-    pub schedule: TrialSchedule,
     /// Rules out steps and faults of a generated rollout.
     pub filter: Option<ScheduleFilter>,
 }
 
-/// How a trial arranges its faults and steps. `Random` is used if the other options rule out the requested kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TrialSchedule {
-    /// Random patterns of faults, or random operator steps.
-    #[default]
-    Random,
-    /// Faults outlast the store's recovery bound.
-    Sustained,
-    /// Links are degraded in many different ways.
-    Links,
-    /// Nodes are restarted with flags or files that they must refuse.
-    Guards,
-    /// Nodes restart and keys rotate during KMS faults.
-    Kms,
-    /// Nodes crash and restart in quick succession.
-    Crashes,
-    /// Like `Crashes`, but the store first receives the largest values, undisturbed.
-    LateCrashes,
-    /// One leader after another becomes unavailable, under full load.
-    Failover,
-    /// A paused follower misses most of the trial, under full load.
-    Lag,
-    /// Each fault interrupts or overlaps a maintenance task.
-    Tasks,
-    /// Nodes crash at the disk operations of maintenance tasks and key rotations.
-    CrashPoints,
-    /// Nodes restart and keys rotate before the first write.
-    Empty,
-    /// Any one workload runs as fast as the store allows, while maintenance tasks follow each other.
-    FullSpeed,
+/// The host capabilities that determine which faults can be injected.
+#[derive(Clone, Copy)]
+pub struct HostCapabilities<'a> {
+    /// The network that runs use. `None` allows all faults.
+    pub network: Option<&'a NetworkKind>,
+    /// Whether processes can [lose power](keyquake_cluster::can_lose_power).
+    pub power: bool,
 }
 
 impl PlanOptions {
+    pub(super) fn seed_or_random(&self) -> u64 {
+        self.seed.unwrap_or_else(|| rand::random::<u32>().into())
+    }
+
     /// Returns options that constrain only the cluster.
     pub fn new(cluster: ClusterPlan) -> PlanOptions {
         PlanOptions {
@@ -87,7 +67,6 @@ impl PlanOptions {
             protocol: None,
             target: None,
             cas: false,
-            schedule: TrialSchedule::default(),
             filter: None,
         }
     }

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, SeededRng};
-use keyquake_workloads::{APPEND, COMMANDS, Load, REGISTER, WATCH, WorkloadOptions};
+use keyquake_workloads::{APPEND, Load, REGISTER, WATCH, WorkloadOptions};
 
-use super::variety::LARGE_RATE;
-use super::{PlanOptions, TrialSchedule};
+use super::draft::Draft;
+use super::options::PlanOptions;
 use crate::{Encryption, Plan};
 
 const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
@@ -23,43 +23,70 @@ const RATE_FACTOR_MAX: f64 = 3.0;
 pub const FULL_SPEED: f64 = 5_000.0;
 const FULL_SPEED_CLIENTS: u32 = 32;
 
-/// Changes the workloads of a plan, except for the settings that the user chose in `shape`.
-pub fn vary(plan: &mut Plan, shape: &PlanOptions) {
-    add_watchers(plan);
-    if plan.time < LONG_ENOUGH {
-        return;
-    }
-    let mut rng = SeededRng::new(KEY, plan.seed);
-    if shape.workload.is_empty() && shape.schedule != TrialSchedule::Lag {
-        concentrate(plan, &mut rng, shape);
-    }
-    match shape.schedule {
-        // The largest value is written only after about a hundred others.
-        TrialSchedule::LateCrashes => return keep_steady(plan),
-        TrialSchedule::Empty | TrialSchedule::CrashPoints => return,
-        TrialSchedule::FullSpeed if shape.rate.is_none() => {
-            // Large values would stall a store that is under full load.
-            if shape.workload.is_empty() && plan.workloads.iter().any(|one| !one.large_values) {
-                plan.workloads.retain(|one| !one.large_values);
-            }
-            plan.workloads = rng.shuffled(&plan.workloads);
-            return saturate(plan, |one| !one.large_values && one.name != &COMMANDS);
-        }
-        _ => {}
-    }
-    let state = rng.below(5);
-    if state == 1 || needs_full_load(shape) {
-        if shape.rate.is_none() {
-            saturate(plan, is_register_or_append);
-        }
-    } else if state == 0 {
-        start_late(plan);
-    }
+/// Changes the workloads of a plan, except for the settings that the user chose.
+pub struct LoadChanges<'a> {
+    pub plan: &'a mut Plan,
+    pub options: &'a PlanOptions,
+    pub rng: SeededRng,
 }
 
-/// Checks whether the trial needs a backlog of entries for a new leader or a lagging follower.
-fn needs_full_load(shape: &PlanOptions) -> bool {
-    matches!(shape.schedule, TrialSchedule::Failover | TrialSchedule::Lag)
+impl<'a> LoadChanges<'a> {
+    /// Adds the extra watchers. Returns `None` if the trial is too short for other changes.
+    pub fn start(draft: &'a mut Draft<'_>) -> Option<LoadChanges<'a>> {
+        let (plan, options) = (&mut draft.plan, draft.request.options);
+        add_watchers(plan);
+        let rng = SeededRng::new(KEY, plan.seed);
+        (plan.time >= LONG_ENOUGH).then_some(LoadChanges { plan, options, rng })
+    }
+
+    /// Keeps a few workloads, which sometimes start late or saturate the store.
+    pub fn vary(draft: &'a mut Draft<'_>) {
+        let Some(mut load) = LoadChanges::start(draft) else {
+            return;
+        };
+        load.concentrate(false);
+        match load.rng.below(5) {
+            0 => start_late(load.plan),
+            1 => load.saturate(is_register_or_append),
+            _ => {}
+        }
+    }
+
+    /// Keeps only a few workloads, and raises their rates to make up for the dropped ones.
+    pub fn concentrate(&mut self, needs_backlog: bool) {
+        self.concentrate_from(self.plan.workloads.len(), needs_backlog);
+    }
+
+    /// Like [`Self::concentrate`], for a plan that had `all` workloads at first.
+    pub fn concentrate_from(&mut self, all: usize, needs_backlog: bool) {
+        let LoadChanges { plan, options, rng } = self;
+        if !options.workload.is_empty() {
+            return;
+        }
+        plan.workloads = rng.shuffled(&plan.workloads);
+        if plan.cluster.encryption != Encryption::Off || needs_backlog {
+            // Always keep a register or list workload. The disk audit needs values that remain on disk until the end, and
+            // these workloads produce a backlog fastest.
+            let lasting = plan.workloads.iter().position(is_register_or_append);
+            plan.workloads.swap(0, lasting.unwrap_or_default());
+        }
+        plan.workloads
+            .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
+        if options.rate.is_none() {
+            let factor = all as f64 / plan.workloads.len() as f64;
+            // Workloads with large values keep their rate, because the disk limits it.
+            for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
+                workload.rate = (workload.rate * factor.min(RATE_FACTOR_MAX)).ceil();
+            }
+        }
+    }
+
+    /// Runs the first suitable workload as fast as the store allows.
+    pub fn saturate(&mut self, suits: fn(&WorkloadOptions) -> bool) {
+        if self.options.rate.is_none() {
+            saturate(self.plan, suits);
+        }
+    }
 }
 
 /// Runs all workloads and the availability probe without pauses, so that every outage is measured.
@@ -76,34 +103,6 @@ fn add_watchers(plan: &mut Plan) {
         workload.extra_watchers = workload.name == &WATCH;
         workload.slow_watcher = workload.extra_watchers;
     }
-}
-
-/// Keeps only a few workloads and, unless the user chose a rate, raises their rates to make up for the dropped ones.
-fn concentrate(plan: &mut Plan, rng: &mut SeededRng, shape: &PlanOptions) {
-    let all = plan.workloads.len();
-    let is_required = |one: &mut WorkloadOptions| {
-        one.large_values && shape.schedule == TrialSchedule::LateCrashes
-    };
-    let large = plan.workloads.extract_if(.., is_required).next();
-    plan.workloads = rng.shuffled(&plan.workloads);
-    if plan.cluster.encryption != Encryption::Off || needs_full_load(shape) {
-        // Always keep a register or list workload. The disk audit needs values that remain on disk until the end, and
-        // these workloads produce a backlog fastest.
-        let lasting = plan.workloads.iter().position(is_register_or_append);
-        plan.workloads.swap(0, lasting.unwrap_or_default());
-    }
-    plan.workloads
-        .truncate(1 + rng.below(WORKLOADS_MAX) as usize);
-    if shape.rate.is_none() {
-        let factor = all as f64 / plan.workloads.len() as f64;
-        // Workloads with large values keep their rate, because the disk limits it.
-        for workload in plan.workloads.iter_mut().filter(|one| !one.large_values) {
-            workload.rate = (workload.rate * factor.min(RATE_FACTOR_MAX)).ceil();
-        }
-    }
-    let rate = shape.rate.unwrap_or(LARGE_RATE);
-    plan.workloads
-        .extend(large.map(|large| WorkloadOptions { rate, ..large }));
 }
 
 /// Starts the workloads after a quarter of the run, so that the first faults hit an empty store.
@@ -123,7 +122,6 @@ fn start_late(plan: &mut Plan) {
     }
 }
 
-/// Runs the first suitable workload as fast as the store allows.
 fn saturate(plan: &mut Plan, suits: fn(&WorkloadOptions) -> bool) {
     let mut workloads = plan.workloads.iter_mut();
     let Some(workload) = workloads.find(|one| suits(one)) else {
@@ -149,6 +147,6 @@ fn saturate(plan: &mut Plan, suits: fn(&WorkloadOptions) -> bool) {
 }
 
 /// Checks whether a workload writes small values to registers or lists.
-fn is_register_or_append(workload: &WorkloadOptions) -> bool {
+pub fn is_register_or_append(workload: &WorkloadOptions) -> bool {
     [&REGISTER, &APPEND].contains(&workload.name) && !workload.large_values
 }

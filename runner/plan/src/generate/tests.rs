@@ -1,7 +1,9 @@
 //! Tests of complete generated plans.
 
 use keyquake_nemesis::Trigger;
+use keyquake_workloads::Load;
 
+use super::kinds::*;
 use super::*;
 
 fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
@@ -43,7 +45,7 @@ fn values_are_smaller_if_every_disk_copy_stores_them_again() {
     assert_eq!(longest.max(), Some(variety::LONGEST_COPIED));
 }
 
-fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
+fn etcd_trials(kind: &TrialKind, nodes: u16, faults: &str) -> Vec<Plan> {
     let host = HostCapabilities {
         network: None,
         power: true,
@@ -52,10 +54,10 @@ fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
         let shape = PlanOptions {
             seed: Some(seed),
             faults: faults.split(',').map(str::to_owned).collect(),
-            schedule,
             ..PlanOptions::new(ClusterPlan::new("etcd".parse().unwrap(), nodes))
         };
-        let plan = candidate_plan(&shape, &Programs::default(), host, &BTreeMap::new()).unwrap();
+        let plan =
+            candidate_plan(kind, &shape, &Programs::default(), host, &BTreeMap::new()).unwrap();
         plan.check().unwrap();
         plan
     };
@@ -64,7 +66,7 @@ fn etcd_trials(schedule: TrialSchedule, nodes: u16, faults: &str) -> Vec<Plan> {
 
 #[test]
 fn late_crashes_follow_the_largest_values() {
-    for plan in etcd_trials(TrialSchedule::LateCrashes, 1, "kill,restart") {
+    for plan in etcd_trials(&STANDALONE_KILLS, 1, "kill,restart") {
         let large = plan.workloads.iter().find(|one| one.large_values).unwrap();
         assert!(large.longest_value > variety::LONGEST_SLOW);
         assert!(plan.faults[0].at >= plan.time / 2);
@@ -73,7 +75,7 @@ fn late_crashes_follow_the_largest_values() {
 
 #[test]
 fn follower_lags_under_full_load_with_all_workloads() {
-    for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
+    for plan in etcd_trials(&LAG, 3, "pause") {
         assert!(plan.workloads.iter().any(|one| one.rate >= 5_000.0));
         assert!(plan.workloads.iter().all(|one| !one.backoff));
         assert!(plan.workloads.iter().any(|one| one.slow_watcher));
@@ -82,14 +84,14 @@ fn follower_lags_under_full_load_with_all_workloads() {
 
 #[test]
 fn load_does_not_rise_on_a_saturated_store() {
-    for plan in etcd_trials(TrialSchedule::Lag, 3, "pause") {
+    for plan in etcd_trials(&LAG, 3, "pause") {
         assert!(plan.workloads.iter().all(|one| one.load != Load::Ramp));
     }
 }
 
 #[test]
 fn task_trials_combine_each_task_with_each_fault() {
-    for plan in etcd_trials(TrialSchedule::Tasks, 3, "kill,full-disk,operator") {
+    for plan in etcd_trials(&TASKS, 3, "kill,full-disk,operator") {
         let pairs = plan
             .faults
             .chunks(2)
@@ -131,7 +133,7 @@ fn list_allows_blanks_and_trailing_comma_but_not_empty() {
 #[test]
 fn crash_point_trials_crash_each_task_while_clients_are_idle() {
     let mut points = BTreeSet::new();
-    for plan in etcd_trials(TrialSchedule::CrashPoints, 3, "kill,power-loss,operator") {
+    for plan in etcd_trials(&CRASH_POINTS, 3, "kill,power-loss,operator") {
         assert_eq!(
             Plan::parse(&plan.to_toml().unwrap()).unwrap().faults,
             plan.faults
@@ -152,7 +154,7 @@ fn crash_point_trials_crash_each_task_while_clients_are_idle() {
 #[test]
 fn any_workload_runs_at_full_speed_with_frequent_tasks() {
     let mut names = BTreeSet::new();
-    for plan in etcd_trials(TrialSchedule::FullSpeed, 3, "kill,operator") {
+    for plan in etcd_trials(&SATURATION, 3, "kill,operator") {
         let fast = plan.workloads.iter().filter(|one| one.rate >= FULL_SPEED);
         names.extend(fast.map(|one| one.name.name));
         assert!(plan.faults.iter().filter(|one| one.kind.step).count() >= 5);

@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
-use keyquake_systems::{StoreFacts, SystemName};
+use keyquake_systems::StoreFacts;
 use keyquake_workloads::{
     APPEND, COMMANDS, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, REGISTER, WORKLOADS,
     WorkloadOptions,
 };
-
-use super::TrialSchedule;
 
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
 /// The choices for the number of entries between snapshots, where `None` is the store's default. With an interval of a
@@ -37,6 +35,19 @@ pub const LONGEST_SLOW: u64 = 2 << 20;
 /// connections.
 const QUITTERS: u32 = 300;
 
+/// The default workloads of a plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum WorkloadSet {
+    /// The basic workloads, and a few others that rotate with the seed.
+    Rotating,
+    /// Like `Rotating`, but without a second register workload, whose large values would stall a saturated store.
+    WithSmallValues,
+    /// Like `Rotating`, but always with the largest values that the store supports.
+    WithLargestValues,
+    /// Every workload, with small values.
+    All,
+}
+
 fn pick<T: Copy>(of: [T; 4], number: u64) -> T {
     of[(number % 4) as usize]
 }
@@ -47,8 +58,7 @@ pub fn load(seed: u64) -> Load {
 }
 
 /// Returns the number of entries between snapshots.
-pub fn snapshot_every(seed: u64, system: SystemName) -> Option<u64> {
-    let store = keyquake_systems::facts(system);
+pub fn snapshot_every(seed: u64, store: &StoreFacts) -> Option<u64> {
     pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots)
 }
 
@@ -79,7 +89,7 @@ pub fn workloads(
     seed: u64,
     time: Duration,
     store: &StoreFacts,
-    schedule: TrialSchedule,
+    set: WorkloadSet,
     protocol: Option<Protocol>,
 ) -> Vec<WorkloadOptions> {
     let can = |options: &WorkloadOptions| {
@@ -115,9 +125,8 @@ pub fn workloads(
         |options: &mut WorkloadOptions| [&DELETION, &INSERTS].contains(&options.name);
     chosen.extend(others.extract_if(.., is_always_there));
     let first = (seed % 1_000) as usize * FURTHER;
-    let further = match schedule {
-        // A snapshot has to restore every kind of data.
-        TrialSchedule::Lag => others.len(),
+    let further = match set {
+        WorkloadSet::All => others.len(),
         _ => FURTHER.min(others.len()),
     };
     let turns = first..first + further;
@@ -149,10 +158,9 @@ pub fn workloads(
     // Cycle through the choices by seed. The cycle has one extra position, at which the plan gets no second register
     // workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;
-    let second = match schedule {
-        // Large values would stall a store that is under full load.
-        TrialSchedule::Lag | TrialSchedule::Failover => None,
-        TrialSchedule::LateCrashes => second.last(),
+    let second = match set {
+        WorkloadSet::All | WorkloadSet::WithSmallValues => None,
+        WorkloadSet::WithLargestValues => second.last(),
         _ => second.get(turn),
     };
     chosen.extend(second.cloned());

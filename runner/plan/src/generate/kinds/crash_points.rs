@@ -11,8 +11,30 @@ use keyquake_nemesis::generate::last_heal;
 use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng, Target, Trigger, When};
 use keyquake_workloads::Load;
 
-use super::maintenance::{MaintenanceSteps, is_task};
 use crate::Plan;
+use crate::generate::draft::Draft;
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::maintenance::{MaintenanceSteps, is_task};
+use crate::generate::state::LoadChanges;
+use crate::generate::swarm::Swarm;
+
+pub static CRASH_POINTS: TrialKind = TrialKind {
+    name: "crash-points",
+    about: "[Crashes at disk operations](#crashes-at-disk-operations)",
+    share: |store| if store.has_rollout { 0 } else { 3 },
+    is_in_gates: false,
+    prefers: Preferences {
+        size: ClusterSize::AtMostThree,
+        is_encrypted: true,
+        ..Preferences::NONE
+    },
+    has_steps: |_| true,
+    faults: &[|kind| kind.is_crash, |kind| kind.is_crash],
+    other_faults: OtherFaults::Untried,
+    without_disks: Some(&super::tasks::TASKS),
+    schedule,
+    ..TrialKind::BASE
+};
 
 const KEY: [u8; 32] = *b"keyquake points  ________ plan 1";
 /// The time of the first step, shortly after the first pause of [`Load::Pauses`] starts. All times are in milliseconds.
@@ -28,8 +50,18 @@ const TASK_OPERATIONS: u64 = 16;
 /// The highest disk operation at which a rotation crashes if it includes a shutdown and a start.
 const RESTART_OPERATIONS: u64 = 64;
 
+fn schedule(draft: &mut Draft<'_>) {
+    Swarm::new(draft).apply(draft);
+    if let Some(mut load) = LoadChanges::start(draft) {
+        load.concentrate(false);
+    }
+    if let Some(steps) = draft.steps.as_ref().filter(|_| draft.allowed.has_disks) {
+        replace_schedule(&mut draft.plan, &draft.allowed.faults, steps);
+    }
+}
+
 /// Replaces the plan's schedule, unless there is no step to interrupt, no crash among the `enabled` faults, or no time.
-pub fn replace_schedule(plan: &mut Plan, enabled: &[&'static FaultKind], steps: &MaintenanceSteps) {
+fn replace_schedule(plan: &mut Plan, enabled: &[&'static FaultKind], steps: &MaintenanceSteps) {
     let mut rng = SeededRng::new(KEY, plan.seed);
     let crashes = Vec::from_iter(enabled.iter().copied().filter(|kind| kind.is_crash));
     let latest = last_heal(plan.time).saturating_sub(WITHIN + HOLDS[1]);

@@ -10,15 +10,43 @@ use keyquake_nemesis::{
     FaultKind, NETWORK_DEGRADED, PlannedFault, SeededRng, Target, confine_damage, impairments,
 };
 
+use crate::generate::draft::Draft;
+use crate::generate::kind::{ClusterSize, Preferences, Snapshots, TrialKind};
+use crate::generate::state::keep_steady;
+use crate::generate::swarm;
+
+pub static LINKS: TrialKind = TrialKind {
+    name: "links",
+    about: "[Degraded links](#degraded-links)",
+    share: |_| 1,
+    prefers: Preferences {
+        size: ClusterSize::Tolerant,
+        snapshots: Snapshots::Frequent,
+        ..Preferences::NONE
+    },
+    faults: &[|kind| kind == &NETWORK_DEGRADED],
+    schedule,
+    ..TrialKind::BASE
+};
+
 const KEY: [u8; 32] = *b"keyquake links   ________ plan 1";
 /// The range of durations of the brief faults. All times in this module are in milliseconds.
 const BRIEF: (u64, u64) = (1_500, 2_000);
 /// How long the final follower is throttled. It has to fall behind, and then start to receive a snapshot.
 const THROTTLED: u64 = 6_000;
 
+fn schedule(draft: &mut Draft<'_>) {
+    let (plan, allowed) = (&draft.plan, &draft.allowed);
+    let Some(faults) = generate(plan.seed, plan.time, plan.cluster.nodes, &allowed.by_name) else {
+        return swarm::random(draft);
+    };
+    draft.set_faults(faults);
+    keep_steady(&mut draft.plan);
+}
+
 /// Generates one fault for each of the other `named` faults, followed by different impairments of the leader's links
 /// and a throttled follower. Returns `None` if `network-degraded` is not named, or if there is not enough time.
-pub fn generate(
+fn generate(
     seed: u64,
     time: Duration,
     nodes: u16,

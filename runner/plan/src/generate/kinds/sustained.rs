@@ -6,8 +6,24 @@
 use std::time::Duration;
 
 use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
-use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng, Target, confine_damage};
+use keyquake_nemesis::{CLOCK, FaultKind, PlannedFault, SeededRng, Target, confine_damage};
 use toml::{Table, Value};
+
+use crate::generate::draft::Draft;
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::state::keep_steady;
+use crate::generate::swarm;
+
+pub static SUSTAINED: TrialKind = TrialKind {
+    name: "sustained",
+    about: "[Sustained faults](#sustained-faults)",
+    share: |_| 1,
+    prefers: Preferences::of_size(ClusterSize::Tolerant),
+    faults: &[|kind| kind == &CLOCK],
+    other_faults: OtherFaults::Stopping,
+    schedule,
+    ..TrialKind::BASE
+};
 
 const KEY: [u8; 32] = *b"keyquake sustained_______ plan 1";
 /// The range of times by which a fault outlasts the recovery bound, in milliseconds. An outage may start only after an
@@ -15,6 +31,21 @@ const KEY: [u8; 32] = *b"keyquake sustained_______ plan 1";
 const MARGIN: (u64, u64) = (5_000, 6_500);
 /// Clock offsets that exceed typical election timeouts and leases. Other trials cover small offsets and drift.
 const OFFSETS: [&str; 6] = ["3s", "-3s", "30s", "-30s", "10m", "-10m"];
+
+fn schedule(draft: &mut Draft<'_>) {
+    let (plan, allowed) = (&draft.plan, &draft.allowed);
+    let Some(faults) = generate(
+        plan.seed,
+        plan.time,
+        plan.cluster.nodes,
+        &allowed.faults,
+        draft.store.recovery_bound,
+    ) else {
+        return swarm::random(draft);
+    };
+    draft.set_faults(faults);
+    keep_steady(&mut draft.plan);
+}
 
 /// Checks whether the store must keep serving during this fault, even if it targets the leader.
 fn is_tolerated(kind: &FaultKind, nodes: u16) -> bool {
@@ -33,7 +64,7 @@ pub fn sustained_time(recovery_bound: Duration) -> Duration {
 
 /// Generates consecutive faults of the `enabled` kinds. Those that the store must tolerate outlast `recovery_bound`, as
 /// far as time allows. Returns `None` if no fault can last that long.
-pub fn generate(
+fn generate(
     seed: u64,
     time: Duration,
     nodes: u16,
@@ -77,7 +108,7 @@ fn long_fault(rng: &mut SeededRng, at: u64, hold: u64, kind: &'static FaultKind)
 
 #[cfg(test)]
 mod tests {
-    use keyquake_nemesis::{CLOCK, FAULTS, KILL, NETWORK_HOLD, validate};
+    use keyquake_nemesis::{FAULTS, KILL, NETWORK_HOLD, validate};
 
     use super::*;
 

@@ -1,0 +1,30 @@
+//! Trials in which one leader after another becomes unavailable, and leaves a backlog to its successor.
+
+use keyquake_nemesis::DISK_SLOW;
+
+use crate::generate::draft::Draft;
+use crate::generate::episodes::Pattern;
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::state::{LoadChanges, is_register_or_append};
+use crate::generate::swarm::Swarm;
+use crate::generate::variety::WorkloadSet;
+
+pub static FAILOVER: TrialKind = TrialKind {
+    name: "failover",
+    about: "Failovers under full load: the leader is stopped or isolated, or its disk hangs",
+    share: |store| if store.has_rollout { 0 } else { 1 },
+    prefers: Preferences::of_size(ClusterSize::Tolerant),
+    faults: &[|kind| kind.isolates.is_some(), |kind| kind == &DISK_SLOW],
+    other_faults: OtherFaults::Untried,
+    workloads: WorkloadSet::WithSmallValues,
+    schedule,
+    ..TrialKind::BASE
+};
+
+fn schedule(draft: &mut Draft<'_>) {
+    Swarm::with_patterns(draft, &[Pattern::Failover]).apply(draft);
+    if let Some(mut load) = LoadChanges::start(draft) {
+        load.concentrate(true);
+        load.saturate(is_register_or_append);
+    }
+}

@@ -1,0 +1,17 @@
+//! Trials with operator steps in several Raft groups.
+
+use crate::Encryption;
+use crate::generate::kind::{Preferences, TrialKind};
+
+pub static GROUP_STEPS: TrialKind = TrialKind {
+    name: "group-steps",
+    about: "Splits, leadership transfers and key changes in several Raft groups",
+    share: |store| if store.has_raft_groups { 1 } else { 0 },
+    prefers: Preferences {
+        has_groups: true,
+        levels: &[Encryption::Keys, Encryption::Storage, Encryption::Raft],
+        ..Preferences::NONE
+    },
+    has_steps: |_| true,
+    ..TrialKind::BASE
+};

@@ -1,0 +1,50 @@
+//! Trials in which a follower falls far enough behind to need a snapshot.
+
+use keyquake_nemesis::generate::last_heal;
+use keyquake_nemesis::{PAUSE, PlannedFault, Target};
+
+use crate::generate::draft::Draft;
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::state::{LoadChanges, is_register_or_append};
+use crate::generate::swarm::Swarm;
+use crate::generate::variety::WorkloadSet;
+
+pub static LAG: TrialKind = TrialKind {
+    name: "lag",
+    about: "A follower that is paused for 18 s under every workload, so that it may need a snapshot",
+    share: |store| if store.has_rollout { 0 } else { 1 },
+    prefers: Preferences::of_size(ClusterSize::Tolerant),
+    // A restart would discard the state in memory that the snapshot has to replace.
+    faults: &[|kind| kind == &PAUSE],
+    other_faults: OtherFaults::Untried,
+    // A snapshot has to restore every kind of data.
+    workloads: WorkloadSet::All,
+    schedule,
+    ..TrialKind::BASE
+};
+
+/// How long the follower is paused, in milliseconds. Stores send a snapshot only after thousands of entries.
+const PAUSED: u64 = 18_000;
+
+fn schedule(draft: &mut Draft<'_>) {
+    let swarm = Swarm::new(draft);
+    let at = swarm.first_at;
+    if draft.allowed.faults.contains(&&PAUSE)
+        && draft.plan.cluster.nodes >= 3
+        && at + PAUSED <= last_heal(draft.plan.time)
+    {
+        // After a partition of this length, TCP's backoff would keep the follower disconnected. No other fault follows,
+        // because a majority that includes the follower cannot serve until it has caught up.
+        draft.set_faults(vec![PlannedFault::held(
+            at,
+            PAUSED,
+            &PAUSE,
+            Target::Follower,
+        )]);
+    } else {
+        swarm.apply(draft);
+    }
+    if let Some(mut load) = LoadChanges::start(draft) {
+        load.saturate(is_register_or_append);
+    }
+}

@@ -1,0 +1,23 @@
+//! Trials that rewrap, rewrite and retire keys, or that restart nodes and rotate keys during KMS faults.
+
+use crate::generate::draft::Draft;
+use crate::generate::kind::{Preferences, TrialKind};
+use crate::generate::rollout::RolloutSteps;
+
+pub static LIFECYCLE: TrialKind = TrialKind {
+    name: "lifecycle",
+    about: "The [key lifecycle](key-lifecycle.md), usually with a KMS; or else the rollout",
+    share: |store| if store.has_rollout { 2 } else { 0 },
+    prefers: Preferences {
+        has_lifecycle: true,
+        ..Preferences::ROLLOUT
+    },
+    has_steps: |_| true,
+    rollout,
+    ..TrialKind::BASE
+};
+
+fn rollout(draft: &mut Draft<'_>) -> anyhow::Result<()> {
+    RolloutSteps::prepare(draft, true)?.apply(draft);
+    Ok(())
+}

@@ -1,0 +1,69 @@
+//! The kinds of trial, one per file.
+
+mod any_faults;
+mod catch_up;
+mod crash_points;
+mod crashes;
+mod empty;
+mod failover;
+mod group_faults;
+mod group_steps;
+mod guards;
+mod lag;
+mod lifecycle;
+mod links;
+mod migration;
+mod run;
+mod saturation;
+mod standalone_kills;
+mod standalone_power_losses;
+mod steps;
+mod sustained;
+mod tasks;
+#[cfg(test)]
+mod tests;
+
+pub use self::any_faults::ANY_FAULTS;
+pub use self::catch_up::CATCH_UP;
+pub use self::crash_points::CRASH_POINTS;
+pub use self::crashes::CRASHES;
+pub use self::empty::EMPTY;
+pub use self::failover::FAILOVER;
+pub use self::group_faults::GROUP_FAULTS;
+pub use self::group_steps::GROUP_STEPS;
+pub use self::guards::GUARDS;
+pub use self::lag::LAG;
+pub use self::lifecycle::LIFECYCLE;
+pub use self::links::LINKS;
+pub use self::migration::MIGRATION;
+pub use self::run::RUN;
+pub use self::saturation::SATURATION;
+pub use self::standalone_kills::STANDALONE_KILLS;
+pub use self::standalone_power_losses::STANDALONE_POWER_LOSSES;
+pub use self::steps::STEPS;
+pub use self::sustained::{SUSTAINED, sustained_time};
+pub use self::tasks::TASKS;
+use super::kind::TrialKind;
+
+/// The kinds that campaigns and gates choose from, for every store.
+pub static KINDS: &[&TrialKind] = &[
+    &STEPS,
+    &GUARDS,
+    &CATCH_UP,
+    &MIGRATION,
+    &LIFECYCLE,
+    &GROUP_STEPS,
+    &TASKS,
+    &CRASHES,
+    &STANDALONE_KILLS,
+    &STANDALONE_POWER_LOSSES,
+    &FAILOVER,
+    &LAG,
+    &ANY_FAULTS,
+    &GROUP_FAULTS,
+    &SUSTAINED,
+    &LINKS,
+    &CRASH_POINTS,
+    &EMPTY,
+    &SATURATION,
+];

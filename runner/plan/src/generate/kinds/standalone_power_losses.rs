@@ -1,0 +1,16 @@
+//! Trials that cut the power of a single node, where no replica can mask a lost write.
+
+use keyquake_nemesis::{POWER_LOSS, RESTART};
+
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+
+pub static STANDALONE_POWER_LOSSES: TrialKind = TrialKind {
+    name: "standalone-power-losses",
+    about: "Power losses and clean restarts of a single node",
+    share: |store| if store.has_rollout { 0 } else { 1 },
+    prefers: Preferences::of_size(ClusterSize::Single),
+    faults: &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],
+    other_faults: OtherFaults::Untried,
+    schedule: super::crashes::schedule,
+    ..TrialKind::BASE
+};
