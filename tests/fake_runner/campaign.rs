@@ -103,3 +103,12 @@ pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
     assert_eq!(summary["trials"]["valid"], 3);
     assert_contains(string(&summary["lacks"][0]), "7 of 10 trials failed to run");
 }
+
+pub fn a_violation_that_was_not_repeated_is_a_gap(cli: &FakeCli) {
+    let bugs = "bug = ['none', 'none', 'writes-wait-for-slowest']";
+    cli.write("campaign.toml", &format!("{CLEAN}{bugs}"));
+    let campaign = cli.run("campaign campaign.toml --time 6m --parallel 3 --seed 1 --json");
+    assert_eq!(campaign.code, 3);
+    assert_eq!(campaign.json()["trials"]["valid"], 2);
+    assert_contains(string(&campaign.json()["lacks"][0]), "no time to repeat");
+}

@@ -36,6 +36,7 @@ fn main() -> ExitCode {
     let tests = tests![
         campaign::a_killed_campaign_leaves_no_trials_that_count,
         campaign::trials_start_until_the_deadline,
+        campaign::a_violation_that_was_not_repeated_is_a_gap,
         campaign::an_inconclusive_trial_is_repeated_alone,
         campaign::a_failing_runner_ends_the_campaign_early,
         campaign::a_brief_runner_failure_does_not_end_the_campaign,

@@ -163,13 +163,14 @@ impl CampaignQueue<'_> {
     fn choose(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
         let one = self.file.time + TRIAL_OVERHEAD;
         let left = self.time_left();
-        let repeats = self.repeats.len() as u32;
-        if repeats > 0 && (repeats as usize >= REPEAT_TOGETHER || left < one * (repeats + 2)) {
-            let next = self.repeats.pop_front().filter(|_| left >= one);
-            return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
-        }
+        // The repetitions stay queued, because the summary reports them as gaps.
         if left < one {
             return Ok(NextTrial::Nothing);
+        }
+        let repeats = self.repeats.len() as u32;
+        if repeats > 0 && (repeats as usize >= REPEAT_TOGETHER || left < one * (repeats + 2)) {
+            let next = self.repeats.pop_front();
+            return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
         }
         let mut about = TrialReason {
             part: self.part.clone(),

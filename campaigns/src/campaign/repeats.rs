@@ -44,7 +44,12 @@ impl CampaignQueue<'_> {
             part: self.part.clone(),
             ..reason
         };
-        self.repeats.push_back(Trial { plan, about });
+        // Time may run out, and an unconfirmed violation matters more than an inconclusive trial.
+        if trial.occurrences.is_empty() {
+            self.repeats.push_back(Trial { plan, about });
+        } else {
+            self.repeats.push_front(Trial { plan, about });
+        }
     }
 
     /// Returns the IDs of the trials that are waiting to be repeated.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use keyquake_findings::{Circumstances, FindingOccurrence, Severity, Signature};
+use keyquake_invariants::Anomaly;
 use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
@@ -99,6 +100,9 @@ impl TrackedFinding {
 /// The findings that occurred in a trial that ran in isolation, which rules out host load as their cause.
 pub struct ConfirmedFindings<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
 
+/// Together, these anomalies show an outage that continued after all faults had healed and the load had stopped.
+const LASTING_OUTAGE: [Anomaly; 2] = [Anomaly::Unavailable, Anomaly::MemberUnserved];
+
 impl<'a> ConfirmedFindings<'a> {
     pub fn of(trials: impl Iterator<Item = &'a TrialRecord>) -> ConfirmedFindings<'a> {
         let alone = trials.filter(|trial| trial.note.parallel == 1);
@@ -111,10 +115,21 @@ impl<'a> ConfirmedFindings<'a> {
 
     /// Returns whether host load is ruled out as the cause of an occurrence. A timing-related finding must also have
     /// occurred in a trial that ran in isolation. If the hardware of both hosts is known, it must be the same.
+    /// An outage that never ended needs no confirmation, which a rare race would not provide.
     pub fn has(&self, trial: &TrialRecord, occurrence: &FindingOccurrence) -> bool {
         let host = trial.machine.as_deref();
         let is_shown = |host| self.0.contains(&(&occurrence.signature, host));
-        match (occurrence.is_timing_related(), host) {
+        let shows = |anomaly: &Anomaly| {
+            let behind = trial.occurrences.iter().flat_map(|one| &one.behind);
+            trial
+                .occurrences
+                .iter()
+                .chain(behind)
+                .any(|one| one.anomaly == anomaly.as_str())
+        };
+        let is_lasting = Anomaly::is_among(&occurrence.anomaly, &LASTING_OUTAGE)
+            && LASTING_OUTAGE.iter().all(shows);
+        match (occurrence.is_timing_related() && !is_lasting, host) {
             (false, _) => true,
             (true, Some(_)) => is_shown(host) || is_shown(None),
             (true, None) => self
@@ -309,6 +324,17 @@ pub mod tests {
         assert!(findings([wide("1"), wide("2")].iter()).is_empty());
         let found = findings([wide("1"), trial("2", &["slower"])].iter());
         assert_eq!(found[0].trials, ["1", "2"]);
+    }
+
+    #[test]
+    fn outage_that_never_ended_counts_on_a_busy_host() {
+        let count = |found: &[&str]| {
+            let mut trial = trial("1", found);
+            trial.note.parallel = 4;
+            findings([trial].iter()).len()
+        };
+        assert_eq!(count(&["unavailable", "member-unserved", "slower"]), 2);
+        assert_eq!(count(&["unavailable", "slower"]), 0);
     }
 
     #[test]
