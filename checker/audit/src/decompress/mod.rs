@@ -6,10 +6,11 @@ mod deflate;
 mod s2;
 
 use std::io::{self, BufRead, Write};
+use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use memchr::memmem;
+use memchr::memmem::Finder;
 
 use deflate::Inflater;
 pub(crate) use deflate::each_fixed_text;
@@ -41,11 +42,17 @@ const BASE64_MAGICS: [&str; 8] = ["H4sI", "eA", "eF", "eJ", "eN", "KLUv", "BCJNG
 /// The base64 length of the 160 random bits of a canary.
 const BASE64_BYTES_MIN: usize = 27;
 
+// Building a finder takes longer than searching a short value.
+static FINDERS: LazyLock<[(Finder<'_>, Format); MAGICS.len()]> =
+    LazyLock::new(|| MAGICS.map(|(magic, format)| (Finder::new(magic), format)));
+static BASE64_FINDERS: LazyLock<[Finder<'_>; BASE64_MAGICS.len()]> =
+    LazyLock::new(|| BASE64_MAGICS.map(Finder::new));
+
 /// Returns the offsets at which a stream may start, in ascending order.
 pub(crate) fn stream_starts(bytes: &[u8]) -> Vec<(usize, Format)> {
     let mut starts = Vec::new();
-    for (magic, format) in MAGICS {
-        starts.extend(memmem::find_iter(bytes, magic).map(|at| (at, format)));
+    for (finder, format) in &*FINDERS {
+        starts.extend(finder.find_iter(bytes).map(|at| (at, *format)));
     }
     deflate::each_dynamic_block(bytes, |at| starts.push((at, Format::Deflate)));
     starts.sort_unstable();
@@ -55,9 +62,9 @@ pub(crate) fn stream_starts(bytes: &[u8]) -> Vec<(usize, Format)> {
 /// Decodes each base64 string that may hold a stream, and returns it with its offset.
 pub(crate) fn base64_streams(bytes: &[u8]) -> Vec<(usize, Vec<u8>)> {
     let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
-    let starts = BASE64_MAGICS
+    let starts = BASE64_FINDERS
         .iter()
-        .flat_map(|magic| memmem::find_iter(bytes, magic));
+        .flat_map(|finder| finder.find_iter(bytes));
     // A length prefix can look like base64, but a longer run means that the string started earlier.
     starts
         .filter(|&at| at < 4 || !bytes[at - 4..at].iter().all(is_base64))

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use keyquake_judge::Place;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Item, Node, Occurrence, Reader, Source};
 use crate::disk::{self, DiskError};
@@ -87,8 +88,13 @@ impl<'a> Reader<'a> {
 
     /// Returns the canaries and keys that only decompression reveals.
     fn compressed_hits(&mut self, node: &Node<'_>, path: &Path, bytes: &[u8]) -> BTreeSet<Hit> {
+        // The same value appears on every replica and in many disk copies, and the search is slow.
+        let hash = xxh3_128(bytes);
+        if self.searched_values.contains(&hash) {
+            return BTreeSet::new();
+        }
         let mut scan = StreamScan::new(self.needles);
-        self.note_failure(node, path, scan.value(bytes));
+        let scanned = scan.value(bytes);
         snappy::expansions(bytes)
             .iter()
             .for_each(|block| scan.block(block));
@@ -96,6 +102,10 @@ impl<'a> Reader<'a> {
         if !hits.is_empty() {
             self.needles.each_in(bytes, |hit, _| _ = hits.remove(&hit));
         }
+        if hits.is_empty() && scanned.is_ok() {
+            self.searched_values.insert(hash);
+        }
+        self.note_failure(node, path, scanned);
         hits
     }
 

@@ -32,6 +32,8 @@ pub(crate) struct Reader<'a> {
     pub(super) unknown_keys: BTreeMap<NodeKey, Diagnosis>,
     /// Hashes of the deleted rows that were already decrypted in a copy.
     pub(super) deleted_opened: FxHashSet<u64>,
+    /// Hashes of the values in which decompression revealed nothing.
+    pub(super) searched_values: FxHashSet<u128>,
     /// The leaks that [`Self::snapshot`] found by decompressing rows and entries.
     pub(crate) compressed_leaks: Vec<Occurrence<'a>>,
 }
@@ -53,6 +55,7 @@ impl<'a> Reader<'a> {
             diagnosed_by_scope: BTreeMap::new(),
             unknown_keys: BTreeMap::new(),
             deleted_opened: FxHashSet::default(),
+            searched_values: FxHashSet::default(),
             compressed_leaks: Vec::new(),
         }
     }

@@ -5,7 +5,7 @@ use std::io::Write;
 
 use keyquake_audit::{Place, Verdict};
 
-use crate::fixture::{Disks, HEADER, anomalies_of};
+use crate::fixture::{Disks, HEADER, anomalies_of, row_key};
 
 const INDEX: u64 = 75;
 
@@ -111,6 +111,20 @@ fn compressed_row_without_encryption_is_a_leak() {
             "{audit}"
         );
     }
+}
+
+#[test]
+fn identical_compressed_rows_are_a_leak_on_each_node() {
+    let disks = Disks::intact();
+    let row = [&HEADER[..], &compressed(&repetitive(&disks))].concat();
+    disks.edit_table("n1", |rows| rows.insert(row_key(INDEX), &row[..]).unwrap());
+    let audit = disks.audit_with_row(INDEX, &row);
+    let findings = &audit.invariant("ENC-PLAIN").unwrap().findings;
+    let leaks = findings
+        .iter()
+        .filter(|one| one.anomaly == "canary-in-the-clear");
+    let nodes = Vec::from_iter(leaks.filter_map(|one| one.location.node.as_deref()));
+    assert_eq!(nodes, ["n1", "n2"], "{audit}");
 }
 
 #[test]
