@@ -66,7 +66,7 @@ mod survey;
 mod unreadable;
 mod wellformed;
 
-pub use availability::{ReconnectBackoff, RecoveryStarts};
+pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts};
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
 pub use expectations::{

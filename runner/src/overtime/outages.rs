@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use keyquake_cluster::node_name;
+use keyquake_judge::FAILURES_MIN;
 use keyquake_record::{CpuLoad, ProbeGap, ProbeOperation};
 use keyquake_workloads::{COMMANDS, Load, Target, Unserved, WorkloadOptions};
 
@@ -14,8 +15,6 @@ use crate::running_cluster::RunningCluster;
 /// An outage that starts after the planned end counts from this length on. It is less than the shortest gap that the
 /// probe records.
 const NEW_OUTAGE_NS: u64 = 1_000_000_000;
-/// The number of failures that the checker needs for an outage of a workload.
-const FAILURES_MIN: u32 = 3;
 /// If a failure is followed by no request for this long, the clients have stopped sending that kind of request. This
 /// exceeds the pauses of the workloads.
 const ABANDONED_NS: u64 = 4_000_000_000;

@@ -17,7 +17,7 @@ pub struct Unserved {
     /// When the first of these requests was sent.
     pub since_ns: u64,
     pub in_flight: u32,
-    pub failures: u32,
+    pub failures: u64,
     /// The times of the first and the last failure.
     pub failed_ns: Option<(u64, u64)>,
 }

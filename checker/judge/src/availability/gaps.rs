@@ -16,7 +16,7 @@ use crate::finding::Finding;
 /// of a gap.
 const PAUSE_MAX_NS: u64 = 1_500_000_000;
 /// The minimum number of failed requests in a workload's gap.
-pub(super) const FAILURES_MIN: u64 = 3;
+pub const FAILURES_MIN: u64 = 3;
 /// The maximum number of failed operations that a finding lists.
 pub(super) const SHOWN: usize = 4;
 

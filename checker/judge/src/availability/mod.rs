@@ -31,6 +31,7 @@ use keyquake_record::{changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
 pub use self::ending::RecoveryStarts;
+pub use self::gaps::FAILURES_MIN;
 pub(crate) use self::gaps::{GapFinder, RequestEvent, Service};
 pub(crate) use self::health::requirements;
 pub(crate) use self::rejections::Rejections;
