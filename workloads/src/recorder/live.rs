@@ -6,6 +6,8 @@ use std::time::Duration;
 use elle_rs::history::{Action, Kind};
 use hdrhistogram::Histogram;
 
+use super::Invocation;
+use super::unserved::{Unserved, UnservedRequests};
 use crate::object::ObjectAction;
 use crate::operation::Operation;
 
@@ -134,10 +136,11 @@ impl Times {
     }
 }
 
-/// The counters and histograms from which a [`Live`] is computed.
+/// The counters and histograms from which a [`Live`] is computed, and the requests that are waiting for a success.
 #[derive(Default)]
 pub(super) struct Counters {
     workloads: Vec<Workload>,
+    unserved: UnservedRequests,
 }
 
 struct Workload {
@@ -161,19 +164,15 @@ impl Counters {
         &mut self.workloads[position]
     }
 
-    pub(super) fn invoked(&mut self, workload: u16) {
-        self.workload(workload).open += 1;
+    pub(super) fn invoked(&mut self, request: &Invocation) {
+        self.unserved.invoked(request);
+        self.workload(request.workload).open += 1;
     }
 
-    pub(super) fn completed(
-        &mut self,
-        workload: u16,
-        name: OpName,
-        writes: bool,
-        kind: Kind,
-        latency_ns: u64,
-    ) {
-        let workload = self.workload(workload);
+    pub(super) fn completed(&mut self, request: &Invocation, kind: Kind, now_ns: u64) {
+        self.unserved.completed(request, kind == Kind::Ok, now_ns);
+        let name = OpName::of(&request.operation);
+        let workload = self.workload(request.workload);
         // There are only a few kinds, so a linear search is faster than hashing.
         let index = match workload.kinds.iter().position(|entry| entry.0 == name) {
             Some(index) => index,
@@ -186,8 +185,8 @@ impl Counters {
         match kind {
             Kind::Ok => {
                 counts[0] += 1;
-                workload.ok_writes += u64::from(writes);
-                times.add(latency_ns);
+                workload.ok_writes += u64::from(request.operation.changed().is_some());
+                times.add(now_ns - request.time_ns);
             }
             Kind::Fail => counts[1] += 1,
             Kind::Info => counts[2] += 1,
@@ -199,6 +198,10 @@ impl Counters {
     pub(super) fn late(&mut self, workload: u16, lag: Duration) {
         let nanoseconds = u64::try_from(lag.as_nanos()).unwrap_or(u64::MAX);
         self.workload(workload).lag.add(nanoseconds);
+    }
+
+    pub(super) fn unserved(&self) -> Vec<Unserved> {
+        self.unserved.all()
     }
 
     pub(super) fn snapshot(&self) -> Live {

@@ -33,7 +33,6 @@ pub use live::{KindLive, Latency, Live, OpName, WorkloadLive};
 use objects::ObjectEntry;
 pub(crate) use objects::ObjectRecord;
 pub use unserved::Unserved;
-use unserved::UnservedRequests;
 
 /// The directory next to `history.kqh` that holds the separate histories of individual workloads.
 pub const HISTORIES: &str = "histories";
@@ -106,7 +105,6 @@ struct Shared {
     /// Signaled when the writer has taken the waiting events.
     has_capacity: Condvar,
     live: Mutex<live::Counters>,
-    unserved: Mutex<UnservedRequests>,
     start: Instant,
     next_process: AtomicU32,
     completed: AtomicU64,
@@ -183,7 +181,6 @@ impl Recorder {
             work: Condvar::new(),
             has_capacity: Condvar::new(),
             live: Mutex::default(),
-            unserved: Mutex::default(),
             start,
             next_process: AtomicU32::new(0),
             completed: AtomicU64::new(0),
@@ -250,7 +247,6 @@ impl Recorder {
                 error: None,
             }),
         }?;
-        lock(&self.shared.live).invoked(workload);
         let invocation = Invocation {
             workload,
             process,
@@ -260,7 +256,7 @@ impl Recorder {
             index,
             time_ns,
         };
-        lock(&self.shared.unserved).invoked(&invocation);
+        lock(&self.shared.live).invoked(&invocation);
         Ok(invocation)
     }
 
@@ -272,16 +268,13 @@ impl Recorder {
         outcome: Completion<A>,
     ) -> Result<u64, RecordError> {
         let kind = outcome.kind();
-        lock(&self.shared.unserved).completed(&invocation, kind == Kind::Ok, self.shared.now_ns());
         let (completed, error) = match outcome {
             Completion::Ok(action) => (Some(action), None),
             Completion::Corrupt { action, note } => (Some(action), Some(note)),
             Completion::Fail(error) | Completion::Info(error) => (None, Some(error.to_string())),
         };
         let (process, node) = (invocation.process, invocation.node);
-        let name = OpName::of(&invocation.operation);
-        let writes = invocation.operation.changed().is_some();
-        let recorded = match completed.map_or(invocation.operation, Into::into) {
+        let recorded = match completed.map_or_else(|| invocation.operation.clone(), Into::into) {
             Operation::Action(action) => self.shared.record(|index, time_ns| {
                 Event::Op(Op {
                     index,
@@ -299,14 +292,13 @@ impl Recorder {
                 kind,
                 action,
                 node,
-                command: invocation.command,
+                command: invocation.command.clone(),
                 error,
             }),
         };
         let (index, time_ns) = recorded?;
         self.shared.completed.fetch_add(1, Ordering::Relaxed);
-        let latency_ns = time_ns - invocation.time_ns;
-        lock(&self.shared.live).completed(invocation.workload, name, writes, kind, latency_ns);
+        lock(&self.shared.live).completed(&invocation, kind, time_ns);
         Ok(index)
     }
 
@@ -384,7 +376,7 @@ impl Recorder {
 
     /// Returns the kinds of request that are waiting for a success.
     pub fn unserved(&self) -> Vec<Unserved> {
-        lock(&self.shared.unserved).all()
+        lock(&self.shared.live).unserved()
     }
 
     /// Returns the watchers that are waiting for an event.
