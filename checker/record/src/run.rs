@@ -77,6 +77,19 @@ impl RecordedRun {
         }
         // Facts are written before their event. Reading them last ensures that every event has its facts, even if the
         // run is still in progress.
+        Ok(RecordedRun {
+            torn: reader.torn().copied(),
+            is_whole: is_complete,
+            ..Self::with_events(history, events, end_ns)?
+        })
+    }
+
+    /// Like [`RecordedRun::read_timeline`], for a caller that already has the events up to `end_ns`.
+    pub fn with_events(
+        history: &Path,
+        events: Vec<Event>,
+        end_ns: u64,
+    ) -> Result<RecordedRun, ReadRunError> {
         let path = facts_path(history);
         let facts = Facts::read(&path).map_err(|error| ReadRunError::File { path, error })?;
         let timeline = Timeline::of(&events, &facts);
@@ -86,13 +99,13 @@ impl RecordedRun {
         };
         let mut run = RecordedRun {
             path: history.to_owned(),
-            torn: reader.torn().copied(),
+            torn: None,
             timeline: Timeline { end_ns, ..timeline },
             observations: evidence.as_ref().map(Observations::of).unwrap_or_default(),
             evidence,
             evidence_error,
             events,
-            is_whole: is_complete,
+            is_whole: false,
             facts,
         };
         run.recover_log_lines();

@@ -18,8 +18,6 @@ use crate::scheduling::DelayWatch;
 /// The longest overtime, unless the recovery bound needs more.
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The time in which a healthy store serves the last requests. Such a run skips reading its own history.
-const PROMPT_NS: u64 = 100_000_000;
 /// The overtime after which the observer is told its reason.
 const NOTICEABLE_NS: u64 = 2_000_000_000;
 
@@ -28,20 +26,17 @@ pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWat
     let planned_ns = running.now_ns();
     let expectations = keyquake_check::run_expectations(&running.plan, &RecordedRun::default());
     let limits = outages::Limits::new(planned_ns, running.system.facts().recovery_bound, LIMIT);
-    let (mut starts, mut is_announced) = (None, false);
     probe.hurry();
+    let starts = read_recovery_starts(running, probe).await;
+    let mut is_announced = false;
     loop {
         sleep(POLL_INTERVAL).await;
-        if starts.is_none() && running.now_ns() - planned_ns > PROMPT_NS {
-            starts = Some(read_recovery_starts(running, probe).await);
-        }
         let (now_ns, load) = (running.now_ns(), delays.load());
         let mut suspects = outages::suspects(running, probe, planned_ns).into_iter();
-        let outage = suspects.find(|one| match &starts {
-            None => true,
-            Some(starts) => starts
+        let outage = suspects.find(|one| {
+            starts
                 .get(&one.node)
-                .is_some_and(|start_ns| limits.is_undecided(one, *start_ns, now_ns, &load)),
+                .is_some_and(|start_ns| limits.is_undecided(one, *start_ns, now_ns, &load))
         });
         let reason = outage.map(|one| one.to_string()).or_else(|| {
             let left = LIMIT.checked_sub(Duration::from_nanos(now_ns - planned_ns))?;
@@ -59,6 +54,7 @@ pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWat
 
 /// Asks the availability checker which nodes must serve now, and since when.
 async fn read_recovery_starts(running: &RunningCluster, probe: &Probe) -> RecoveryStarts {
+    let events = running.recorder.timeline();
     let (path, plan, now_ns) = (
         running.history.clone(),
         running.plan.clone(),
@@ -67,11 +63,11 @@ async fn read_recovery_starts(running: &RunningCluster, probe: &Probe) -> Recove
     // Open downtimes end with the log, so it must extend beyond the time in question.
     let probes = probe.log(now_ns + 1);
     let read = tokio::task::spawn_blocking(move || {
-        let mut run = RecordedRun::read_timeline(&path).ok()?;
+        let mut run = RecordedRun::with_events(&path, events, now_ns).ok()?;
         run.observations.probes = probes;
         let expectations = keyquake_check::run_expectations(&plan, &run);
         Some(recovery_starts(&run, &expectations, now_ns))
     });
-    // The checker reports an unreadable history, and waiting would not repair it.
+    // The checker reports unreadable facts, and waiting would not repair them.
     read.await.ok().flatten().unwrap_or_default()
 }

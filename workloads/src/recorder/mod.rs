@@ -131,6 +131,8 @@ struct EventQueue {
     /// The next event index of each workload that has its own history, keyed by workload index.
     next_of_objects: BTreeMap<u16, u64>,
     waiting: Vec<Entry>,
+    /// All events so far, except for operations.
+    timeline: Vec<Event>,
     watch_lag: WatchLag,
     closed: bool,
     failed: Option<String>,
@@ -379,6 +381,11 @@ impl Recorder {
         lock(&self.shared.live).unserved()
     }
 
+    /// Returns all events so far, except for operations.
+    pub fn timeline(&self) -> Vec<Event> {
+        lock(&self.shared.queue).timeline.clone()
+    }
+
     /// Returns the watchers that are waiting for an event.
     pub fn watch_stalls(&self) -> Vec<WatchStall> {
         lock(&self.shared.queue).watch_lag.stalls().collect()
@@ -461,7 +468,11 @@ impl Shared {
         self.add(|queue, time_ns| {
             let index = queue.next_index;
             queue.next_index += 1;
-            (index, entry(event(index, time_ns)))
+            let event = event(index, time_ns);
+            if !matches!(event, Event::Op(_)) {
+                queue.timeline.push(event.clone());
+            }
+            (index, entry(event))
         })
     }
 
