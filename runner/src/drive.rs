@@ -118,7 +118,6 @@ async fn phases(
         leader: running.leader.clone(),
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
-        is_open_ended: true,
         backoff: Backoff::new(running.system.facts().recovery_bound),
     };
     let revisions = running.recorder.revision_log();

@@ -9,6 +9,8 @@
 
 #[path = "../tests/suite/memory.rs"]
 mod memory;
+#[path = "../tests/suite/timed.rs"]
+mod timed;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,10 +18,10 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use elle_rs::history::Action;
 use keyquake_workloads::{
-    APPEND, Backoff, Completion, REGISTER, Recorder, Setup, Workload, WorkloadOptions, run,
+    APPEND, Backoff, Completion, REGISTER, Recorder, Setup, Workload, WorkloadOptions,
 };
 use memory::{Fixed, Memory, MemoryConnect};
-use tokio::sync::watch;
+use timed::run_for;
 
 fn recorder(criterion: &mut Criterion) {
     let dir = tempfile::tempdir().expect("create a temporary directory");
@@ -87,12 +89,10 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: recorder.clone(),
-        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
-    let (_stop, stopped) = watch::channel(false);
     let started = Instant::now();
-    let summary = run(&setup, stopped, Duration::from_millis(500))
+    let summary = run_for(&setup, Duration::from_millis(500))
         .await
         .expect("a run");
     let took = started.elapsed();

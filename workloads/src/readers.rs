@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::deadline::Deadline;
+use crate::deadline::time_left;
 use crate::generator::{Purpose, below, stream};
 use crate::logical_client::{ClientContext, LogicalClient};
 use crate::operation::Operation;
@@ -35,14 +35,14 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Starts the readers. They stop at the deadline, or when `stop` becomes true.
+    /// Starts the readers. They stop when `stop` becomes true.
     pub(crate) fn start(
         options: &WorkloadOptions,
         context: &Arc<ClientContext>,
         backoff: Option<&Backoff>,
         seed: u64,
         keys_end: Key,
-        (start, deadline): (Instant, &Deadline),
+        (start, planned_end): (Instant, Instant),
         stop: &watch::Receiver<bool>,
     ) -> Readers {
         let keys_end = Arc::new(AtomicU64::new(keys_end));
@@ -61,7 +61,7 @@ impl Readers {
                 backoff: backoff.cloned(),
                 random,
                 start,
-                deadline: deadline.clone(),
+                planned_end,
                 pace,
             };
             tasks.spawn(reader.read_on(stop.clone()));
@@ -100,7 +100,7 @@ struct Reader {
     backoff: Option<Backoff>,
     random: ChaCha8Rng,
     start: Instant,
-    deadline: Deadline,
+    planned_end: Instant,
     /// The delay between two reads.
     pace: Duration,
 }
@@ -109,11 +109,11 @@ impl Reader {
     async fn read_on(mut self, mut stop: watch::Receiver<bool>) -> Result<u64, RecordError> {
         loop {
             let now = Instant::now();
-            let left = self.deadline.expected(now).saturating_duration_since(now);
-            if left.is_zero() || *stop.borrow() {
+            if *stop.borrow() {
                 return Ok(self.client.sent);
             }
-            let planned = self.deadline.planned - self.start;
+            let left = time_left(self.planned_end, now);
+            let planned = self.planned_end - self.start;
             let quiet = self.options.load.quiet_for(now - self.start, planned);
             if !quiet.is_zero() {
                 rest(quiet.min(left), &mut stop).await;

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::client::{Connect, LeaderHint};
-use crate::deadline::Deadline;
+use crate::deadline::time_left;
 use crate::generator::{COMMANDS, Purpose, generator, stream};
 use crate::lifetimes::Lifetimes;
 use crate::listeners::{Listeners, PendingOperation, Progress};
@@ -49,8 +49,6 @@ pub struct Setup {
     /// The number of nodes, which must be at least 1.
     pub nodes: u16,
     pub recorder: Recorder,
-    /// Whether the workloads continue after their planned time, until they are stopped.
-    pub is_open_ended: bool,
     /// The limits for the workloads that may back off.
     pub backoff: Backoff,
 }
@@ -130,21 +128,21 @@ impl Setup {
     }
 }
 
-/// Runs each workload from its `starts_at` until `stop` becomes true. Unless the setup is open-ended, they also stop
-/// once the duration `until` has passed.
+/// Runs each workload from its `starts_at` until `stop` becomes true. The `planned` duration shapes the load, but
+/// does not stop it.
 ///
 /// Returns once every operation that was sent has completed, which takes at most an additional `op_timeout`. Fails
 /// early if the history cannot be written. The caller must record the run's phase changes in the history.
 pub async fn run(
     setup: &Setup,
     stop: watch::Receiver<bool>,
-    until: Duration,
+    planned: Duration,
 ) -> Result<RunSummary, RunError> {
     setup.check()?;
     let start = Instant::now();
     let mut tasks = JoinSet::new();
     for position in setup.positions() {
-        let driver = Driver::new(setup, position, start, start + until);
+        let driver = Driver::new(setup, position, start, start + planned);
         let stop = stop.clone();
         tasks.spawn(async move { (position, driver.drive(stop).await) });
     }
@@ -168,7 +166,7 @@ struct Driver {
     generator: Box<dyn Generator>,
     node_rng: ChaCha8Rng,
     arrivals: Arrivals,
-    deadline: Deadline,
+    planned_end: Instant,
     /// `None` if the rate is fixed.
     backoff: Option<Backoff>,
     seed: u64,
@@ -198,10 +196,7 @@ impl Driver {
                 &options,
                 stream(setup.seed, position, Purpose::Arrivals),
             ),
-            deadline: Deadline {
-                planned: end,
-                is_open_ended: setup.is_open_ended,
-            },
+            planned_end: end,
             seed: setup.seed,
             idle: (0..options.clients)
                 .map(|client| {
@@ -237,7 +232,7 @@ impl Driver {
             self.backoff.as_ref(),
             self.seed,
             keys_end,
-            (self.arrivals.start, &self.deadline),
+            (self.arrivals.start, self.planned_end),
             &stop,
         );
         // Dropping this handle at the end of the workload closes any connections that the quitter clients still have
@@ -246,7 +241,7 @@ impl Driver {
             &self.options,
             &context,
             self.generator.keys(),
-            (self.arrivals.start, self.deadline.planned),
+            (self.arrivals.start, self.planned_end),
         );
         // Dropping this set at the end of the workload closes the watches.
         let mut watchers = JoinSet::new();
@@ -260,11 +255,10 @@ impl Driver {
                 self.take_back(done)?;
             }
             let now = Instant::now();
-            let end = self.deadline.expected(now);
-            if now >= end || *stop.borrow() {
+            if *stop.borrow() {
                 break;
             }
-            let due = self.arrivals.due.min(end);
+            let due = self.arrivals.due;
             if due <= now && !self.idle.is_empty() {
                 self.send(now)?;
                 readers.may_read_up_to(self.generator.keys().end);
@@ -277,7 +271,7 @@ impl Driver {
                 Some(done) = self.open.next(), if !self.open.is_empty() => self.take_back(done)?,
                 error = context.recorder.failed() => return Err(error.into()),
                 () = stopped(&mut stop) => {}
-                () = tokio::time::sleep_until(if self.idle.is_empty() { end } else { due }) => {}
+                () = tokio::time::sleep_until(due), if !self.idle.is_empty() => {}
             }
         }
         let over = Instant::now();
@@ -332,7 +326,7 @@ impl Driver {
         let position = client.position;
         client.op_timeout = self
             .listeners
-            .timeout(position, self.deadline.expected(now) - now);
+            .timeout(position, time_left(self.planned_end, now));
         let performing = async move {
             let result = match next {
                 Some(next) => {
@@ -383,9 +377,7 @@ impl Driver {
     fn summary(self, over: Instant) -> WorkloadSummary {
         // Estimate the number of unsent operations from the rate. Generating each arrival time could take longer than
         // the run itself.
-        let backlog = over
-            .min(self.deadline.expected(over))
-            .saturating_duration_since(self.arrivals.due);
+        let backlog = over.saturating_duration_since(self.arrivals.due);
         let unserved = (backlog.as_secs_f64() * self.options.rate).round() as u64;
         let live = self.context.recorder.snapshot();
         WorkloadSummary {

@@ -1,4 +1,4 @@
-//! The signal that stops a run early.
+//! The signal that stops the workloads.
 
 use tokio::sync::watch;
 

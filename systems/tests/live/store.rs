@@ -146,11 +146,11 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
         leader: watch.clone(),
         nodes: NODES,
         recorder: recorder.clone(),
-        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     recorder.phase(Phase::Main).unwrap();
-    let (_stop, stopped) = watch::channel(false);
+    let (stop, stopped) = watch::channel(false);
+    let planned_end = tokio::time::sleep(time);
     let load = tokio::spawn({
         let setup = setup.clone();
         async move { run(&setup, stopped, time).await }
@@ -169,6 +169,8 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     system.serving(&nodes.specs, deadline).await.unwrap();
     println!("{:?}: serving again", recorder.elapsed());
+    planned_end.await;
+    stop.send_replace(true);
     let summary = load.await.unwrap().unwrap();
     println!("{summary:#?}");
     recorder.phase(Phase::Final).unwrap();

@@ -8,12 +8,12 @@ use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_workloads::{
     Backoff, Capabilities, Client, Completion, Connect, Protocol, REGISTER, Recorder, Setup,
-    WorkloadOptions, run,
+    WorkloadOptions,
 };
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::memory::Fixed;
+use super::timed::run_for;
 
 /// Returns the milliseconds of work that a request causes, given the second of the run and the node. `None` means that
 /// the request hangs.
@@ -102,11 +102,9 @@ async fn offer_with_readers(cost: Cost, backoff: Option<Backoff>, readers: u32) 
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: Recorder::create(&dir.path().join("h"), start.into_std()).unwrap(),
-        is_open_ended: false,
         backoff: backoff.unwrap_or_else(limits),
     };
-    let (_stop, stopped) = watch::channel(false);
-    run(&setup, stopped, Duration::from_secs(20)).await.unwrap();
+    run_for(&setup, Duration::from_secs(20)).await.unwrap();
     store.requests.lock().unwrap().clone()
 }
 

@@ -1,4 +1,4 @@
-//! Tests in simulated time that open-ended workloads continue until they are stopped.
+//! Tests in simulated time that workloads continue until they are stopped.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +23,6 @@ async fn run_in_overtime(options: WorkloadOptions) -> (u64, u64) {
         leader: Arc::new(Fixed(None)),
         nodes: 3,
         recorder: Recorder::create(&dir.path().join("h"), start.into_std()).unwrap(),
-        is_open_ended: true,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let sent = || memory.operations.load(Ordering::Relaxed);

@@ -8,12 +8,12 @@ use elle_rs::history::Action;
 use keyquake_workloads::ClientErrorKind::Rejected;
 use keyquake_workloads::{
     Backoff, Capabilities, Client, Completion, Connect, EXPIRY, HISTORIES, ObjectAction, Protocol,
-    Recorder, Setup, WorkloadOptions, object_history, run,
+    Recorder, Setup, WorkloadOptions, object_history,
 };
 use serde_json::Value;
-use tokio::sync::watch;
 
 use super::memory::Fixed;
+use super::timed::run_for;
 
 /// A delay that is as long as any TTL.
 const LATE: Duration = Duration::from_secs(3);
@@ -66,11 +66,9 @@ async fn string_may_expire_before_write_is_acknowledged() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
-        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
-    let (_stop, stopped) = watch::channel(false);
-    run(&setup, stopped, LATE / 4).await.unwrap();
+    run_for(&setup, LATE / 4).await.unwrap();
     recorder.close().await.unwrap();
 
     let path = dir.path().join(HISTORIES).join(object_history(0));

@@ -6,3 +6,4 @@ mod expiry;
 mod memory;
 mod recorder;
 mod run;
+mod timed;

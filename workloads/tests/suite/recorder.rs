@@ -198,7 +198,6 @@ async fn full_disk_stops_run_with_error() {
         leader: Arc::new(Fixed(None)),
         nodes: 1,
         recorder: recorder.clone(),
-        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     };
     let (_stop, stopped) = watch::channel(false);

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::memory::{Fixed, Memory, MemoryConnect, Misbehave};
+use super::timed::run_for;
 use elle_rs::history::file::load;
 use elle_rs::history::{Action, Event, Kind, Op, Phase, Step};
 use futures_util::FutureExt;
@@ -45,7 +46,6 @@ fn setup(misbehave: Misbehave, hint: Option<u16>, recorder: &Recorder) -> Setup 
         leader,
         nodes: NODES,
         recorder: recorder.clone(),
-        is_open_ended: false,
         backoff: Backoff::new(Duration::from_secs(5)),
     }
 }
@@ -107,9 +107,8 @@ async fn full_run(misbehave: Misbehave, time_ms: u64) -> RecordedRun {
     let path = dir.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
     let setup = setup(misbehave, Some(1), &recorder);
-    let (_stop, stopped) = watch::channel(false);
     recorder.phase(Phase::Main).unwrap();
-    let summary = run(&setup, stopped, Duration::from_millis(time_ms))
+    let summary = run_for(&setup, Duration::from_millis(time_ms))
         .await
         .unwrap();
     recorder.phase(Phase::Final).unwrap();
@@ -280,10 +279,7 @@ async fn final_reads_avoid_followers_that_may_be_stale() {
         leader: Arc::new(OnlyLeader),
         ..setup(node_0_is_dead, None, &recorder)
     };
-    let (_stop, stopped) = watch::channel(false);
-    let summary = run(&setup, stopped, Duration::from_millis(50))
-        .await
-        .unwrap();
+    let summary = run_for(&setup, Duration::from_millis(50)).await.unwrap();
     recorder.phase(Phase::Final).unwrap();
     let last = final_reads(&setup, &summary, Duration::from_secs(10))
         .await
@@ -305,10 +301,7 @@ async fn final_reads_respect_deadline() {
     let dir = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&dir.path().join("h"), Instant::now()).unwrap();
     let setup = setup(all_fail, None, &recorder);
-    let (_stop, stopped) = watch::channel(false);
-    let summary = run(&setup, stopped, Duration::from_millis(50))
-        .await
-        .unwrap();
+    let summary = run_for(&setup, Duration::from_millis(50)).await.unwrap();
     let last = final_reads(&setup, &summary, Duration::from_millis(300))
         .await
         .unwrap();
@@ -334,10 +327,7 @@ async fn targets_select_expected_nodes() {
             .options
             .iter_mut()
             .for_each(|options| options.target = target);
-        let (_stop, stopped) = watch::channel(false);
-        run(&setup, stopped, Duration::from_millis(100))
-            .await
-            .unwrap();
+        run_for(&setup, Duration::from_millis(100)).await.unwrap();
         recorder.close().await.unwrap();
         let events = read(&path);
         let mut nodes = HashSet::new();
@@ -368,10 +358,7 @@ async fn measures_lag_when_all_clients_are_busy() {
     setup.options.truncate(1);
     setup.options[0].clients = 2;
     setup.options[0].rate = 1_000.0;
-    let (_stop, stopped) = watch::channel(false);
-    let summary = run(&setup, stopped, Duration::from_millis(400))
-        .await
-        .unwrap();
+    let summary = run_for(&setup, Duration::from_millis(400)).await.unwrap();
     recorder.close().await.unwrap();
     let workload = &summary.workloads[0];
     // Two clients that take 50 ms per operation can serve about 16 of the 400 arrivals.
@@ -452,10 +439,7 @@ async fn readers_and_listeners_receive_late_responses() {
             options.readers = readers;
             options.patience = Duration::from_secs(2);
         }
-        let (_stop, stopped) = watch::channel(false);
-        run(&setup, stopped, Duration::from_millis(600))
-            .await
-            .unwrap();
+        run_for(&setup, Duration::from_millis(600)).await.unwrap();
         recorder.close().await.unwrap();
         let events = read(&path);
         let failed_actions = events.iter().filter_map(|event| match event {
@@ -493,10 +477,7 @@ async fn replacing_waiting_listeners_keeps_request_rate() {
         setup.options[0].readers = readers;
         // With this timeout, each reader sends only one request during the run.
         setup.options[0].patience = Duration::from_millis(500 * u64::from(readers) + 50);
-        let (_stop, stopped) = watch::channel(false);
-        let summary = run(&setup, stopped, Duration::from_millis(500))
-            .await
-            .unwrap();
+        let summary = run_for(&setup, Duration::from_millis(500)).await.unwrap();
         recorder.close().await.unwrap();
         operation_counts.push(summary.workloads[0].operations as f64);
     }
@@ -516,11 +497,8 @@ async fn quitters_are_not_recorded_in_history() {
     setup.connect = Arc::new(MemoryConnect(memory.clone()));
     setup.options.truncate(1);
     setup.options[0].quitters = 300;
-    let (_stop, stopped) = watch::channel(false);
     // Run long enough for the first wave of quitters.
-    run(&setup, stopped, Duration::from_millis(600))
-        .await
-        .unwrap();
+    run_for(&setup, Duration::from_millis(600)).await.unwrap();
     recorder.close().await.unwrap();
     let is_invocation = |event: &&Event| matches!(event, Event::Op(op) if op.kind == Kind::Invoke);
     let recorded = read(&path).iter().filter(is_invocation).count() as u64;
@@ -540,10 +518,7 @@ async fn relays_read_own_writes_through_next_node() {
     setup.options.truncate(1);
     setup.options[0].clients = 1;
     setup.options[0].relays = 1;
-    let (_stop, stopped) = watch::channel(false);
-    run(&setup, stopped, Duration::from_millis(200))
-        .await
-        .unwrap();
+    run_for(&setup, Duration::from_millis(200)).await.unwrap();
     recorder.close().await.unwrap();
     let events = read(&path);
     let ok_ops = events.iter().filter_map(|event| match event {
