@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 /// A wait lasts at most this many times as long as planned.
 const SLOWDOWN_MAX: u32 = 6;
-/// How long a count may stand still. This exceeds the pauses of the workloads.
-const STANDSTILL_MAX: Duration = Duration::from_secs(5);
+/// How long a count may stall. This exceeds the pauses of the workloads.
+const STALL_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct SlowProgress {
     deadline: Instant,
@@ -32,10 +32,7 @@ impl SlowProgress {
 
     /// Returns whether to keep waiting after the planned time.
     pub(crate) fn continues(&self) -> bool {
-        Instant::now() < self.deadline
-            && self
-                .advanced
-                .is_some_and(|at| at.elapsed() < STANDSTILL_MAX)
+        Instant::now() < self.deadline && self.advanced.is_some_and(|at| at.elapsed() < STALL_MAX)
     }
 }
 

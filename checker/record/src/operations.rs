@@ -10,7 +10,7 @@ use crate::object_entry::ObjectEntry;
 /// text`.
 pub const MALFORMED_RESPONSE_CLASS: &str = "malformed";
 
-/// The error class of a read that a client cannot answer, because its watcher missed changes that were compacted.
+/// The error class of a read that fails because the client's watcher missed changes that were compacted.
 pub const COMPACTED_CLASS: &str = "compacted";
 
 /// The classes of a store's errors that no election, conflict, overload or configured size limit explains.

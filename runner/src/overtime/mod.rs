@@ -18,7 +18,7 @@ use crate::scheduling::DelayWatch;
 /// The longest overtime, unless the recovery bound needs more.
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The overtime after which the observer is told its reason.
+/// The overtime after which its reason is reported to the observer.
 const NOTICEABLE_NS: u64 = 2_000_000_000;
 
 /// Returns when the clients may stop. Call it at the planned end, after the last fault has been healed.

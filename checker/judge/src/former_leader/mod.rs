@@ -167,7 +167,7 @@ pub(crate) fn without_late_reads(
     mut again: InvariantVerdict,
 ) -> InvariantVerdict {
     for finding in &first.findings {
-        // The second check finds these too, unless they rest on a stale response.
+        // The second check finds these too, unless they are caused by a stale response.
         let is_rechecked =
             is_about_order(finding) || ["false-refusal", LOST_UPDATE].contains(&&*finding.anomaly);
         let is_same =

@@ -13,7 +13,7 @@ use crate::run::seconds;
 pub(super) struct StoppedWatches<'a> {
     context: &'a CheckContext<'a>,
     lag: WatchLag,
-    /// The stalls that ended after more than the bound, each with the line that ended it.
+    /// The past stalls that exceeded the recovery bound, each with the number of the line at which the watch resumed.
     long: Vec<(WatchStall, u64)>,
     lines: u64,
 }
