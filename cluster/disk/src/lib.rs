@@ -20,6 +20,7 @@ mod page;
 mod power;
 mod server;
 mod sizes;
+mod torn;
 mod unsynced;
 mod watch;
 

@@ -1,6 +1,8 @@
 //! The kinds of power loss. [`Loss::Unsynced`] keeps only the data that POSIX guarantees to be durable. [`Loss::Like`]
 //! also keeps some unsynced data, as real file systems do.
 
+use std::path::PathBuf;
+
 use crate::file_system::FileSystem;
 
 #[derive(Clone, Copy, Debug)]
@@ -21,4 +23,6 @@ pub struct Lost {
     pub names: Vec<String>,
     /// The number of entries that were created, renamed or removed without a sync of their directory.
     pub entries: usize,
+    /// The files in which only part of a write survived, sorted. The paths are relative to the root of the disk.
+    pub torn: Vec<PathBuf>,
 }

@@ -15,6 +15,7 @@ use crate::file_system::FileSystem;
 use crate::files::Files;
 use crate::lock::lock;
 use crate::loss::{Loss, Lost};
+use crate::torn::any_is_torn;
 
 impl Files {
     /// Reverts some or all of the changes that are not durable, depending on `loss`.
@@ -56,11 +57,16 @@ impl Files {
                 Loss::Unsynced => unsynced.lose(file)?,
                 Loss::Like(file_system, seed) => {
                     let mut chooser = Chooser::new(file_system, seed ^ node.id);
+                    let writes = unsynced.recent_writes(file)?;
                     unsynced.lose_some(file, file_system, journal, &mut chooser)?;
+                    if any_is_torn(&writes, file)? {
+                        lost.torn.push(node.path());
+                    }
                 }
             }
         }
         lost.names.sort();
+        lost.torn.sort();
         drop(changes);
         self.nodes.forget_all();
         Ok(lost)

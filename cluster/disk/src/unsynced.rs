@@ -12,6 +12,7 @@ use crate::page::{
     ALL, PAGE, Page, PageChange, first_data, has_unwritten_blocks, read_page, write_page,
 };
 use crate::sizes::Sizes;
+use crate::torn::{RecentWrites, WriteContent};
 
 /// An undo log that can restore a file to its durable content or to any later state.
 #[derive(Debug, Default)]
@@ -23,6 +24,7 @@ pub struct Unsynced {
     delayed: BTreeSet<u64>,
     /// The smallest size that the file was truncated to since it was last closed.
     cut_to: Option<u64>,
+    writes: RecentWrites,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +105,7 @@ impl Unsynced {
     ) -> io::Result<bool> {
         let (_, size) = self.size(file)?;
         let end = start + length;
+        self.writes.add(start..end);
         let mut has_block = true;
         for page in pages(start, end) {
             has_block = self.change(file, page, change, PageChange::Written)?;
@@ -190,6 +193,8 @@ impl Unsynced {
         is_cut: bool,
     ) -> io::Result<()> {
         let (_, size) = self.size(file)?;
+        // The file may no longer hold what the earlier writes wrote.
+        self.writes = RecentWrites::default();
         let Range {
             start: mut page,
             end: last,
@@ -288,6 +293,14 @@ impl Unsynced {
     /// Records a failed sync.
     pub fn sync_failed(&mut self) {
         self.pages.values_mut().for_each(Page::sync_failed);
+    }
+
+    pub fn has_tearable_write(&self) -> bool {
+        self.writes.any_spans_pages()
+    }
+
+    pub fn recent_writes(&self, file: &File) -> io::Result<Vec<WriteContent>> {
+        self.writes.read(file, &self.pages)
     }
 
     /// Restores the file's durable content.
@@ -443,6 +456,31 @@ mod tests {
         assert!(!unsynced.is_empty());
         unsynced.lose(&file).unwrap();
         assert_eq!(content(&file), b"durable");
+    }
+
+    #[test]
+    fn only_a_cut_inside_a_write_tears_it() {
+        for (size, is_torn) in [
+            (7, false),
+            (PAGE, true),
+            (5007, false),
+            (5010, true),
+            (5017, false),
+        ] {
+            let (file, mut unsynced) = (file(b"durable"), Unsynced::default());
+            write(&file, &mut unsynced, 7, &[1; 4089]);
+            assert!(!unsynced.has_tearable_write());
+            write(&file, &mut unsynced, PAGE, &[1; 911]);
+            assert!(unsynced.has_tearable_write());
+            write(&file, &mut unsynced, 5007, &[2; 10]);
+            let writes = unsynced.recent_writes(&file).unwrap();
+            file.set_len(size).unwrap();
+            assert_eq!(
+                crate::torn::any_is_torn(&writes, &file).unwrap(),
+                is_torn,
+                "{size}"
+            );
+        }
     }
 
     #[test]

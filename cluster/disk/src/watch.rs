@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::lock::lock;
 use crate::node::Node;
 
 /// A file system operation.
@@ -56,6 +57,11 @@ impl<'a> Place<'a> {
     pub fn needs_space(&self) -> bool {
         let needs = |(at, length)| self.node.needs_space(at, length).unwrap_or(true);
         self.part.is_some_and(needs)
+    }
+
+    /// Returns whether the file has an unsynced write that spans several pages.
+    pub fn has_tearable_write(&self) -> bool {
+        lock(&self.node.unsynced).has_tearable_write()
     }
 
     pub fn ends_with(&self, end: &Path) -> bool {

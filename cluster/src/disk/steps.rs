@@ -25,6 +25,9 @@ pub enum FileEvent {
     /// A file or directory was renamed. The step contains the new path.
     Renamed,
     Removed,
+    /// A write that spans several pages is about to be synced, so a power loss can tear it. This event does not change
+    /// the disk. It is not recorded, and matches only a pattern that names it.
+    Tearable,
     /// A file's data was synced.
     Synced,
     /// A directory was synced.
@@ -33,10 +36,11 @@ pub enum FileEvent {
 
 impl FileEvent {
     /// Every event, with its name in plans.
-    pub const ALL: [(FileEvent, &'static str); 5] = [
+    pub const ALL: [(FileEvent, &'static str); 6] = [
         (Self::Created, "created"),
         (Self::Renamed, "renamed"),
         (Self::Removed, "removed"),
+        (Self::Tearable, "tearable"),
         (Self::Synced, "synced"),
         (Self::DirSynced, "folder-synced"),
     ];
@@ -180,6 +184,16 @@ impl DiskSteps {
 }
 
 impl AwaitedStep {
+    /// Counts a step if it matches, and blocks the process if it is the awaited one.
+    fn observe(&mut self, step: DiskStep) {
+        if self.left > 0 && self.pattern.fits(&step) {
+            self.left -= 1;
+            if self.left == 0 && !self.pattern.before_folder_sync {
+                self.hold(step);
+            }
+        }
+    }
+
     fn hold(&mut self, step: DiskStep) {
         self.held_since = Some(Instant::now());
         if let Some(reached) = self.reached.take() {
@@ -205,10 +219,23 @@ impl Watcher for DiskSteps {
                 file: location.path(),
             });
         }
-        if self.wait(state) {
-            DiskResponse::Fail(libc::EIO)
-        } else {
+        if let Some(wanted) = &mut state.wanted
+            && action == Action::Sync
+            && wanted.pattern.event == Some(FileEvent::Tearable)
+            && location.has_tearable_write()
+        {
+            wanted.observe(DiskStep {
+                event: FileEvent::Tearable,
+                file: location.path(),
+            });
+        }
+        if !self.wait(state) {
             self.failures.respond(action, location)
+        } else if action == Action::Sync {
+            // A failed sync would drop the dirty pages, which a kill does not. The process never sees the result.
+            DiskResponse::Lie
+        } else {
+            DiskResponse::Fail(libc::EIO)
         }
     }
 
@@ -227,14 +254,8 @@ impl Watcher for DiskSteps {
         if let Some(done) = &mut state.done {
             done.push((Instant::now(), step.clone()));
         }
-        if let Some(wanted) = &mut state.wanted
-            && wanted.left > 0
-            && wanted.pattern.fits(&step)
-        {
-            wanted.left -= 1;
-            if wanted.left == 0 && !wanted.pattern.before_folder_sync {
-                wanted.hold(step);
-            }
+        if let Some(wanted) = &mut state.wanted {
+            wanted.observe(step);
         }
         self.wait(state);
     }
