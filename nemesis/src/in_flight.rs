@@ -111,6 +111,16 @@ impl InFlight {
         calls.wait_for(is_known).await.ok()?.has_effect
     }
 
+    /// Returns whether the sender has seen the call's effect.
+    pub fn has_effect(&self) -> bool {
+        self.0.borrow().has_effect == Some(true)
+    }
+
+    /// Returns when the first request was sent.
+    pub fn first_sent(&self) -> Option<Instant> {
+        self.0.borrow().first_sent
+    }
+
     pub(crate) fn awaits_response(&self) -> bool {
         self.0.borrow().out > 0
     }

@@ -172,6 +172,7 @@ async fn phases(
     let known = EvidenceIndex {
         machine: Some(host_load),
         probes,
+        starts: running.starts.all().clone(),
         ..settled
     };
     running.recorder.phase(Phase::End)?;
@@ -337,8 +338,9 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
         }
         // A warning is enough, because the final reads and the availability check (AVAIL) detect a node that does not
         // recover.
-        if let Err(error) = environment.ready(cluster, spec, deadline).await {
-            running.observer.warn(&error);
+        match environment.ready(cluster, spec, deadline).await {
+            Ok(()) => running.starts.mark_ready(spec.index),
+            Err(error) => running.observer.warn(&error),
         }
     }
     Ok(())

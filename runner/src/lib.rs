@@ -28,6 +28,7 @@ mod releases;
 mod running_cluster;
 mod scheduling;
 mod service;
+mod starts;
 mod stop;
 
 use std::panic::resume_unwind;

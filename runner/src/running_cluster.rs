@@ -25,6 +25,7 @@ use super::environment::Environment;
 use super::error::with_relative_paths;
 use super::evidence::Requests;
 use super::releases::RecordedReleases;
+use super::starts::StartWatch;
 use crate::observer::{Observer, StepChange, StepEvent};
 
 /// The state that is shared by all tasks that observe or modify the cluster.
@@ -40,6 +41,7 @@ pub struct RunningCluster {
     pub history: PathBuf,
     pub observer: Arc<dyn Observer>,
     pub leader: Arc<LeaderWatch>,
+    pub starts: Arc<StartWatch>,
     pub rollout: Rollout,
     pub active: ActiveFaults,
     /// The handle for requesting evidence collection, or `None` if the run does not collect evidence.
@@ -64,6 +66,7 @@ impl RunningCluster {
             specs: specs.clone(),
             run_dir: environment.folder.path().to_owned(),
             releases: RecordedReleases::new(&environment.info, cluster.clone()),
+            starts: StartWatch::start(cluster.clone(), environment.recorder.clone()),
             cluster,
             leader: Arc::new(LeaderWatch::start(
                 system.clone(),
@@ -214,7 +217,12 @@ impl Health for RunningCluster {
         if is_learner && self.cluster.status(node).is_up() {
             return Ok(());
         }
+        // A process that refuses to start can exit between two polls.
+        self.starts.observe(node);
         let ready = self.system.ready(spec, deadline.into()).await;
+        if ready.is_ok() {
+            self.starts.mark_ready(node);
+        }
         // The text is stored in the history, and the run directory may be moved later.
         ready.map_err(|error| with_relative_paths(&error.to_string(), &self.run_dir))
     }

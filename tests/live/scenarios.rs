@@ -55,6 +55,8 @@ fn assert_rotated_over_data(run: &RecordedRun) {
         assert_eq!(kills.len(), 1, "{step:?}");
         assert_eq!(step.nodes == [kills[0].node], kills_leader);
         assert_eq!(kills[0].landed, KillPoint::BeforeSidecarWrite);
+        let crashes = &step.facts.key_change.as_ref().unwrap().crashes;
+        assert_eq!(crashes[0].was_leader, step.nodes == [kills[0].node]);
     }
 
     // Data from before, between and after the rotations, and from after the last restart. A schedule that runs late

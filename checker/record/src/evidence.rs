@@ -56,6 +56,26 @@ pub struct EvidenceIndex {
     /// The keys and ciphertexts of a store with its own encryption format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_keys: Option<StoreKeys>,
+    /// The processes that ran during the workloads, oldest first. Unlike `loads`, they are recorded for every run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub starts: Vec<NodeStart>,
+}
+
+/// A start of a node, and its result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeStart {
+    pub node: u16,
+    pub pid: u32,
+    /// The release, with its `@BUILD` suffix. `None` if the process exited before it was looked up.
+    pub release: Option<String>,
+    /// When the process was first observed.
+    pub from_ns: u64,
+    /// When the exit was observed, or `None` if the process ran until the end of the run.
+    pub until_ns: Option<u64>,
+    /// Whether the process passed the store's readiness check.
+    pub was_ready: bool,
+    /// Whether the process exited with a status that neither a shutdown nor a kill explains.
+    pub has_failed: bool,
 }
 
 /// A change of leader, as reported by the nodes themselves.

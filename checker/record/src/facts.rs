@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::rotation::RotationFacts;
+use crate::rotation::{KeyChangeFacts, RotationFacts};
 use crate::subject::StepSubject;
 
 /// The structured details of a fault event.
@@ -29,6 +29,15 @@ pub struct FaultFacts {
     /// The result of a step that was meant to rotate a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationFacts>,
+    /// The result of a step that was meant to rotate a key or to enable an envelope.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_change: Option<KeyChangeFacts>,
+    /// The membership change of a `member` step, if the cluster accepted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub membership: Option<MembershipFacts>,
+    /// The files in which a power loss kept only part of a write, as pairs of a node and a path on its disk.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub torn_files: Vec<(u16, String)>,
     /// The result of healing the fault, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
@@ -38,6 +47,14 @@ pub struct FaultFacts {
     /// If healing failed, every target that was not serving requests. Earlier versions recorded only `failed_start`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<UnrecoveredNode>,
+}
+
+/// A membership change that the cluster accepted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MembershipFacts {
+    /// The Raft log index of the new configuration, if the store reported it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_index: Option<u64>,
 }
 
 /// The links that a fault impairs.
@@ -102,6 +119,10 @@ pub struct ExitFacts {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "most events with facts are faults, so boxing them saves no memory"
+)]
 pub enum EventFacts {
     Fault(FaultFacts),
     Outcome(OutcomeFacts),

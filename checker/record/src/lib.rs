@@ -33,11 +33,12 @@ pub use elle_rs::history::FaultStep;
 pub use cpu_load::CpuLoad;
 pub use evidence::{
     CatchUp, Collection, EVIDENCE_FILE, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange,
-    MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress, SidecarCopy, TimeApart,
+    MemberService, NodeCopy, NodeProcess, NodeResponse, NodeStart, ReplicaProgress, SidecarCopy,
+    TimeApart,
 };
 pub use facts::{
-    EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, OutcomeFacts, UnrecoveredNode, facts_line,
-    facts_path,
+    EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, MembershipFacts, OutcomeFacts,
+    UnrecoveredNode, facts_line, facts_path,
 };
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
@@ -53,7 +54,7 @@ pub use revisions::{
     KeyChange, NumberedChange, REVISION_LOG, RequestKind, RevisionEntry, RevisionLine,
     RevisionResponse, WatchMessage,
 };
-pub use rotation::{KillPoint, RotationFacts, RotationKill};
+pub use rotation::{KeyChangeCrash, KeyChangeFacts, KillPoint, RotationFacts, RotationKill};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use starved::StarvedTime;
 pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};

@@ -1,4 +1,4 @@
-//! The result of a key rotation, and where the kills that interrupted it landed.
+//! The result of a key rotation or cutover, and where the kills that interrupted it landed.
 
 use std::fmt;
 
@@ -36,6 +36,28 @@ pub enum KillPoint {
     BeforeSidecarWrite,
     /// The node's sidecar has the new key.
     AfterSidecarWrite,
+}
+
+/// The result of a rotation or a cutover on any store. Unlike [`RotationFacts`], it does not affect the verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyChangeFacts {
+    /// The name of the call in a plan, or `rotate-key`.
+    pub call: String,
+    /// Whether the step saw the change take effect.
+    pub is_confirmed: bool,
+    /// The crashes that landed inside the change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crashes: Vec<KeyChangeCrash>,
+}
+
+/// A crash of a node that had not finished a key change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyChangeCrash {
+    pub node: u16,
+    /// The zero-based position in the plan of the fault that crashed the node.
+    pub fault: u32,
+    /// Whether the node was the leader when the step started.
+    pub was_leader: bool,
 }
 
 impl RotationFacts {

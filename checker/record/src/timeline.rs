@@ -103,7 +103,10 @@ impl Timeline {
         if event.step == FaultStep::Effective {
             (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
             fault.facts.impaired = facts.impaired;
+            fault.facts.membership = facts.membership;
+            fault.facts.torn_files = facts.torn_files;
         }
+        fault.facts.key_change = facts.key_change.or(fault.facts.key_change.take());
         fault.facts.rotation = facts.rotation.or(fault.facts.rotation.take());
         fault.facts.recovery = facts.recovery;
         fault.facts.failed_start = facts.failed_start;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::{Cluster, Ending, NodeStatus};
-use keyquake_record::{LinkFacts, RotationFacts, UnrecoveredNode};
+use keyquake_record::{FaultFacts, LinkFacts, RotationFacts, UnrecoveredNode};
 use toml::Table;
 
 use crate::active::{ActiveFault, ActiveFaults};
@@ -48,6 +48,10 @@ pub trait Fault: Send {
     /// Returns the result of a step that rotates a key, once it has been checked.
     fn rotation(&self) -> Option<RotationFacts> {
         None
+    }
+    /// Returns the other facts that are specific to the kind, once the fault has been checked.
+    fn facts(&self) -> FaultFacts {
+        FaultFacts::default()
     }
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String>;
     /// Checks that the fault is in effect, and has been since it was applied.

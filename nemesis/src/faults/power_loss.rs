@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use keyquake_cluster::{Ending, FileSystem, Loss};
-use keyquake_record::counted;
+use keyquake_cluster::{Ending, FileSystem, Loss, Lost};
+use keyquake_record::{FaultFacts, counted};
 use toml::{Table, Value};
 
 use super::down::{ensure_all_serving, is_down, is_killed};
@@ -54,6 +54,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(PowerLoss {
         nodes: resolved.nodes,
         loss: loss(resolved.details).unwrap_or(Loss::Unsynced),
+        torn_files: Vec::new(),
     })
 }
 
@@ -71,9 +72,23 @@ fn loss(details: &Table) -> Result<Loss, String> {
 /// The maximum number of affected files to list for each node.
 const NAMES_MAX: usize = 8;
 
+fn describe(node: &str, lost: &Lost) -> String {
+    let names = match &lost.names[..] {
+        [] => String::new(),
+        names if names.len() > NAMES_MAX => format!(" ({}, …)", names[..NAMES_MAX].join(", ")),
+        names => format!(" ({})", names.join(", ")),
+    };
+    format!(
+        "{node} lost unsynced data in {}{names} and {}",
+        counted(lost.files, "file"),
+        counted(lost.entries, "directory change")
+    )
+}
+
 struct PowerLoss {
     nodes: Vec<u16>,
     loss: Loss,
+    torn_files: Vec<(u16, String)>,
 }
 
 #[async_trait]
@@ -82,31 +97,30 @@ impl Fault for PowerLoss {
         self.nodes.clone()
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            torn_files: self.torn_files.clone(),
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         // Kill all processes before touching any disk, so that none of them can still write.
         let killed = kill_all(context, &self.nodes).await?;
         let loss = self.loss;
-        let cut = |&node: &u16| async move {
-            let name = context.cluster.id(node);
-            let lost = context
-                .cluster
-                .cut_power(node, loss)
-                .await
-                .map_err(|error| error.to_string())?;
-            let names = match &lost.names[..] {
-                [] => String::new(),
-                names if names.len() > NAMES_MAX => {
-                    format!(" ({}, …)", names[..NAMES_MAX].join(", "))
-                }
-                names => format!(" ({})", names.join(", ")),
-            };
-            Ok(format!(
-                "{name} lost unsynced data in {}{names} and {}",
-                counted(lost.files, "file"),
-                counted(lost.entries, "directory change")
-            ))
-        };
-        let lost = join(join_all(self.nodes.iter().map(cut)).await)?;
+        let cut = |&node: &u16| context.cluster.cut_power(node, loss);
+        let results = join_all(self.nodes.iter().map(cut)).await;
+        let mut seen = Vec::new();
+        for (&node, result) in self.nodes.iter().zip(results) {
+            let torn = result.iter().flat_map(|lost| &lost.torn);
+            self.torn_files
+                .extend(torn.map(|path| (node, path.display().to_string())));
+            seen.push(match result {
+                Ok(lost) => Ok(describe(context.cluster.id(node), &lost)),
+                Err(error) => Err(error.to_string()),
+            });
+        }
+        let lost = join(seen)?;
         Ok(format!("{killed}; {lost}"))
     }
 

@@ -50,7 +50,7 @@ impl Runner<'_> {
             impaired: fault.impaired(),
             held_at,
             rotation: fault.rotation(),
-            ..FaultFacts::default()
+            ..fault.facts()
         };
         log.record_with(state, after_trigger, facts, offset + &evidence);
         let mut isolated = planned.until.map(|_| {

@@ -169,7 +169,7 @@ impl Watcher for Watch {
 /// Collects records, and signals when a fault has taken effect.
 #[derive(Debug)]
 pub struct Records {
-    all: Mutex<Vec<FaultRecord>>,
+    pub all: Mutex<Vec<FaultRecord>>,
     pub outcomes: Mutex<Vec<OutcomeRecord>>,
     effective: watch::Sender<bool>,
 }

@@ -219,6 +219,7 @@ impl Evidence {
         (index.settled, index.leaders) = (known.settled, known.leaders);
         index.machine = known.machine;
         index.probes = known.probes;
+        index.starts = known.starts;
         index.further_groups = known.further_groups;
         index.leaders_apart = known.leaders_apart;
         self.shared.folder.write_evidence(&index)?;

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use keyquake_nemesis::{ActiveFault, Context};
-use keyquake_record::fault_number;
+use keyquake_record::{KeyChangeCrash, fault_number};
 
 /// How long to keep waiting for a response once a fault affects the request. This is short because a running step
 /// delays all later entries of the schedule.
@@ -76,6 +76,25 @@ async fn find_faults(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the nodes of the active crash faults that started after `since`.
+pub(super) fn crashes_since(
+    context: &Context<'_>,
+    since: Instant,
+    leader: u16,
+) -> Vec<KeyChangeCrash> {
+    context
+        .others()
+        .filter(|other| other.kind.is_crash && other.since > since)
+        .flat_map(|ActiveFault { fault, nodes, .. }| {
+            nodes.into_iter().map(move |node| KeyChangeCrash {
+                node,
+                fault,
+                was_leader: node == leader,
+            })
+        })
+        .collect()
 }
 
 fn describe(fault: &ActiveFault) -> String {

@@ -9,7 +9,7 @@ use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
     Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault, is_shutdown_exit,
 };
-use keyquake_record::{OutcomeFacts, StepSubject};
+use keyquake_record::{FaultFacts, MembershipFacts, OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
 
 use super::exit_log;
@@ -89,6 +89,7 @@ struct ChangeMembers<'a> {
     rollout: &'a Rollout,
     change: MemberChange,
     node: u16,
+    is_accepted: bool,
 }
 
 pub(super) fn make<'a>(
@@ -105,6 +106,7 @@ pub(super) fn make<'a>(
         rollout,
         change: member.change,
         node: *nodes.first().ok_or("the step has no target node")?,
+        is_accepted: false,
     }))
 }
 
@@ -370,6 +372,13 @@ impl Fault for ChangeMembers<'_> {
         vec![self.node]
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            membership: self.is_accepted.then(MembershipFacts::default),
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         // This step records the node's outcome, so an exit must not be reported a second time.
         let _exit_guard = self.rollout.exit_checks([self.node]);
@@ -378,6 +387,7 @@ impl Fault for ChangeMembers<'_> {
             context,
         };
         let response = change_membership(&protocol, self.change).await;
+        self.is_accepted = response.outcome == Outcome::Accepted;
         match response.outcome {
             Outcome::Accepted => Ok(response.evidence),
             _ => Err(response.evidence),

@@ -1,6 +1,7 @@
 //! The `rotate-key` and `roll` steps, which restart nodes one at a time with the next key or another release. They are
 //! not undone.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::time::Instant;
 
@@ -9,10 +10,14 @@ use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
     Context, Fault, HEAL_WITHIN, NO_LOG_LINE, OutcomeRecord, PlannedFault, ensure_serving, join,
 };
-use keyquake_record::{OutcomeFacts, RotationFacts, StepSubject};
+use keyquake_record::{
+    FaultFacts, KeyChangeCrash, KeyChangeFacts, OutcomeFacts, RotationFacts, StepSubject,
+};
 use keyquake_rollout::Outcome;
 
+use super::interruption::crashes_since;
 use super::key_change::KeyVersions;
+use super::rotate::ROTATE_KEY;
 use super::{Maintained, exit_log};
 use crate::request::Roll;
 
@@ -50,6 +55,12 @@ struct RollingRestart<'a> {
     lost: Vec<u16>,
     /// The key versions around a rotation, if the store reports them.
     versions: Option<KeyVersions>,
+    /// The leader at the start of a rotation.
+    leader: Option<u16>,
+    /// The crashes of nodes that were starting with the next key.
+    crashes: Vec<KeyChangeCrash>,
+    /// Whether every node has served requests with the change.
+    is_complete: bool,
 }
 
 pub(super) fn make<'a>(
@@ -63,7 +74,28 @@ pub(super) fn make<'a>(
         nodes,
         lost: Vec::new(),
         versions: None,
+        leader: None,
+        crashes: Vec::new(),
+        is_complete: false,
     })
+}
+
+/// Records the fault that crashes a node that has just been started, if the node's role is known.
+async fn record_crash(
+    context: &Context<'_>,
+    node: u16,
+    leader: Option<u16>,
+    crashes: &mut Vec<KeyChangeCrash>,
+) -> Infallible {
+    // A fault that started earlier was triggered by the previous process.
+    let started = Instant::now();
+    if let Some(leader) = leader
+        && context.cluster.wait_exit(node).await.is_ok()
+    {
+        let active = crashes_since(context, started, leader);
+        crashes.extend(active.into_iter().find(|crash| crash.node == node));
+    }
+    std::future::pending().await
 }
 
 impl RollingRestart<'_> {
@@ -85,7 +117,12 @@ impl RollingRestart<'_> {
             .map_err(|error| format!("failed to restart {name} (previously {before}): {error}"))?;
         let mut how =
             format!("{name} (previously {before}) was restarted with {change} as pid {pid}");
-        let Err(error) = context.serves(node, start_time + HEAL_WITHIN).await else {
+        let served = tokio::select! {
+            biased;
+            never = record_crash(context, node, self.leader, &mut self.crashes) => match never {},
+            served = context.serves(node, start_time + HEAL_WITHIN) => served,
+        };
+        let Err(error) = served else {
             let leader = context
                 .leader_by(start_time + HEAL_WITHIN)
                 .await
@@ -171,10 +208,24 @@ impl Fault for RollingRestart<'_> {
         self.versions.as_ref().map(KeyVersions::facts)
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            key_change: matches!(self.change, Change::NextKey).then(|| KeyChangeFacts {
+                call: ROTATE_KEY.name.to_owned(),
+                is_confirmed: self.is_complete,
+                crashes: self.crashes.clone(),
+            }),
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let store = self.store.maintenance;
-        if matches!(self.change, Change::NextKey) && store.has_active_key() {
-            self.versions = Some(KeyVersions::before(store, context).await?.0);
+        if matches!(self.change, Change::NextKey) {
+            if store.has_active_key() {
+                self.versions = Some(KeyVersions::before(store, context).await?.0);
+            }
+            self.leader = context.leader.leader().await;
         }
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
@@ -188,6 +239,7 @@ impl Fault for RollingRestart<'_> {
         if let Some(versions) = self.versions.as_mut().filter(|_| self.lost.is_empty()) {
             seen.push(versions.confirm(store, context, true).await?);
         }
+        self.is_complete = self.lost.is_empty();
         Ok(seen.join("; "))
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{Context, Fault, FaultKind, InFlight, PlannedFault, Target, Targets};
-use keyquake_record::RotationFacts;
+use keyquake_record::{FaultFacts, KeyChangeCrash, KeyChangeFacts, RotationFacts};
 
 use super::interruption::{self, Failure};
 use super::key_change::KeyVersions;
@@ -56,6 +56,8 @@ struct OnlineRotation<'a> {
     flight: Option<InFlight>,
     versions: Option<KeyVersions>,
     is_acknowledged: bool,
+    /// The crashes that started while the request was in flight.
+    crashes: Vec<KeyChangeCrash>,
 }
 
 pub(super) fn make<'a>(
@@ -69,6 +71,7 @@ pub(super) fn make<'a>(
         flight: flight.cloned(),
         versions: None,
         is_acknowledged: false,
+        crashes: Vec::new(),
     })
 }
 
@@ -105,6 +108,23 @@ impl Fault for OnlineRotation<'_> {
         self.versions.as_ref().map(KeyVersions::facts)
     }
 
+    fn facts(&self) -> FaultFacts {
+        let is_confirmed = self.versions.as_ref().and_then(KeyVersions::has_changed) == Some(true);
+        // After the crash, there may never be another leader that can confirm the new key.
+        let was_visible = is_confirmed || self.flight.as_ref().is_some_and(InFlight::has_effect);
+        // A crash that prevented the rotation came too early, and a leader that responded had already finished.
+        let is_inside =
+            |crash: &KeyChangeCrash| was_visible && !(crash.was_leader && self.is_acknowledged);
+        FaultFacts {
+            key_change: Some(KeyChangeFacts {
+                call: NAME.to_owned(),
+                is_confirmed,
+                crashes: self.crashes.iter().copied().filter(is_inside).collect(),
+            }),
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let (versions, leader) = KeyVersions::before(self.store, context).await?;
         let before = self.versions.insert(versions).before;
@@ -127,6 +147,9 @@ impl Fault for OnlineRotation<'_> {
         // A cancelled request never marks itself as completed, so do it here.
         flight.mark_completed();
         self.is_acknowledged = result.is_ok();
+        if let Some(sent) = flight.first_sent() {
+            self.crashes = interruption::crashes_since(context, sent, leader);
+        }
         let id = &spec.id;
         match result {
             Ok(_) => Ok(format!("{id} acknowledged the rotation")),

@@ -9,7 +9,7 @@ use keyquake_nemesis::{
     ActiveFault, Context, Fault, FaultKind, Field, InFlight, PAUSE, PlannedFault, Seconds, Target,
     Targets,
 };
-use keyquake_record::{OutcomeFacts, RotationFacts, StepSubject};
+use keyquake_record::{FaultFacts, KeyChangeFacts, OutcomeFacts, RotationFacts, StepSubject};
 use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Send, Step};
 
 use super::outcome::OutcomeSubject;
@@ -76,9 +76,11 @@ struct AdminStep<'a> {
     /// Whether the plan injects a fault while the call is in flight, in which case its response may be lost.
     hit: bool,
     result: CallResult,
-    /// Set while a call that is meant to rotate a key is in progress.
+    /// Set while a call that is meant to rotate a key or to enable an envelope is in progress.
     rotation: Option<Arc<Rotation>>,
     rotated: Option<RotationFacts>,
+    key_change: Option<KeyChangeFacts>,
+    is_sent_to_leader: bool,
 }
 
 /// The result of the call.
@@ -107,6 +109,8 @@ pub(super) fn make<'a>(
         result: CallResult::Nothing,
         rotation: None,
         rotated: None,
+        key_change: None,
+        is_sent_to_leader: false,
     }))
 }
 
@@ -153,7 +157,7 @@ impl AdminStep<'_> {
         };
         let (rule, step) = later.as_ref().map_or((rule, step), |(m, s)| (m, s));
         let about = OutcomeSubject {
-            facts: self.facts(context, &response, &halted),
+            facts: self.outcome_facts(context, &response, &halted),
             node: None,
             expected: &rule.outcomes,
         };
@@ -217,7 +221,7 @@ impl AdminStep<'_> {
 
     /// Returns the structured details of the call's outcome for the history. `halted` lists the members that halted
     /// because of the call.
-    fn facts(
+    fn outcome_facts(
         &self,
         context: &StepContext<'_>,
         response: &Answer,
@@ -248,7 +252,7 @@ impl AdminStep<'_> {
         if matches!(response.outcome, Outcome::Halts(_)) || response.key_id.is_some() {
             let rule = no_halt_rule();
             let about = OutcomeSubject {
-                facts: self.facts(context, &response, &halted),
+                facts: self.outcome_facts(context, &response, &halted),
                 node: None,
                 expected: &rule.outcomes,
             };
@@ -404,11 +408,19 @@ impl Fault for AdminStep<'_> {
         self.rotated.clone()
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            key_change: self.key_change.clone(),
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
         let reachability = context.reachability();
         let step = self.step(context, &reachability).await;
         let rule = context.rollout.rule(&step, &self.expect);
+        self.is_sent_to_leader = matches!(step, Step::Call { leads: true, .. });
         // A duplicate or an invalid request tests that the key does not change.
         if !self.request.send.is_earlier()
             && self.request.mistake.is_none()
@@ -464,9 +476,20 @@ impl Fault for AdminStep<'_> {
             return applied;
         };
         let may_commit = matches!(self.result, CallResult::Accepted(_) | CallResult::Lost);
-        let facts = self
-            .rotated
-            .insert(rotation.finish(context, may_commit).await);
+        let result = rotation.finish(context, may_commit).await;
+        self.key_change = Some(KeyChangeFacts {
+            call: self.request.call.to_string(),
+            is_confirmed: result.key_changed == Some(true),
+            crashes: if self.is_sent_to_leader {
+                rotation.crashes(result.key_changed)
+            } else {
+                Vec::new()
+            },
+        });
+        if rotation.is_cutover {
+            return applied;
+        }
+        let facts = self.rotated.insert(result);
         match (&self.result, facts.key_changed) {
             (CallResult::Accepted(_), Some(false)) => {
                 Err("the leader still reports the old key".to_owned())

@@ -9,7 +9,7 @@ use keyquake_nemesis::{
     Context, Fault, FaultKind, Field, GRACE, HEAL_WITHIN, PlannedFault, Target, Targets,
     is_shutdown_exit,
 };
-use keyquake_record::{OutcomeFacts, StepSubject};
+use keyquake_record::{FaultFacts, MembershipFacts, OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome, Step, Tamper};
 
 use super::outcome::OutcomeSubject;
@@ -72,6 +72,7 @@ struct MemberStep<'a> {
     expect: Expect,
     /// Whether the joining node was rejected, and [cannot read](lacks_compression) what the members may write.
     is_incompatible: AtomicBool,
+    accepted: Option<MembershipFacts>,
 }
 
 pub(super) fn make<'a>(
@@ -87,6 +88,7 @@ pub(super) fn make<'a>(
         roll,
         expect: Expect::of(entry.planned),
         is_incompatible: AtomicBool::new(false),
+        accepted: None,
     }))
 }
 
@@ -269,6 +271,13 @@ impl Fault for MemberStep<'_> {
         self.nodes.clone()
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            membership: self.accepted,
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
         let node = *self.nodes.first().ok_or("the step has no target node")?;
@@ -287,6 +296,9 @@ impl Fault for MemberStep<'_> {
         let exit_guard = context.rollout.exit_checks(members.chain([node]));
         let ends = context.log_ends().await;
         let response = self.perform(context, node, &spec).await;
+        self.accepted = (response.outcome == Outcome::Accepted).then_some(MembershipFacts {
+            log_index: response.index,
+        });
         // Compression depends on the build, which the model does not know. A disturbed step may be rejected.
         if let Step::Member { disturbed, .. } = &mut step
             && rule

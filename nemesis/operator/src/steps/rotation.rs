@@ -2,6 +2,8 @@
 //!
 //! A commit cannot be seen from outside a store. Its first visible effects are that a node starts to write its sidecar
 //! and that the call is acknowledged.
+//!
+//! A cutover is observed in the same way, as a rotation whose key is the state of the envelope.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -9,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use keyquake_cluster::WriteWatch;
-use keyquake_record::{KillPoint, RotationFacts, RotationKill};
+use keyquake_record::{KeyChangeCrash, KillPoint, RotationFacts, RotationKill};
 use keyquake_rollout::Call;
 
 use super::StepContext;
@@ -47,8 +49,9 @@ impl Rotations {
 #[derive(Debug)]
 pub(crate) struct Rotation {
     /// Selects the key that is being rotated.
-    key_of: fn(KeyState) -> u32,
-    old_key: u32,
+    key_of: fn(KeyState) -> u64,
+    old_key: u64,
+    pub(super) is_cutover: bool,
     /// The node that receives the call.
     proposer: u16,
     started: Instant,
@@ -61,6 +64,8 @@ pub(crate) struct Rotation {
 /// The evidence that was available right after a killed node had exited.
 #[derive(Clone, Copy, Debug, Default)]
 struct AtExit {
+    /// The schedule index of the fault that killed the node.
+    fault: u32,
     is_proposer: bool,
     /// Whether the call had been acknowledged before the kill started.
     was_acknowledged: bool,
@@ -90,25 +95,33 @@ impl AtExit {
 }
 
 impl Rotation {
-    /// Captures the state before a call is sent. Returns `None` if the call is not a rotation, or if the proposer has
-    /// no keys.
+    /// Captures the state before a call is sent. Returns `None` if the call is neither a rotation nor the first cutover
+    /// of an envelope, or if the proposer has no keys.
     pub(super) async fn start(
         context: &StepContext<'_>,
         call: Call,
         proposer: u16,
         may_be_interrupted: bool,
     ) -> Option<Rotation> {
-        let key_of: fn(KeyState) -> u32 = match call {
-            Call::RotateStorage => |keys| keys.storage_key,
-            Call::RotateRaft => |keys| keys.raft_key,
+        let key_of: fn(KeyState) -> u64 = match call {
+            Call::RotateStorage => |keys| keys.storage_key.into(),
+            Call::RotateRaft => |keys| keys.raft_key.into(),
+            Call::EnableStorageEnvelope => |keys| keys.storage_cutover.into(),
+            Call::EnableRaftEnvelope => |keys| keys.raft_cutover,
             _ => return None,
         };
         let reported = context.operator.keys(proposer).await;
+        let old_key = key_of(reported.or_else(|| keys_on_disk(context, proposer))?);
+        let is_cutover = matches!(call, Call::EnableStorageEnvelope | Call::EnableRaftEnvelope);
+        if is_cutover && old_key != 0 {
+            return None;
+        }
         let watched = context.run.nodes_up().into_iter();
         let watch = |node| Some((node, WriteWatch::new(&context.operator.sidecar(node)?)));
         Some(Rotation {
             key_of,
-            old_key: key_of(reported.or_else(|| keys_on_disk(context, proposer))?),
+            old_key,
+            is_cutover,
             proposer,
             started: Instant::now(),
             sidecars: (watched.filter(|_| may_be_interrupted))
@@ -134,6 +147,7 @@ impl Rotation {
         let kill = faults.iter().find(|one| one.fault == context.run.fault);
         let times = self.acknowledged.get().zip(kill);
         self.kills().entry(node).or_insert(AtExit {
+            fault: context.run.fault,
             is_proposer: node == self.proposer,
             was_acknowledged: times.is_some_and(|(acknowledged, kill)| *acknowledged < kill.since),
             was_writing,
@@ -149,10 +163,13 @@ impl Rotation {
         context: &StepContext<'_>,
         may_commit: bool,
     ) -> RotationFacts {
-        let key_changed = if may_commit {
-            self.wait_for_result(context).await
-        } else {
+        let key_changed = if !may_commit {
             Some(false)
+        } else if self.is_cutover {
+            // No verdict depends on this result, so the schedule does not wait for an election.
+            self.acknowledged.get().map(|_| true)
+        } else {
+            self.wait_for_result(context).await
         };
         let deadline = Instant::now() + KILL_TIMEOUT;
         while self.is_kill_pending(context) && Instant::now() < deadline {
@@ -168,6 +185,19 @@ impl Rotation {
             active_key: None,
             kills,
         }
+    }
+
+    /// Returns the kills between the commit and the node's sidecar write. The proposer must have been the leader.
+    pub(super) fn crashes(&self, key_changed: Option<bool>) -> Vec<KeyChangeCrash> {
+        self.kills()
+            .iter()
+            .filter(|(_, seen)| seen.kill_point(key_changed) == KillPoint::BeforeSidecarWrite)
+            .map(|(&node, seen)| KeyChangeCrash {
+                node,
+                fault: seen.fault,
+                was_leader: seen.is_proposer,
+            })
+            .collect()
     }
 
     fn is_kill_pending(&self, context: &StepContext<'_>) -> bool {

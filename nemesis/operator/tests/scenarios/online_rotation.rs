@@ -88,6 +88,16 @@ fn rotate(increment: u32, kill: Option<Trigger>) -> Arc<Records> {
     })
 }
 
+/// Returns the nodes that crashed inside the rotation.
+fn crashed(records: &Records) -> Vec<u16> {
+    let all = records.all.lock().unwrap();
+    let changes = all.iter().flat_map(|record| &record.facts.key_change);
+    changes
+        .flat_map(|change| &change.crashes)
+        .map(|crash| crash.node)
+        .collect()
+}
+
 pub fn acknowledged_without_effect() {
     let seen = evidence(&rotate(0, None), 0, FaultStep::Ineffective);
     assert!(
@@ -98,6 +108,7 @@ pub fn acknowledged_without_effect() {
 
 pub fn interrupted_before_the_change() {
     let records = rotate(0, Some(Trigger::During(ROTATE_KEY.name.to_owned())));
+    assert!(crashed(&records).is_empty());
     let seen = evidence(&records, 0, FaultStep::Effective);
     assert!(
         seen.contains("interrupted by fault 2") && seen.contains("did not take effect"),
@@ -107,6 +118,7 @@ pub fn interrupted_before_the_change() {
 
 pub fn interrupted_after_the_change() {
     let records = rotate(1, Some(Trigger::Applying(ROTATE_KEY.name)));
+    assert_eq!(crashed(&records), [2]);
     let seen = evidence(&records, 0, FaultStep::Effective);
     assert!(
         seen.contains("interrupted by fault 2") && seen.ends_with("rose from 1 to 2"),
