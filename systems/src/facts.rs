@@ -6,6 +6,8 @@ use std::time::Duration;
 use keyquake_operator::{KeyRotation, Release, SupportedSteps};
 use keyquake_workloads::{Capabilities, Protocol};
 
+use crate::raft_log::RaftLog;
+
 /// The constant properties of a store under one variant. They don't depend on its nodes or binaries.
 #[derive(Clone, Debug)]
 pub struct StoreFacts {
@@ -42,6 +44,7 @@ pub struct StoreFacts {
     pub has_raft_groups: bool,
     /// Whether the number of log entries between snapshots is configurable.
     pub takes_snapshots: bool,
+    pub raft_log: RaftLog,
 
     /// Whether the store can encrypt its disks.
     pub has_encryption: bool,

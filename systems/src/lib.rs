@@ -22,6 +22,7 @@ mod key_inspector;
 mod leader_watch;
 mod name;
 pub mod nats;
+mod raft_log;
 mod resp;
 mod slots;
 mod system;
@@ -41,6 +42,7 @@ pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;
 pub use leader_watch::LeaderWatch;
 pub use name::SystemName;
+pub use raft_log::RaftLog;
 pub use slots::{GROUPS_MAX, SLOTS, Sharding, slot_prefix};
 pub use system::{System, SystemError, SystemOptions};
 

@@ -63,6 +63,12 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
         file.files.keys().all(is_file),
         "a name in [files] must not contain `/`, because files are written directly to {files} or {data}",
     )?;
+    ensure(
+        file.raft_log
+            .as_ref()
+            .is_none_or(|log| !log.has_blank_pattern()),
+        "[raft-log] has a pattern that matches everything; give part of a path or message, or remove the field",
+    )?;
     check_clients(file)?;
     check_values(file)?;
     check_encryption(file)?;

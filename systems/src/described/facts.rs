@@ -31,6 +31,7 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         register_stream: matches!(file.clients.speaks, Some(Speaks::Nats)).then_some(nats::BUCKET),
         has_raft_groups: false,
         takes_snapshots: false,
+        raft_log: file.raft_log.clone().unwrap_or_default(),
         has_encryption: file.encryption.is_some(),
         always_encrypts: file.encryption.is_some() && file.key_template().is_none(),
         lists_envelopes: file.envelopes().is_some(),

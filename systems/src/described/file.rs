@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::aws::Service;
 use crate::duration_text;
+use crate::raft_log::RaftLog;
 use crate::system::START_TIMEOUT;
 
 /// The supported format version.
@@ -72,6 +73,8 @@ pub struct StoreFile {
     /// How members are added and removed, if the store supports that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Members>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft_log: Option<RaftLog>,
     /// Other configurations of the store that a plan can select, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub variants: BTreeMap<String, StoreVariant>,

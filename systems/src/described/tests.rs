@@ -174,6 +174,12 @@ fn rejects_invalid_hooks_and_encryption() {
 }
 
 #[test]
+fn rejects_a_raft_log_pattern_that_matches_everything() {
+    let error = parse(&VAULT.replace("Installed remote snapshot", "*")).unwrap_err();
+    assert!(error.contains("[raft-log] has a pattern"), "{error}");
+}
+
+#[test]
 fn own_values_take_precedence_over_the_shared_directory() {
     let argument = |text: String| specs(parse(&text).unwrap())[1].launch.args[0].clone();
     assert_eq!(

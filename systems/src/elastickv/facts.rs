@@ -8,7 +8,7 @@ use keyquake_workloads::Protocol;
 
 use super::connect::capabilities;
 use crate::system::START_TIMEOUT;
-use crate::{StoreFacts, SystemName};
+use crate::{RaftLog, StoreFacts, SystemName};
 
 pub(super) fn of(name: SystemName) -> StoreFacts {
     let elastickv = StoreFacts {
@@ -34,6 +34,7 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
         register_stream: None,
         has_raft_groups: true,
         takes_snapshots: true,
+        raft_log: RaftLog::of_elastickv("wal/*.wal"),
         has_encryption: true,
         always_encrypts: false,
         lists_envelopes: false,
@@ -54,6 +55,7 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
         unpromised_faults: [("file-damage".to_owned(), reason.to_owned())].into(),
         replaces_members_since: Release::R5D,
         refuses_downgrades: true,
+        raft_log: RaftLog::of_elastickv("wal/*.jnl"),
         ..elastickv
     }
 }
