@@ -16,6 +16,7 @@ use super::{KeyRotation, Maintenance};
 const NAME: &str = "rotate-key";
 /// The delay before a failed query for the key version is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub static ROTATE_KEY: FaultKind = FaultKind {
     name: NAME,
@@ -139,17 +140,32 @@ impl Fault for OnlineRotation<'_> {
             .map_err(|error| error.to_string())?;
         let flight = self.flight.clone().unwrap_or_default();
         flight.report_effect(false);
+        let mut crashes = Vec::new();
+        let mut record_crashes = || {
+            if let Some(sent) = flight.first_sent() {
+                let mut active = interruption::crashes_since(context, sent, leader);
+                active.retain(|crash| !crashes.contains(crash));
+                crashes.extend(active);
+            }
+        };
+        // A brief crash can be healed before a request without a response times out.
+        let watch_crashes = async {
+            loop {
+                tokio::time::sleep(CRASH_POLL_INTERVAL).await;
+                record_crashes();
+            }
+        };
         let result = tokio::select! {
             biased;
             result = interruption::watch(context, node, self.store.rotate(&spec, &flight)) => result,
             never = self.watch_version(&spec, before) => match never {},
+            never = watch_crashes => never,
         };
+        record_crashes();
+        self.crashes = crashes;
         // A cancelled request never marks itself as completed, so do it here.
         flight.mark_completed();
         self.is_acknowledged = result.is_ok();
-        if let Some(sent) = flight.first_sent() {
-            self.crashes = interruption::crashes_since(context, sent, leader);
-        }
         let id = &spec.id;
         match result {
             Ok(_) => Ok(format!("{id} acknowledged the rotation")),
