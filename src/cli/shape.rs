@@ -117,6 +117,7 @@ impl ShapeArgs {
             protocol: self.protocol.clone(),
             target: self.target.clone(),
             cas: self.cas,
+            aims: Vec::new(),
             filter: None,
         }
     }

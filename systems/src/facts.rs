@@ -52,6 +52,8 @@ pub struct StoreFacts {
     pub always_encrypts: bool,
     /// Whether the store file has a command that lists the ciphertexts on a disk.
     pub lists_envelopes: bool,
+    /// The pattern of a file that a node removes while it starts with its next key.
+    pub key_file: Option<String>,
     /// Whether the store has the staged encryption rollout, with its releases, encryption levels and admin calls.
     pub has_rollout: bool,
     /// The first release of the rollout in which a member can be replaced.
@@ -77,6 +79,27 @@ impl StoreFacts {
     /// Returns how the `rotate-key` step works, if the store has it.
     pub fn key_rotation(&self) -> Option<KeyRotation> {
         self.maintenance.as_ref()?.rotation
+    }
+
+    /// Checks whether any operator step rotates a key.
+    pub fn rotates_keys(&self) -> bool {
+        self.has_rollout || self.key_rotation().is_some()
+    }
+
+    /// Checks whether nodes receive new keys through the log, instead of from their configuration.
+    pub fn replicates_keys(&self) -> bool {
+        self.has_rollout || self.rotates_online()
+    }
+
+    pub fn changes_members(&self) -> bool {
+        self.maintenance
+            .as_ref()
+            .is_none_or(SupportedSteps::changes_voters)
+    }
+
+    /// Checks whether operator steps can be generated, assuming that the data is encrypted.
+    pub fn has_steps(&self) -> bool {
+        self.rotates_keys() || self.changes_members() || !self.tasks().is_empty()
     }
 
     pub fn rotates_online(&self) -> bool {

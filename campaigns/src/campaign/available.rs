@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use keyquake_cluster::{KmsKind, NetworkKind};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::CATALOGUE;
-use keyquake_plan::generate::has_operator;
 use keyquake_plan::untried::OPERATOR;
 use keyquake_plan::{Encryption, Programs};
 use keyquake_systems::SystemName;
@@ -98,7 +97,7 @@ impl Available {
                 None => faults.push(kind),
             }
         }
-        let mut variants = store.variants;
+        let mut variants = store.variants.clone();
         if !variants.is_empty() {
             variants.insert(0, DEFAULT_VARIANT.to_owned());
         }
@@ -118,7 +117,7 @@ impl Available {
                 .into_iter()
                 .filter(|_| store.has_raft_groups)
                 .collect(),
-            has_operator: has_operator(system),
+            has_operator: store.has_steps(),
             encryption,
             kms: KekSource::all().filter(|_| has_kms).collect(),
             variants,

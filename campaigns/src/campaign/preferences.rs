@@ -5,9 +5,7 @@ use std::fmt::Display;
 
 use keyquake_nemesis::SeededRng;
 use keyquake_plan::Encryption;
-use keyquake_plan::generate::{
-    ClusterSize, Preferences, Snapshots, TrialKind, is_release_9, kinds,
-};
+use keyquake_plan::generate::{ClusterSize, Preferences, Snapshots, TrialKind, is_release_9};
 use keyquake_plan::untried::OPERATOR;
 use keyquake_systems::StoreFacts;
 
@@ -15,15 +13,15 @@ use super::file::Combine;
 use super::named::{Named, NamedKind};
 
 /// The smallest cluster that tolerates the failure of a node.
-const TOLERANT_NODES: u16 = 3;
-/// For a store with the encryption rollout, one in this many trials may use any cluster size. The others use a small
-/// cluster, because most of the rollout's rules concern a single member.
+pub(super) const TOLERANT_NODES: u16 = 3;
+/// Unless its kind decides, one in this many trials may use any cluster size. The others use a small cluster, because
+/// most rules concern a single member.
 const ANY_SIZE_EVERY: u64 = 3;
 /// One in this many tests of the key lifecycle may use a KEK file. The others use a KMS, whose faults and KEK rotations
 /// matter only while keys change.
 const ANY_KEK_EVERY: u64 = 4;
 /// Snapshot intervals with which a node that is away for a few seconds learns of key changes from a snapshot.
-const FREQUENT_SNAPSHOTS: [u64; 2] = [200, 500];
+pub(super) const FREQUENT_SNAPSHOTS: [u64; 2] = [200, 500];
 
 /// Returns the closest kind that `combine` allows.
 pub(super) fn within(kind: &'static TrialKind, combine: &Combine) -> &'static TrialKind {
@@ -52,10 +50,9 @@ pub(super) fn narrow(
         Some(narrowed) => *combine = narrowed,
         None => narrow_cluster(combine, prefers, overdue),
     }
-    if !store.has_rollout {
-        return;
-    }
-    if kind != &kinds::GUARDS && !rng.once_in(ANY_SIZE_EVERY) {
+    if matches!(prefers.size, ClusterSize::Any | ClusterSize::Several)
+        && !rng.once_in(ANY_SIZE_EVERY)
+    {
         prefer_small_cluster(combine, overdue);
     }
     if has_operator(combine) {
@@ -171,12 +168,14 @@ pub(super) fn for_lifecycle(combine: &Combine) -> Option<Combine> {
     (has_operator(combine) && has_one_group && has_keys).then_some(narrowed)
 }
 
-fn has_operator(combine: &Combine) -> bool {
+pub(super) fn has_operator(combine: &Combine) -> bool {
     combine.faults.iter().any(|name| name == OPERATOR)
 }
 
 #[cfg(test)]
 mod tests {
+    use keyquake_plan::generate::kinds;
+
     use super::*;
 
     fn combine(text: &str) -> Combine {

@@ -35,6 +35,10 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         has_encryption: file.encryption.is_some(),
         always_encrypts: file.encryption.is_some() && file.key_template().is_none(),
         lists_envelopes: file.envelopes().is_some(),
+        key_file: file
+            .encryption
+            .as_ref()
+            .and_then(|section| section.key_file.clone()),
         has_rollout: false,
         replaces_members_since: Release::DEFAULT,
         refuses_downgrades: false,

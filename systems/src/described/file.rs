@@ -389,6 +389,9 @@ pub struct EncryptedBy {
     /// `{encryption}` is empty. A store without this template always encrypts, and creates its own keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+    /// The pattern of a file that a node removes while it starts with its next key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_file: Option<String>,
     /// Rotates the key without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotate: Option<Task>,

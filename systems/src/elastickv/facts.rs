@@ -38,6 +38,7 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
         has_encryption: true,
         always_encrypts: false,
         lists_envelopes: false,
+        key_file: None,
         has_rollout: true,
         replaces_members_since: Release::DEFAULT,
         refuses_downgrades: false,

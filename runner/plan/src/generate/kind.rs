@@ -7,6 +7,7 @@ use keyquake_operator::{Release, split_build};
 use keyquake_systems::StoreFacts;
 
 use super::draft::{Draft, Request};
+use super::script::Script;
 use super::variety::WorkloadSet;
 use super::{rollout, swarm};
 use crate::{Encryption, Plan};
@@ -37,6 +38,8 @@ pub struct TrialKind {
     /// Replaces `schedule` if the plan has steps of the encryption rollout. These need a predictable cluster, so their
     /// faults neither overlap nor hit a majority.
     pub(super) rollout: fn(&mut Draft<'_>) -> anyhow::Result<()>,
+    /// A schedule that aims at specific events. If it adds no entry, one of the other two is used.
+    pub(super) script: Option<fn(Script<'_, '_>)>,
 }
 
 /// The faults that a trial has in addition to those of its classes.
@@ -47,6 +50,7 @@ pub enum OtherFaults {
     Stopping,
     /// Only those that no trial has had yet.
     Untried,
+    None,
 }
 
 /// The settings that suit a kind. Each applies only if the campaign file lists a matching value.
@@ -125,7 +129,13 @@ impl TrialKind {
         workloads: WorkloadSet::Rotating,
         schedule: swarm::random,
         rollout: rollout::random,
+        script: None,
     };
+
+    /// Checks whether the kind exists only to bring about specific events.
+    pub fn is_scripted(&self) -> bool {
+        self.script.is_some()
+    }
 
     pub(super) fn generate(
         &self,
@@ -134,6 +144,14 @@ impl TrialKind {
         time: Duration,
     ) -> anyhow::Result<Plan> {
         let mut draft = Draft::new(request, seed, time, self.workloads)?;
+        if let Some(script) = self.script {
+            let before = draft.plan.clone();
+            script(Script::new(&mut draft));
+            if !draft.plan.faults.is_empty() {
+                return Ok(draft.finish());
+            }
+            draft.plan = before;
+        }
         if draft.allowed.has_steps && draft.store.has_rollout {
             (self.rollout)(&mut draft)?;
         } else {

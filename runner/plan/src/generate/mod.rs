@@ -1,5 +1,6 @@
 //! Generates a plan from a seed, subject to the given options.
 
+mod aim;
 mod arguments;
 mod clocks;
 mod draft;
@@ -16,6 +17,7 @@ mod operator;
 mod options;
 mod rollout;
 mod scenario;
+mod script;
 mod state;
 mod swarm;
 mod variety;
@@ -23,10 +25,10 @@ mod variety;
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_operator::Scenario;
-use keyquake_systems::SystemName;
 
-use crate::{ClusterPlan, Encryption, Plan, Programs};
+use crate::{Plan, Programs};
 
+pub use self::aim::{Aim, Crash};
 use self::arguments::list;
 use self::draft::Request;
 pub use self::events::expected_events;
@@ -35,7 +37,6 @@ pub use self::kind::{
 };
 pub use self::kinds::sustained_time;
 pub use self::length::plan;
-use self::maintenance::MaintenanceSteps;
 pub use self::options::{HostCapabilities, PlanOptions};
 pub use self::state::FULL_SPEED;
 
@@ -62,19 +63,6 @@ pub fn candidate_plan(
         options.seed_or_random(),
         options.time.unwrap_or(length::USUAL),
     )
-}
-
-/// Checks whether operator steps can be generated for a store, assuming that storage encryption is enabled.
-pub fn has_operator(system: SystemName) -> bool {
-    let store = keyquake_systems::facts(system);
-    let cluster = ClusterPlan {
-        encryption: Encryption::Storage,
-        ..ClusterPlan::new(system, 3)
-    };
-    match &store.maintenance {
-        Some(maintenance) => MaintenanceSteps::of(&cluster, maintenance).is_ok(),
-        None => store.has_rollout,
-    }
 }
 
 /// Returns the plan of a built-in scenario.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use keyquake_cluster::NetworkKind;
 use keyquake_operator::ScheduleFilter;
 
+use super::aim::Aim;
 use crate::ClusterPlan;
 
 /// The constraints on a generated plan. The seed decides whatever is `None` or empty.
@@ -34,6 +35,8 @@ pub struct PlanOptions {
     pub target: Option<String>,
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
+    /// What the trial should bring about, most important first. Its kind skips those that don't fit.
+    pub aims: Vec<Aim>,
     /// Rules out steps and faults of a generated rollout.
     pub filter: Option<ScheduleFilter>,
 }
@@ -67,6 +70,7 @@ impl PlanOptions {
             protocol: None,
             target: None,
             cas: false,
+            aims: Vec::new(),
             filter: None,
         }
     }

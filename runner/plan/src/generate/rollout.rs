@@ -1,11 +1,12 @@
 //! Generates the operator steps of a store with the encryption rollout, together with their faults.
 
+use std::time::Duration;
+
 use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{InitialCluster, generate_lifecycle};
 
 use super::draft::Draft;
 use super::{groups, operator, variety};
-use crate::Plan;
 
 /// The generator of steps that suits a cluster.
 pub enum RolloutSteps {
@@ -53,13 +54,8 @@ impl RolloutSteps {
         }))
     }
 
-    pub fn generate(&self, draft: &Draft<'_>, seed: u64) -> Vec<PlannedFault> {
-        let (
-            &Plan {
-                time, ref cluster, ..
-            },
-            allowed,
-        ) = (&draft.plan, &draft.allowed);
+    pub fn generate(&self, draft: &Draft<'_>, seed: u64, time: Duration) -> Vec<PlannedFault> {
+        let (cluster, allowed) = (&draft.plan.cluster, &draft.allowed);
         match self {
             RolloutSteps::Groups => {
                 let faults = groups::consecutive_faults(seed, time, cluster, &allowed.faults);
@@ -80,6 +76,6 @@ impl RolloutSteps {
     }
 
     pub fn apply(&self, draft: &mut Draft<'_>) {
-        draft.plan.faults = self.generate(draft, draft.plan.seed);
+        draft.plan.faults = self.generate(draft, draft.plan.seed, draft.plan.time);
     }
 }

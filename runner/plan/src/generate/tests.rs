@@ -1,10 +1,12 @@
 //! Tests of complete generated plans.
 
 use keyquake_nemesis::Trigger;
+use keyquake_systems::SystemName;
 use keyquake_workloads::Load;
 
 use super::kinds::*;
 use super::*;
+use crate::ClusterPlan;
 
 fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
     let shape = PlanOptions {

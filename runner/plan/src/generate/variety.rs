@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyquake_systems::StoreFacts;
 use keyquake_workloads::{
-    APPEND, COMMANDS, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, REGISTER, WORKLOADS,
+    APPEND, COMMANDS, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, QUEUE, REGISTER, WORKLOADS,
     WorkloadOptions,
 };
 
@@ -23,6 +23,8 @@ const FURTHER: usize = 2;
 /// The operations per second of the register workload that uses a second protocol. This is enough to observe a stale
 /// value.
 const SECOND_RATE: f64 = 100.0;
+/// The operations per second of each workload if all protocols are in use.
+const LIGHT_RATE: f64 = 25.0;
 /// The operations per second on registers with values of up to 12 MB.
 pub const LARGE_RATE: f64 = 20.0;
 /// The maximum value size in bytes for plans that copy much of the nodes' disks as evidence after each fault or step.
@@ -46,6 +48,8 @@ pub enum WorkloadSet {
     WithLargestValues,
     /// Every workload, with small values.
     All,
+    /// A light workload over each protocol, whose clients keep sending requests to a node that does not respond.
+    EachProtocol,
 }
 
 fn pick<T: Copy>(of: [T; 4], number: u64) -> T {
@@ -118,6 +122,25 @@ pub fn workloads(
         return others;
     }
     if time < LONG_ENOUGH {
+        return chosen;
+    }
+    if set == WorkloadSet::EachProtocol {
+        let protocols = Protocol::ALL
+            .iter()
+            .filter(|one| **one != Protocol::Resp && protocol.is_none());
+        chosen.extend(protocols.filter_map(|&protocol| {
+            [&REGISTER, &QUEUE]
+                .map(|name| WorkloadOptions {
+                    protocol,
+                    ..WorkloadOptions::of(name)
+                })
+                .into_iter()
+                .find(can)
+        }));
+        for options in &mut chosen {
+            (options.rate, options.clients, options.patience) =
+                (LIGHT_RATE, 9, Duration::from_secs(1));
+        }
         return chosen;
     }
     let basic_rate: f64 = chosen.iter().map(|options| options.rate).sum();

@@ -5,6 +5,6 @@ use crate::generate::kind::TrialKind;
 pub static ANY_FAULTS: TrialKind = TrialKind {
     name: "any-faults",
     about: "Any faults",
-    share: |store| if store.has_rollout { 1 } else { 2 },
+    share: |_| 2,
     ..TrialKind::BASE
 };

@@ -8,7 +8,7 @@ use crate::generate::kind::{ClusterSize, Preferences, Snapshots, TrialKind};
 pub static CATCH_UP: TrialKind = TrialKind {
     name: "catch-up",
     about: "Steps of the rollout that a paused node misses",
-    share: |store| if store.has_rollout { 1 } else { 0 },
+    share: |store| if store.has_rollout { 2 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,
         levels: &[Encryption::Storage, Encryption::Raft],

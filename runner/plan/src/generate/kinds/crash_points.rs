@@ -21,7 +21,13 @@ use crate::generate::swarm::Swarm;
 pub static CRASH_POINTS: TrialKind = TrialKind {
     name: "crash-points",
     about: "[Crashes at disk operations](#crashes-at-disk-operations)",
-    share: |store| if store.has_rollout { 0 } else { 3 },
+    share: |store| {
+        if !store.tasks().is_empty() || store.key_rotation().is_some() {
+            3
+        } else {
+            0
+        }
+    },
     is_in_gates: false,
     prefers: Preferences {
         size: ClusterSize::AtMostThree,

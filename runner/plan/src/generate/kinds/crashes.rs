@@ -11,7 +11,7 @@ use crate::generate::swarm::Swarm;
 pub static CRASHES: TrialKind = TrialKind {
     name: "crashes",
     about: "Crashes in quick succession, on any subset of a cluster",
-    share: |store| if store.has_rollout { 0 } else { 2 },
+    share: |_| 2,
     prefers: Preferences::of_size(ClusterSize::Several),
     faults: &[
         |kind| kind.is_crash,

@@ -12,7 +12,7 @@ use crate::generate::variety::WorkloadSet;
 pub static FAILOVER: TrialKind = TrialKind {
     name: "failover",
     about: "Failovers under full load: the leader is stopped or isolated, or its disk hangs",
-    share: |store| if store.has_rollout { 0 } else { 1 },
+    share: |_| 1,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind.isolates.is_some(), |kind| kind == &DISK_SLOW],
     other_faults: OtherFaults::Untried,

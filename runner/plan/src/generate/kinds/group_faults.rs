@@ -1,14 +1,17 @@
 //! Trials with random faults in several Raft groups.
 
 use crate::generate::kind::{Preferences, TrialKind};
+use crate::generate::swarm::Swarm;
 
 pub static GROUP_FAULTS: TrialKind = TrialKind {
     name: "group-faults",
     about: "Any faults, in several Raft groups",
-    share: |store| if store.has_raft_groups { 1 } else { 0 },
+    share: |store| if store.has_raft_groups { 2 } else { 0 },
     prefers: Preferences {
         has_groups: true,
         ..Preferences::NONE
     },
+    // All default workloads run, because only some of them have transactions across groups.
+    schedule: |draft| Swarm::new(draft).apply(draft),
     ..TrialKind::BASE
 };

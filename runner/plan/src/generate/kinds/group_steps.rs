@@ -6,7 +6,7 @@ use crate::generate::kind::{Preferences, TrialKind};
 pub static GROUP_STEPS: TrialKind = TrialKind {
     name: "group-steps",
     about: "Splits, leadership transfers and key changes in several Raft groups",
-    share: |store| if store.has_raft_groups { 1 } else { 0 },
+    share: |store| if store.has_raft_groups { 2 } else { 0 },
     prefers: Preferences {
         has_groups: true,
         levels: &[Encryption::Keys, Encryption::Storage, Encryption::Raft],

@@ -10,7 +10,7 @@ use crate::generate::rollout::RolloutSteps;
 pub static GUARDS: TrialKind = TrialKind {
     name: "guards",
     about: "One [startup guard](encryption.md#startup-guards) after another",
-    share: |store| if store.has_rollout { 1 } else { 0 },
+    share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,
         // Only the last stage of the rollout has all guards.

@@ -12,7 +12,7 @@ use crate::generate::variety::WorkloadSet;
 pub static LAG: TrialKind = TrialKind {
     name: "lag",
     about: "A follower that is paused for 18 s under every workload, so that it may need a snapshot",
-    share: |store| if store.has_rollout { 0 } else { 1 },
+    share: |_| 1,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     // A restart would discard the state in memory that the snapshot has to replace.
     faults: &[|kind| kind == &PAUSE],

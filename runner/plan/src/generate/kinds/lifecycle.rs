@@ -7,7 +7,7 @@ use crate::generate::rollout::RolloutSteps;
 pub static LIFECYCLE: TrialKind = TrialKind {
     name: "lifecycle",
     about: "The [key lifecycle](key-lifecycle.md), usually with a KMS; or else the rollout",
-    share: |store| if store.has_rollout { 2 } else { 0 },
+    share: |store| if store.has_rollout { 4 } else { 0 },
     prefers: Preferences {
         has_lifecycle: true,
         ..Preferences::ROLLOUT

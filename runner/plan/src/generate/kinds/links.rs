@@ -18,7 +18,7 @@ use crate::generate::swarm;
 pub static LINKS: TrialKind = TrialKind {
     name: "links",
     about: "[Degraded links](#degraded-links)",
-    share: |_| 1,
+    share: |_| 2,
     prefers: Preferences {
         size: ClusterSize::Tolerant,
         snapshots: Snapshots::Frequent,

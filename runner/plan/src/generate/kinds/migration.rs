@@ -6,7 +6,7 @@ use crate::generate::kind::{Preferences, TrialKind};
 pub static MIGRATION: TrialKind = TrialKind {
     name: "migration",
     about: "The encryption rollout, starting from plaintext",
-    share: |store| if store.has_rollout { 1 } else { 0 },
+    share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         levels: &[Encryption::Off],
         ..Preferences::ROLLOUT

@@ -4,15 +4,20 @@ mod any_faults;
 mod catch_up;
 mod crash_points;
 mod crashes;
+mod cutover_crashes;
+mod deposed_leaders;
 mod empty;
 mod failover;
 mod group_faults;
 mod group_steps;
 mod guards;
+mod key_restarts;
 mod lag;
 mod lifecycle;
 mod links;
 mod migration;
+mod missed_changes;
+mod rotation_crashes;
 mod run;
 mod saturation;
 mod standalone_kills;
@@ -22,20 +27,27 @@ mod sustained;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod torn_writes;
+mod watchers;
 
 pub use self::any_faults::ANY_FAULTS;
 pub use self::catch_up::CATCH_UP;
 pub use self::crash_points::CRASH_POINTS;
 pub use self::crashes::CRASHES;
+pub use self::cutover_crashes::CUTOVER_CRASHES;
+pub use self::deposed_leaders::DEPOSED_LEADERS;
 pub use self::empty::EMPTY;
 pub use self::failover::FAILOVER;
 pub use self::group_faults::GROUP_FAULTS;
 pub use self::group_steps::GROUP_STEPS;
 pub use self::guards::GUARDS;
+pub use self::key_restarts::KEY_RESTARTS;
 pub use self::lag::LAG;
 pub use self::lifecycle::LIFECYCLE;
 pub use self::links::LINKS;
 pub use self::migration::MIGRATION;
+pub use self::missed_changes::MISSED_CHANGES;
+pub use self::rotation_crashes::ROTATION_CRASHES;
 pub use self::run::RUN;
 pub use self::saturation::SATURATION;
 pub use self::standalone_kills::STANDALONE_KILLS;
@@ -43,6 +55,8 @@ pub use self::standalone_power_losses::STANDALONE_POWER_LOSSES;
 pub use self::steps::STEPS;
 pub use self::sustained::{SUSTAINED, sustained_time};
 pub use self::tasks::TASKS;
+pub use self::torn_writes::TORN_WRITES;
+pub use self::watchers::WATCHERS;
 use super::kind::TrialKind;
 
 /// The kinds that campaigns and gates choose from, for every store.
@@ -66,4 +80,11 @@ pub static KINDS: &[&TrialKind] = &[
     &CRASH_POINTS,
     &EMPTY,
     &SATURATION,
+    &ROTATION_CRASHES,
+    &CUTOVER_CRASHES,
+    &KEY_RESTARTS,
+    &DEPOSED_LEADERS,
+    &MISSED_CHANGES,
+    &TORN_WRITES,
+    &WATCHERS,
 ];

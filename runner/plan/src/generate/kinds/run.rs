@@ -46,7 +46,7 @@ fn rollout(draft: &mut Draft<'_>) -> anyhow::Result<()> {
         initial.snapshot_within = None;
     }
     choose(draft, |draft, plan, seed| {
-        plan.faults = steps.generate(draft, seed)
+        plan.faults = steps.generate(draft, seed, plan.time)
     });
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::generate::swarm::{Swarm, Tasks};
 pub static SATURATION: TrialKind = TrialKind {
     name: "saturation",
     about: "Any one workload at 5,000 operations per second. A store file's tasks run once per second between faults",
-    share: |store| if store.has_rollout { 1 } else { 2 },
+    share: |store| if store.tasks().is_empty() { 1 } else { 2 },
     is_in_gates: false,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     has_steps: |store| store.maintenance.is_some(),

@@ -13,7 +13,7 @@ use crate::generate::variety::{LARGE_RATE, WorkloadSet};
 pub static STANDALONE_KILLS: TrialKind = TrialKind {
     name: "standalone-kills",
     about: "Kills and clean restarts of a single node, after writes that include the largest values",
-    share: |store| if store.has_rollout { 0 } else { 1 },
+    share: |_| 1,
     prefers: Preferences::of_size(ClusterSize::Single),
     faults: &[|kind| kind == &KILL, |kind| kind == &RESTART],
     other_faults: OtherFaults::Untried,

@@ -7,7 +7,7 @@ use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
 pub static STANDALONE_POWER_LOSSES: TrialKind = TrialKind {
     name: "standalone-power-losses",
     about: "Power losses and clean restarts of a single node",
-    share: |store| if store.has_rollout { 0 } else { 1 },
+    share: |_| 1,
     prefers: Preferences::of_size(ClusterSize::Single),
     faults: &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],
     other_faults: OtherFaults::Untried,

@@ -11,13 +11,14 @@ use toml::{Table, Value};
 
 use crate::generate::draft::Draft;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::long_fault::long_hold;
 use crate::generate::state::keep_steady;
 use crate::generate::swarm;
 
 pub static SUSTAINED: TrialKind = TrialKind {
     name: "sustained",
     about: "[Sustained faults](#sustained-faults)",
-    share: |_| 1,
+    share: |_| 2,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind == &CLOCK],
     other_faults: OtherFaults::Stopping,
@@ -26,9 +27,9 @@ pub static SUSTAINED: TrialKind = TrialKind {
 };
 
 const KEY: [u8; 32] = *b"keyquake sustained_______ plan 1";
-/// The range of times by which a fault outlasts the recovery bound, in milliseconds. An outage may start only after an
+/// The range of times that are added to the shortest long fault, in milliseconds. An outage may start only after an
 /// election, or once a backlog has built up.
-const MARGIN: (u64, u64) = (5_000, 6_500);
+const MARGIN: (u64, u64) = (1_000, 2_500);
 /// Clock offsets that exceed typical election timeouts and leases. Other trials cover small offsets and drift.
 const OFFSETS: [&str; 6] = ["3s", "-3s", "30s", "-30s", "10m", "-10m"];
 
@@ -54,7 +55,7 @@ fn is_tolerated(kind: &FaultKind, nodes: u16) -> bool {
 
 /// Returns the shortest duration of a trial, in steps of 5 s, that has room for two faults that outlast the bound.
 pub fn sustained_time(recovery_bound: Duration) -> Duration {
-    let needed_ms = 2 * (FAULT_GAP.1 + recovery_bound.as_millis() as u64 + MARGIN.1);
+    let needed_ms = 2 * (FAULT_GAP.1 + long_hold(recovery_bound).as_millis() as u64 + MARGIN.1);
     let mut time = Duration::ZERO;
     while last_heal(time) < needed_ms {
         time += Duration::from_secs(5);
@@ -79,7 +80,7 @@ fn generate(
     let mut at = rng.between(FAULT_GAP);
     let mut schedule = Vec::new();
     for kind in kinds.into_iter().cycle() {
-        let long = recovery_bound.as_millis() as u64 + rng.between(MARGIN);
+        let long = long_hold(recovery_bound).as_millis() as u64 + rng.between(MARGIN);
         let fault = if is_tolerated(kind, nodes) && at + long <= end {
             long_fault(&mut rng, at, long, kind)
         } else if !schedule.is_empty() && at + HOLD.0 <= end {

@@ -10,7 +10,13 @@ use crate::generate::swarm::{Swarm, Tasks};
 pub static TASKS: TrialKind = TrialKind {
     name: "tasks",
     about: "Each task, both interrupted by a crash and on a full disk",
-    share: |store| if store.has_rollout { 0 } else { 2 },
+    share: |store| {
+        if !store.tasks().is_empty() || store.rotates_online() {
+            2
+        } else {
+            0
+        }
+    },
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     has_steps: |_| true,
     faults: &[|kind| kind.is_crash, |kind| kind == &FULL_DISK],
