@@ -434,8 +434,8 @@ pub struct MatrixArgs {
 
 #[derive(Args)]
 pub struct CampaignArgs {
-    /// The campaign file; `--example` prints one
-    #[arg(value_name = "FILE", required_unless_present = "example")]
+    /// The campaign file; without one, the campaign that `--example` prints runs
+    #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// How long the campaign runs; a trial is not started if it would exceed this limit
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
@@ -452,16 +452,13 @@ pub struct CampaignArgs {
         "file", "time", "side_by_side", "seed", "until_found", "dry_run", "coverage", "json",
     ])]
     pub example: bool,
-    /// The store to generate the `--example` file for: a built-in name, or the path of a store file
-    #[arg(long, value_name = "SYSTEM", requires = "example")]
+    /// The store, if there is no campaign file: a built-in name, or the path of a store file
+    #[arg(long, value_name = "SYSTEM", conflicts_with = "file")]
     pub system: Option<String>,
-    /// Make the trials of the `--example` file use this KMS, and include KMS faults
-    #[arg(
-        long,
-        value_name = "vault|aws",
-        requires = "example",
-        conflicts_with = "file"
-    )]
+    #[command(flatten)]
+    pub programs: ProgramArgs,
+    /// Make the trials of the example campaign use this KMS, and include KMS faults
+    #[arg(long, value_name = "vault|aws", conflicts_with = "file")]
     pub kms: Option<KmsKind>,
     /// Stop at the first new finding
     #[arg(long)]
@@ -471,7 +468,7 @@ pub struct CampaignArgs {
     /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
     #[arg(long, conflicts_with = "coverage")]
     pub dry_run: bool,
-    /// Print which combinations of the configured options have been tested so far, and exit
+    /// Print which situations and combinations of options have been tested so far, and exit
     #[arg(long)]
     pub coverage: bool,
     #[command(flatten)]

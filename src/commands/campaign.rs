@@ -18,10 +18,10 @@ use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::new_findings::NewFindings;
 use keyquake_campaigns::campaign::nightly::{CampaignQueue, TRIAL_OVERHEAD};
 use keyquake_campaigns::campaign::on_new::OnNew;
-use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
 use keyquake_campaigns::campaign::shared::OpenShare;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
+use keyquake_campaigns::campaign::{page, reach};
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_campaigns::share::job::SharedJob;
@@ -36,34 +36,33 @@ use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
 
+use super::campaign_input;
 use super::campaign_preview::{coverage, dry_run, example, surveyed};
 use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
 /// A parsed campaign file, with the faults and other options that this host does not support removed.
-struct GivenCampaign<'a> {
-    path: &'a Path,
+struct GivenCampaign {
     file: CampaignFile,
     fixed: Vec<FixedTrial>,
     known: KnownFile,
     programs: Programs,
-    /// All option values in the file, including those that this host does not support.
+    /// The values that the trials must cover. Releases without a binary are not among them.
     configured: Untried,
     job: Option<SharedJob>,
 }
 
 /// Runs trials until the time is up, and prints the summary.
 pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
-    let Some(path) = args.file.as_deref().filter(|_| !args.example) else {
-        return example(&CAMPAIGN, args.system.as_deref(), args.kms);
-    };
-    let mut file = CampaignFile::read(path).map_err(input)?;
+    if args.example {
+        let programs = args.programs.read().map_err(input)?;
+        return example(&CAMPAIGN, args.system.as_deref(), &programs, args.kms);
+    }
+    let (mut file, binaries) = campaign_input::read(&args)?;
     let fixed = fixed_trials(&file).map_err(input)?;
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
-    let binaries = file.programs().map_err(input)?;
     check_servers(&file.combine.kms).map_err(input)?;
-    let configured = Untried::of(&file);
     let missing = drop_missing_releases(&mut file, &binaries).map_err(input)?;
     if args.coverage {
         return coverage(&args, &file, &binaries);
@@ -71,11 +70,16 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     if args.dry_run {
         return dry_run(&args, &file, &fixed, &binaries, missing);
     }
+    campaign_input::check_builds(&file, &binaries).map_err(input)?;
     warn_of_missing(&missing);
+    let configured = Untried::of(&file);
+    let path = args
+        .file
+        .as_deref()
+        .unwrap_or(Path::new(file.system.as_str()));
     let job = shared_job(&args.share, path, file.share.as_ref())?;
     check_time(args.time, file.time + TRIAL_OVERHEAD).map_err(input)?;
     let given = GivenCampaign {
-        path,
         file,
         fixed,
         known,
@@ -97,9 +101,8 @@ fn check_time(time: Duration, longest: Duration) -> anyhow::Result<()> {
 }
 
 /// Prepares the trials, runs them, and prints the summary.
-fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
+fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
     let GivenCampaign {
-        path,
         file,
         fixed,
         known,
@@ -145,7 +148,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         keyquake_results::counted(store.trials().count() as u64, "trial"),
         results.display()
     );
-    let command = command(args, path, seed);
+    let command = command(args, seed);
     let uploads = share.map(|share| {
         share.upload(
             &file,
@@ -186,6 +189,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         known,
         notes: CampaignNotes {
             untried: configured,
+            situations: reach::applicable(&file),
             unused: Available::on_this_host(file.system, &binaries, &network).unused(&file.combine),
             ..CampaignNotes::default()
         },
@@ -250,10 +254,22 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
 }
 
 /// Returns the command line that repeats this campaign with the same trials.
-fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
-    let mut argv = vec![
-        "keyquake campaign".to_owned(),
-        shell_quote(file.as_os_str()),
+fn command(args: &CampaignArgs, seed: u64) -> String {
+    let mut argv = vec!["keyquake campaign".to_owned()];
+    argv.extend(args.file.iter().map(|file| shell_quote(file.as_os_str())));
+    for (option, values) in [
+        ("--system", args.system.as_slice()),
+        ("--binary", &args.programs.binary),
+        ("--image", &args.programs.image),
+    ] {
+        argv.extend(
+            values
+                .iter()
+                .map(|value| format!("{option} {}", shell_quote(value.as_ref()))),
+        );
+    }
+    argv.extend(args.kms.map(|kms| format!("--kms {}", kms.as_str())));
+    argv.extend([
         format!(
             "--time {}",
             humantime::format_duration(args.time)
@@ -261,7 +277,7 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
                 .replace(' ', "")
         ),
         format!("--seed {seed}"),
-    ];
+    ]);
     argv.extend(share_options(&args.share));
     let width = args.side_by_side.iter();
     argv.extend(width.map(|width| format!("--parallel {width}")));

@@ -9,18 +9,20 @@ use keyquake_campaigns::campaign::example::Templates;
 use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
 use keyquake_campaigns::campaign::fixed::FixedTrial;
 use keyquake_campaigns::campaign::inconclusive::once;
-use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::session::CampaignResults;
+use keyquake_campaigns::campaign::{page, reach};
 use keyquake_campaigns::findings::store::{self, of_system};
 use keyquake_campaigns::share::store::ShareStore;
 use keyquake_cluster::{KmsKind, NetworkMode, allow_own_networks, can_lose_power};
 use keyquake_plan::Programs;
 use keyquake_plan::generate::HostCapabilities;
 use keyquake_systems::SystemName;
+use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::needs::{MissingNeed, Needs, missing};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
 
+use super::campaign_input::example_text;
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
@@ -28,23 +30,15 @@ use crate::exit::{Done, Failure, input};
 pub fn example(
     templates: &Templates,
     system: Option<&str>,
+    programs: &Programs,
     kms: Option<KmsKind>,
 ) -> Result<Done, Failure> {
     let spelling = system.unwrap_or("reference");
     let system: SystemName = spelling.parse().map_err(input)?;
-    let network = allow_own_networks(NetworkMode::Auto)?;
-    let available = match kms {
-        None => Available::on_this_host(system, &Programs::default(), &network),
-        Some(kms) if keyquake_systems::facts(system).has_rollout => {
-            Available::with_kms(system, kms, &network)
-        }
-        Some(_) => {
-            return Err(input(anyhow::anyhow!(
-                "{system} cannot use a KMS; remove --kms"
-            )));
-        }
-    };
-    print!("{}", templates.example(spelling, system, &available));
+    print!(
+        "{}",
+        example_text(templates, (spelling, system), programs, kms)?
+    );
     Ok(Done::Fine)
 }
 
@@ -127,7 +121,7 @@ pub fn surveyed<'a>(
     Ok(coverage)
 }
 
-/// Prints the combinations tried so far.
+/// Prints the combinations and situations that all stored trials have tested.
 pub fn coverage(
     args: &CampaignArgs,
     file: &CampaignFile,
@@ -147,10 +141,17 @@ pub fn coverage(
         trials.extend(others.filter(|trial| !known.contains(&trial.id)));
     }
     let summary = surveyed(Coverage::default(), &mut chooser, trials.iter(), file)?.summary();
+    let trials = Vec::from_iter(of_system(trials.iter(), file.system));
+    let situations = reach::situations(&reach::applicable(file), &once(&trials));
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&summary)?);
+        let mut json = serde_json::to_value(&summary)?;
+        json["situations"] = serde_json::to_value(&situations)?;
+        println!("{json:#}");
     } else {
         print!("{}", page::coverage(&summary));
+        print_markdown(&String::from_iter(
+            reach::sections(&situations).map(|section| section.markdown()),
+        ));
     }
     Ok(Done::Fine)
 }

@@ -37,7 +37,12 @@ use crate::exit::{Done, Failure, input};
 
 pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     if args.example {
-        return example(&TEMPLATES, args.system.as_deref(), None);
+        return example(
+            &TEMPLATES,
+            args.system.as_deref(),
+            &Default::default(),
+            None,
+        );
     }
     let gate = GateInput::read(&args).map_err(input)?;
     let known = KnownFile::open(gate.file.known.clone()).map_err(input)?;

@@ -4,6 +4,7 @@ pub mod admin;
 pub mod audit;
 pub mod bisect;
 pub mod campaign;
+mod campaign_input;
 mod campaign_preview;
 pub mod catalogue;
 pub mod check;

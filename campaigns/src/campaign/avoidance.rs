@@ -1,15 +1,20 @@
 //! Steers most trials of a campaign around the [triggers](super::triggers) of the bugs that keep ending its trials, so
-//! that they reach the bugs behind them.
+//! that they reach the bugs behind them. A trigger is never ruled out: it stays allowed late in a trial, and in a trial
+//! that needs it to reach a situation.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{Call, ScheduleFilter};
 use keyquake_plan::Plan;
 use keyquake_plan::generate::PlanOptions;
 use keyquake_plan::untried::OPERATOR;
 use keyquake_trials::Features;
+use keyquake_trials::situations::Need;
+use serde::{Deserialize, Serialize};
 
+use super::agenda::Goal;
 use super::conditions::{Condition, Conditions, ROTATIONS, conditions};
 use super::file::Combine;
 use super::triggers::{ObservedTrial, Triggers, derive};
@@ -17,6 +22,22 @@ use crate::findings::masking::NO_SNAPSHOTS;
 
 /// The number of recent trials from which triggers are derived.
 const WINDOW: usize = 200;
+/// The part of a trial in which triggers are avoided. A later disruption costs little.
+const AVOIDED_PART: f64 = 0.7;
+
+/// A trigger, as the summary shows it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AvoidedCombination {
+    pub conditions: Vec<String>,
+    pub findings: Vec<String>,
+}
+
+/// Returns the conditions of the entries in the part of a schedule that avoids triggers.
+fn early_conditions(plan: &Plan, schedule: &[PlannedFault]) -> Vec<Conditions> {
+    let late = plan.time.mul_f64(AVOIDED_PART);
+    let early = schedule.iter().take_while(|entry| entry.at < late).count();
+    conditions(plan, &schedule[..early])
+}
 
 /// What the next trials should avoid.
 #[derive(Default)]
@@ -35,16 +56,27 @@ impl Avoidance {
         self.trials
             .push_front(ObservedTrial::new(entries, disruptions));
         self.trials.truncate(WINDOW);
-        let before = std::mem::replace(&mut self.triggers, derive(&self.trials));
-        self.triggers
-            .iter()
-            .filter(|(trigger, _)| !before.contains_key(*trigger))
-            .map(|(trigger, ids)| {
-                let ids = Vec::from_iter(ids.iter().cloned()).join(", ");
-                let text = Vec::from_iter(trigger.iter().map(ToString::to_string)).join(", ");
-                format!("because of {ids}, most trials will now avoid this combination: {text}")
+        let before = self.combinations();
+        self.triggers = derive(&self.trials);
+        self.combinations()
+            .into_iter()
+            .filter(|new| before.iter().all(|old| old.conditions != new.conditions))
+            .map(|new| {
+                let (ids, text) = (new.findings.join(", "), new.conditions.join(", "));
+                format!("because of {ids}, most trials will now avoid or postpone this combination: {text}")
             })
             .collect()
+    }
+
+    pub(super) fn combinations(&self) -> Vec<AvoidedCombination> {
+        Vec::from_iter(
+            self.triggers
+                .iter()
+                .map(|(trigger, ids)| AvoidedCombination {
+                    conditions: trigger.iter().map(ToString::to_string).collect(),
+                    findings: ids.iter().cloned().collect(),
+                }),
+        )
     }
 
     pub(super) fn has_triggers(&self) -> bool {
@@ -53,7 +85,7 @@ impl Avoidance {
 
     /// Returns the index of the first entry that matches a trigger, and that trigger.
     fn first_match(&self, plan: &Plan) -> Option<(usize, &Conditions)> {
-        conditions(plan, &plan.faults)
+        early_conditions(plan, &plan.faults)
             .iter()
             .enumerate()
             .find_map(|(index, entry)| {
@@ -69,14 +101,31 @@ impl Avoidance {
     }
 
     /// Changes the options of a plan to rule out its first trigger. Returns `false` if there is no trigger or no such
-    /// change.
-    pub(super) fn adjust(&self, options: &mut PlanOptions, plan: &Plan, combine: &Combine) -> bool {
+    /// change. What the `goal` needs is kept.
+    pub(super) fn adjust(
+        &self,
+        options: &mut PlanOptions,
+        plan: &Plan,
+        combine: &Combine,
+        goal: Option<&Goal>,
+    ) -> bool {
         let Some((_, trigger)) = self.first_match(plan) else {
             return false;
         };
-        if trigger.contains(&Condition::Snapshots) && combine.snapshot_every.is_empty() {
+        let needs = goal.map_or(&[][..], |goal| &goal.situation.needs);
+        if trigger.contains(&Condition::Snapshots)
+            && !needs
+                .iter()
+                .any(|need| matches!(need, Need::Snapshots | Need::Compactions))
+            && combine.snapshot_every.is_empty()
+        {
             options.cluster.snapshot_every = Some(NO_SNAPSHOTS);
             return true;
+        }
+        let changes_keys = needs.iter().any(|need| matches!(need, Need::KeyChange(_)));
+        // A script ignores the filter, but a random walk might omit the very steps that reach the goal.
+        if goal.is_some_and(|goal| goal.reached == 0 && !goal.situation.kind.is_scripted()) {
+            return false;
         }
         let has_calls = keyquake_systems::facts(plan.cluster.system).has_rollout
             && options.faults.iter().any(|name| name == OPERATOR);
@@ -90,7 +139,9 @@ impl Avoidance {
         if calls.is_empty() && trigger.contains(&Condition::AfterRotation) {
             calls.extend(ROTATIONS);
         }
-        calls.retain(|call| has_calls && !options.without.contains(&call.to_string()));
+        calls.retain(|call| {
+            has_calls && !changes_keys && !options.without.contains(&call.to_string())
+        });
         options.without.extend(calls.iter().map(Call::to_string));
         !calls.is_empty()
     }
@@ -98,7 +149,7 @@ impl Avoidance {
     fn filter(&self, plan: Plan) -> ScheduleFilter {
         let triggers = self.triggers.clone();
         ScheduleFilter(Arc::new(move |schedule| {
-            conditions(&plan, schedule)
+            early_conditions(&plan, schedule)
                 .iter()
                 .all(|entry| !triggers.keys().any(|one| one.is_subset(entry)))
         }))
@@ -146,15 +197,25 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn another_bug_at_the_same_kind_of_step_widens_the_trigger() {
+    fn different_bugs_keep_their_own_triggers() {
         let mut avoidance = after_failed_restarts();
-        let mut without_snapshots = plan("kill", "raft");
-        without_snapshots.cluster.snapshot_every = Some(NO_SNAPSHOTS);
-        assert_eq!(avoidance.entries_at_risk(&without_snapshots), 0);
-        let messages = fail(&mut avoidance, &without_snapshots, "F-2");
-        assert!(messages[0].contains("F-1, F-2"), "{messages:?}");
-        assert_eq!(avoidance.entries_at_risk(&without_snapshots), 2);
+        let mut standalone = plan("kill", "off");
+        standalone.cluster.nodes = 1;
+        fail(&mut avoidance, &standalone, "F-2");
+        assert_eq!(avoidance.combinations().len(), 2);
+        assert_eq!(avoidance.entries_at_risk(&standalone), 2);
         assert_eq!(avoidance.entries_at_risk(&plan("kill", "off")), 0);
+        fail(&mut avoidance, &plan("kill", "off"), "F-2");
+        assert_eq!(avoidance.entries_at_risk(&plan("restart", "off")), 2);
+    }
+
+    #[test]
+    fn trigger_is_allowed_late_in_a_trial() {
+        let mut late = plan("kill", "raft");
+        late.faults
+            .iter_mut()
+            .for_each(|entry| entry.at += Duration::from_secs(14));
+        assert_eq!(after_failed_restarts().entries_at_risk(&late), 0);
     }
 
     #[test]
@@ -200,7 +261,7 @@ pub(super) mod tests {
             };
             options.cluster.snapshot_every = Some(200);
             let unrestricted = generate(&options);
-            assert!(avoidance.adjust(&mut options, &unrestricted, &combine));
+            assert!(avoidance.adjust(&mut options, &unrestricted, &combine, None));
             let restricted = generate(&options);
             assert_eq!(avoidance.entries_at_risk(&restricted), 0, "seed {seed}");
             assert!(

@@ -1,17 +1,19 @@
-//! Chooses the next trial by generating random plans and picking the one that adds the most coverage.
+//! Generates random plans for the next trial on the [agenda](super::agenda), and picks the one that adds the most
+//! coverage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use keyquake_nemesis::SeededRng;
 use keyquake_operator::Leaders;
-use keyquake_plan::generate::{self, HostCapabilities, PlanOptions, TrialKind};
+use keyquake_plan::generate::{self, Aim, HostCapabilities, PlanOptions, TrialKind};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
 use keyquake_trials::plan_features::features;
-use keyquake_trials::{Coverage, FeatureKind, Shard};
+use keyquake_trials::{Coverage, Shard};
 use toml::{Table, Value};
 
+use super::agenda::{Agenda, Assignment, Goal};
 use super::avoidance::Avoidance;
 use super::fault_mix::{FaultMix, promised};
 use super::file::{CampaignFile, Combine, DEFAULT_VARIANT};
@@ -19,7 +21,6 @@ use super::kms::{KekSource, any_build_has_kms, needs_kms, releases_with_kms};
 use super::named::{Named, NamedKind};
 use super::preferences::{for_lifecycle, narrow, overdue, within};
 use super::releases::{assumed_release, warn_of_unknown_stages};
-use super::round::Round;
 
 /// The number of random plans from which each trial is chosen.
 const CANDIDATES: usize = 20;
@@ -29,8 +30,6 @@ const SAMPLES: usize = 400;
 const UNRESTRICTED_EVERY: u64 = 10;
 /// How many candidates are regenerated to avoid the known triggers. That takes many times as long as generating them.
 const STEERED_MAX: usize = 3;
-/// How many kinds of trial in a row are skipped because all of their plans have a known trigger.
-const SKIPS_MAX: usize = 2;
 
 /// One random combination of the values in the campaign file.
 struct Choice {
@@ -46,6 +45,9 @@ struct Choice {
 pub struct GeneratedPlan {
     pub plan: Plan,
     pub named: BTreeSet<Named>,
+    pub kind: &'static TrialKind,
+    /// The ID of the situation that the trial aims at first.
+    pub aim: Option<String>,
 }
 
 /// Generates plans from the values in a campaign file.
@@ -59,7 +61,7 @@ pub struct Chooser<'a> {
     turn: usize,
     /// The campaign file values that appear in the plans chosen so far.
     planned: BTreeSet<Named>,
-    round: Round,
+    pub(super) agenda: Agenda,
     /// The release of every trial, if the campaign file lists none.
     assumed_release: Option<String>,
     /// The values of `release` that support a KMS. Empty if the campaign file lists no KMS.
@@ -83,7 +85,7 @@ impl<'a> Chooser<'a> {
             shard,
             turn: shard.number() as usize - 1,
             planned: BTreeSet::new(),
-            round: Round::default(),
+            agenda: Agenda::new(file),
             assumed_release: assumed_release(file, binaries),
             kms_releases: if file.combine.has_kms() {
                 releases_with_kms(file.system, &file.combine.release, binaries)
@@ -155,7 +157,8 @@ impl<'a> Chooser<'a> {
     /// Returns the next random plan of a gate, which depends only on the seed and on the earlier plans.
     pub fn next_for_gate(&mut self, coverage: &mut Coverage) -> anyhow::Result<GeneratedPlan> {
         self.turn += self.shard.total() as usize;
-        let chosen = self.choose(coverage, None, false)?;
+        let assignment = self.agenda.next_for_gate(&mut self.rng);
+        let chosen = self.choose(&assignment, coverage, None, false)?;
         Ok(self.mark_planned(chosen))
     }
 
@@ -168,13 +171,8 @@ impl<'a> Chooser<'a> {
     ) -> anyhow::Result<GeneratedPlan> {
         self.turn += self.shard.total() as usize;
         let steers = avoidance.has_triggers() && !self.rng.once_in(UNRESTRICTED_EVERY);
-        let mut chosen = self.choose(coverage, Some(avoidance), steers)?;
-        for _ in 0..SKIPS_MAX {
-            if !steers || avoidance.entries_at_risk(&chosen.plan) == 0 {
-                break;
-            }
-            chosen = self.choose(coverage, Some(avoidance), steers)?;
-        }
+        let assignment = self.agenda.next(&mut self.rng);
+        let chosen = self.choose(&assignment, coverage, Some(avoidance), steers)?;
         Ok(self.mark_planned(chosen))
     }
 
@@ -188,10 +186,11 @@ impl<'a> Chooser<'a> {
         chosen
     }
 
-    /// Returns the best plan for the round's next kind of trial. Only a campaign has an `avoidance`, whose triggers
+    /// Returns the best plan for an assignment. Only a campaign has an `avoidance`, whose triggers
     /// count if the trial `steers` around them.
     fn choose(
         &mut self,
+        assignment: &Assignment,
         coverage: &mut Coverage,
         avoidance: Option<&Avoidance>,
         steers: bool,
@@ -199,18 +198,26 @@ impl<'a> Chooser<'a> {
         let mut candidates = Vec::new();
         let mut refused = None;
         let store = keyquake_systems::facts(self.file.system);
-        let is_campaign = avoidance.is_some();
-        let kind = within(
-            self.round.next(&mut self.rng, &store, is_campaign),
-            &self.file.combine,
+        let (kind, goal) = (
+            within(assignment.kind, &self.file.combine),
+            assignment.goal.as_ref(),
         );
-        let mix = FaultMix::random(&mut self.rng, kind, &store);
+        let mix = FaultMix {
+            has_aim: goal.is_some(),
+            ..FaultMix::random(&mut self.rng, kind, &store)
+        };
         let omitted = avoidance
             .map(|one| &one.of_accepted)
             .filter(|features| !features.is_empty() && self.rng.once_in(2));
         let avoidance = avoidance.filter(|_| steers);
-        let overdue = overdue(&self.file.combine, &self.planned);
-        let mut narrowed = self.file.combine.clone();
+        let mut overdue = overdue(&self.file.combine, &self.planned);
+        if kind.is_scripted() {
+            // A script works only with the settings that its kind prefers.
+            overdue.clear();
+        }
+        let mut narrowed = goal
+            .map_or(&self.file.combine, |goal| &goal.settings)
+            .clone();
         narrow(
             &mut narrowed,
             kind,
@@ -228,17 +235,13 @@ impl<'a> Chooser<'a> {
                 0 => &self.file.combine,
                 _ => break,
             };
-            match self.candidate(combine, mix, &tried) {
+            match self.candidate(combine, mix, &assignment.aims, &tried) {
                 Ok(one) => candidates.push(one),
                 Err(error) => refused = Some(error),
             }
         }
         let mut ranked = Vec::from_iter(candidates.into_iter().map(|(choice, plan)| {
-            let mut features = features(&plan);
-            if !is_campaign {
-                // A gate's seed must keep selecting the same plans.
-                features = features.without(FeatureKind::State);
-            }
+            let features = features(&plan);
             let is_free = omitted.is_none_or(|omitted| features.is_disjoint(omitted));
             // The verdict is inconclusive until every value has been tried, so prefer untried values.
             let new = choice.named.difference(&self.planned);
@@ -252,10 +255,15 @@ impl<'a> Chooser<'a> {
         ranked.sort_by(|a, b| b.0.cmp(&a.0).then(b.1.total_cmp(&a.1)));
         let mut candidates = Vec::from_iter(ranked.into_iter().map(|(.., candidate)| candidate));
         if let Some(avoidance) = avoidance {
-            self.steer(avoidance, &mut candidates, &tried);
+            self.steer(avoidance, goal, &mut candidates, &tried);
         }
         match (candidates.into_iter().next(), refused) {
-            (Some((Choice { named, .. }, plan)), _) => Ok(GeneratedPlan { plan, named }),
+            (Some((Choice { named, .. }, plan)), _) => Ok(GeneratedPlan {
+                plan,
+                named,
+                kind: assignment.kind,
+                aim: goal.map(|goal| goal.situation.id.clone()),
+            }),
             (None, Some(error)) => Err(error.context("failed to generate a trial")),
             (None, None) => anyhow::bail!("failed to generate a trial"),
         }
@@ -265,11 +273,12 @@ impl<'a> Chooser<'a> {
     fn steer(
         &self,
         avoidance: &Avoidance,
+        goal: Option<&Goal>,
         candidates: &mut [(Choice, Plan)],
         tried: &BTreeMap<String, u32>,
     ) {
         for (choice, plan) in candidates.iter_mut().take(STEERED_MAX) {
-            while avoidance.adjust(&mut choice.shape, plan, &self.file.combine)
+            while avoidance.adjust(&mut choice.shape, plan, &self.file.combine, goal)
                 && let Ok(adjusted) = self.plan(choice, tried)
             {
                 *plan = adjusted;
@@ -278,7 +287,10 @@ impl<'a> Chooser<'a> {
                 break;
             }
         }
-        candidates.sort_by_cached_key(|(_, plan)| avoidance.entries_at_risk(plan));
+        // The safest plan may be the one that misses the goal.
+        if goal.is_none_or(|goal| goal.reached > 0) {
+            candidates.sort_by_cached_key(|(_, plan)| avoidance.entries_at_risk(plan));
+        }
     }
 
     /// Returns a random choice and its plan. If operator steps cannot be generated, as for a release without a stage
@@ -287,9 +299,11 @@ impl<'a> Chooser<'a> {
         &mut self,
         combine: &Combine,
         mix: FaultMix,
+        aims: &[Aim],
         tried: &BTreeMap<String, u32>,
     ) -> anyhow::Result<(Choice, Plan)> {
         let mut choice = self.choice(combine, mix);
+        choice.shape.aims = aims.to_vec();
         let plan = self.plan(&choice, tried).or_else(|error| {
             let had_steps = choice.named.remove(&Named::new(NamedKind::Fault, OPERATOR));
             choice.shape.faults.retain(|name| name != OPERATOR);
@@ -384,6 +398,7 @@ impl<'a> Chooser<'a> {
             protocol,
             target,
             cas: false,
+            aims: Vec::new(),
             filter: None,
             release: split(release.as_ref().or(self.assumed_release.as_ref())),
         };
@@ -486,7 +501,8 @@ mod tests {
             operates: true,
             ..FaultMix::default()
         };
-        let valid = (0..40).flat_map(|_| chooser.candidate(&file.combine, mix, &BTreeMap::new()));
+        let valid =
+            (0..40).flat_map(|_| chooser.candidate(&file.combine, mix, &[], &BTreeMap::new()));
         let faults = BTreeSet::from_iter(valid.map(|(choice, _)| choice.shape.faults.join(" ")));
         assert_eq!(Vec::from_iter(faults), ["kill operator"]);
     }
@@ -510,7 +526,7 @@ mod tests {
                 ..FaultMix::default()
             };
             let (_, plan) = chooser
-                .candidate(&file.combine, mix, &BTreeMap::new())
+                .candidate(&file.combine, mix, &[], &BTreeMap::new())
                 .unwrap();
             assert_eq!(plan.cluster.release, release);
             assert!(plan.faults.iter().any(|entry| entry.kind.step));

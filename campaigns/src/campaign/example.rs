@@ -1,7 +1,11 @@
 //! Generates example campaign and gate files that list all available faults and settings.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use keyquake_docker::ImageSource;
+use keyquake_operator::{Release, UNNAMED_RELEASE};
+use keyquake_plan::Programs;
 use keyquake_plan::generate::sustained_time;
 use keyquake_systems::SystemName;
 use toml::Value;
@@ -14,8 +18,7 @@ const WIDTH: usize = 120;
 /// The shortest duration of a trial in seconds, which leaves enough time for operator steps.
 const TIME_MIN_S: u64 = 40;
 
-/// The templates for an example file, with the placeholders `{system}`, `{time}`, `{combine}` and `{lifecycle}`. The
-/// text between two `{kek-file}` markers is omitted if every trial uses a KMS.
+/// The templates for an example file, with the placeholders `{system}`, `{time}`, `{combine}` and `{releases}`.
 pub struct Templates {
     /// The template for stores that support the staged encryption rollout.
     pub rollout: &'static str,
@@ -31,22 +34,86 @@ impl Templates {
     /// Returns the example file for a store. `spelling` is the value to write for `system`: the store's name or the
     /// path of its store file.
     pub fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
+        self.with_builds(spelling, system, available, &Programs::default())
+    }
+
+    /// Like [`Self::example`], but lists these builds and only their releases.
+    pub fn with_builds(
+        &self,
+        spelling: &str,
+        system: SystemName,
+        available: &Available,
+        programs: &Programs,
+    ) -> String {
         let template = if keyquake_systems::facts(system).has_rollout {
             self.rollout
         } else {
             self.other
         };
-        // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
-        let is_built_in = keyquake_systems::facts(system).is_built_in;
         let time = sustained_time(keyquake_systems::facts(system).recovery_bound);
         let has_kek_file = available.kms.is_empty() || available.kms.contains(&KekSource::FILE);
-        let parts = template.split("{kek-file}");
-        String::from_iter(parts.step_by(if has_kek_file { 1 } else { 2 }))
+        template
             .replacen("{time}", &format!("{}s", time.as_secs().max(TIME_MIN_S)), 1)
-            .replacen("{lifecycle}", if is_built_in { "\"9\", " } else { "" }, 1)
+            .replacen("{releases}\n", &releases(system, programs, has_kek_file), 1)
             .replacen("{combine}\n", &combine(available), 1)
-            .replacen("\"{system}\"", &Value::from(spelling).to_string(), 1)
+            .replacen(
+                "\"{system}\"\n",
+                &format!("{}\n{}", Value::from(spelling), builds(programs)),
+                1,
+            )
     }
+}
+
+fn builds(programs: &Programs) -> String {
+    let (mut binaries, mut images) = (Vec::new(), Vec::new());
+    for (release, source) in programs.all() {
+        let prefix = release.map_or(String::new(), |release| format!("{release}="));
+        match source {
+            ImageSource::Program(path) => {
+                binaries.push(format!("{prefix}{}", path.display()).into())
+            }
+            ImageSource::Named(name) => images.push(format!("{prefix}{name}").into()),
+        }
+    }
+    list("binary", binaries) + &list("image", images)
+}
+
+/// Lists each build's release, and a mix of each two consecutive ones. Without builds, lists the stages of the rollout.
+fn releases(system: SystemName, programs: &Programs, has_kek_file: bool) -> String {
+    let store = keyquake_systems::facts(system);
+    let unnamed = if store.has_rollout {
+        Release::DEFAULT.as_str()
+    } else {
+        UNNAMED_RELEASE
+    };
+    let names = BTreeSet::from_iter(
+        programs
+            .all()
+            .map(|(release, _)| release.unwrap_or(unnamed)),
+    );
+    let mut values = Vec::from_iter(names.iter().map(ToString::to_string));
+    let pairs = names.iter().zip(names.iter().skip(1));
+    values.extend(pairs.map(|(one, other)| format!("{other},n1={one}")));
+    if values.is_empty() && store.has_rollout {
+        // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
+        values.extend(store.is_built_in.then(|| Release::R9.to_string()));
+        values.push(unnamed.to_owned());
+        // These releases have no KMS.
+        let older = ["6e", "6d", "n1=6e,n2=6f,n3=6f", "n1=6a,n2=6b,n3=6b"];
+        values.extend(
+            older
+                .into_iter()
+                .filter(|_| has_kek_file)
+                .map(str::to_owned),
+        );
+    } else if values == [UNNAMED_RELEASE] {
+        values.clear();
+    }
+    let has_images = programs
+        .all()
+        .any(|(_, source)| matches!(source, ImageSource::Named(_)));
+    list("release", values.into_iter().map(Value::from))
+        + &list("runtime", has_images.then(|| "docker".into()))
 }
 
 fn combine(available: &Available) -> String {
@@ -103,8 +170,8 @@ fn list(key: &str, values: impl IntoIterator<Item = Value>) -> String {
 #[cfg(test)]
 mod tests {
     use keyquake_nemesis::FaultKind;
+    use keyquake_plan::Plan;
     use keyquake_plan::generate::HostCapabilities;
-    use keyquake_plan::{Plan, Programs};
     use keyquake_trials::plan_features::features;
     use keyquake_trials::{Coverage, Shard};
 

@@ -28,6 +28,8 @@ pub(super) struct FaultMix {
     /// Whether to include a fault that [stops nodes](FaultKind::stops_nodes). Recovery code runs only after such a
     /// fault, and most schedule patterns that combine faults need one.
     pub stops_nodes: bool,
+    /// Whether the trial aims at a situation, so that no fault may displace its steps.
+    pub has_aim: bool,
     pub kind: &'static TrialKind,
 }
 
@@ -36,6 +38,7 @@ impl Default for FaultMix {
         FaultMix {
             operates: false,
             stops_nodes: false,
+            has_aim: false,
             kind: &kinds::ANY_FAULTS,
         }
     }
@@ -47,6 +50,7 @@ impl FaultMix {
             operates: (kind.has_steps)(store),
             stops_nodes: kind.other_faults == OtherFaults::Stopping
                 || (kind.faults.is_empty() && !rng.once_in(3)),
+            has_aim: false,
             kind,
         }
     }
@@ -66,6 +70,12 @@ impl FaultMix {
             faults.extend(rest.extract_if(.., |name| has_kind(name, class)).take(1));
         }
         let has_required = !faults.is_empty();
+        if has_required && self.kind.other_faults == OtherFaults::None {
+            rest.clear();
+        }
+        if self.operates && self.has_aim && !operator.is_empty() {
+            rest.retain(|name| name != FILE_DAMAGE.name);
+        }
         if has_required && self.kind.other_faults == OtherFaults::Untried {
             // Keep the faults that no trial has included yet, because a short gate is inconclusive without them.
             rest.retain(|name| !planned.contains(&Named::new(NamedKind::Fault, name)));

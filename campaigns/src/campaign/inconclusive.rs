@@ -7,7 +7,9 @@ use keyquake_results::counted;
 use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
+use super::avoidance::AvoidedCombination;
 use super::named::Untried;
+use super::reach::Applicable;
 
 /// A campaign is inconclusive if the fraction of trials that failed to run is at least `1 / FAILED`.
 const FAILED: usize = 10;
@@ -32,6 +34,8 @@ pub struct CampaignNotes {
     /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
     /// key.
     pub unused: BTreeMap<String, Vec<String>>,
+    pub situations: Applicable,
+    pub avoided: BTreeSet<AvoidedCombination>,
 }
 
 /// Returns the trials without duplicates, so that a trial and its repetition count as one. The repetition is kept if

@@ -91,7 +91,7 @@ pub(super) fn releases_with_kms(
 }
 
 /// Returns the releases in a value such as `n1=A,n2=B`.
-fn names_in(value: &str) -> impl Iterator<Item = &str> {
+pub(super) fn names_in(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(|part| split_release(part).1.trim())
 }
 

@@ -1,9 +1,12 @@
 //! `keyquake campaign`: runs random trials until a deadline, and summarizes their findings.
 //!
-//! [`nightly`] is the trial queue, [`chooser`] generates plans that increase coverage, and [`summary`] holds the
-//! result. In a sharded campaign, [`shared`] reads and uploads results, [`session`] defines the status that each
+//! [`nightly`] is the trial queue, `agenda` decides what each trial aims at, [`chooser`] generates its plan, and
+//! [`summary`] holds the result.
+//!
+//! In a sharded campaign, [`shared`] reads and uploads results, [`session`] defines the status that each
 //! process uploads, and [`merge`] combines the results of all shards.
 
+mod agenda;
 pub mod available;
 pub mod avoidance;
 pub mod backoff;
@@ -19,15 +22,16 @@ pub mod inconclusive;
 pub mod kms;
 pub mod merge;
 pub mod named;
+mod needs;
 pub mod new_findings;
 pub mod nightly;
 pub mod on_new;
 pub mod page;
 mod preferences;
 pub mod progress;
+pub mod reach;
 pub mod releases;
 pub mod repeats;
-mod round;
 pub mod section;
 pub mod session;
 pub mod shared;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use keyquake_plan::generate::TrialKind;
 use keyquake_results::counted;
 use keyquake_runner::{StopToken, with_causes};
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
@@ -25,7 +26,7 @@ use super::inconclusive::CampaignNotes;
 use super::named::{Named, NamedKind};
 use super::new_findings::NewFindings;
 use super::page;
-use super::progress::{how, percent};
+use super::progress::how;
 use super::session::CampaignWork;
 use super::summary::CampaignSummary;
 use crate::findings::known::KnownFile;
@@ -46,6 +47,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct TrialReason {
     /// The faults and settings from the campaign file that the trial was generated from.
     pub named: BTreeSet<Named>,
+    /// The kind of a random trial, and the ID of the situation that it aims at first.
+    pub kind: Option<&'static TrialKind>,
+    pub aim: Option<String>,
     /// The ID of the trial that this trial repeats.
     pub repeats: Option<String>,
     /// The path of the fixed plan, unless the trial is random.
@@ -185,6 +189,7 @@ impl CampaignQueue<'_> {
             None => {
                 let generated = self.chooser.next(&mut self.coverage, &self.avoidance)?;
                 about.named = generated.named;
+                (about.kind, about.aim) = (Some(generated.kind), generated.aim);
                 generated.plan
             }
         };
@@ -226,6 +231,8 @@ impl TrialQueue for CampaignQueue<'_> {
             ..
         } = &trial.about;
         let note = TrialNote {
+            kind: trial.about.kind.map(|kind| kind.name.to_owned()),
+            aim: trial.about.aim.clone(),
             repeats: repeats.clone(),
             plan: fixed.as_ref().map(|file| file.display().to_string()),
             part: part.clone(),
@@ -244,11 +251,10 @@ impl TrialQueue for CampaignQueue<'_> {
     fn results(&self) -> String {
         let trials = self.store.trials();
         let done = trials.filter(|trial| trial.started >= self.began).count();
-        let pairs = self.coverage.summary();
+        let (reached, all) = self.chooser.agenda.progress();
         format!(
-            "{done} done, {}, {} of feature pairs covered, ends at {}",
+            "{done} done, {}, {reached} of {all} situations reached, ends at {}",
             counted(self.open as u64, "open finding"),
-            percent(pairs.pairs, pairs.pairs_possible),
             (clock::local() + self.time_left()).strftime("%H:%M")
         )
     }
@@ -257,6 +263,9 @@ impl TrialQueue for CampaignQueue<'_> {
         let features = features(&trial.plan);
         self.coverage.end(&features);
         self.running -= 1;
+        if let Some(kind) = trial.about.kind.filter(|_| trial.about.repeats.is_none()) {
+            self.chooser.agenda.end(kind);
+        }
         let (mut record, run_dir) = match examined {
             Ok(Some(examined)) => examined,
             Ok(None) => return Ok(()),
@@ -281,6 +290,7 @@ impl TrialQueue for CampaignQueue<'_> {
         // A plan that runs repeatedly would make all of its conditions look necessary.
         if record.note.counts && trial.about.fixed.is_none() && !self.is_counted(&record) {
             new_triggers = self.avoidance.add(&trial.plan, record.disruptions.clone());
+            self.notes.avoided = self.avoidance.combinations().into_iter().collect();
         }
         if self.needs_repeat(&record) {
             self.repeat(&record, trial.plan, trial.about);
@@ -288,6 +298,7 @@ impl TrialQueue for CampaignQueue<'_> {
         keep(&run_dir, self.results)?;
         if !self.is_counted(&record) {
             self.coverage.add(&record);
+            self.chooser.agenda.add(&record);
         }
         // Free disk space first, or writing the record to the ledger could fail.
         self.store.free_space(self.file.keep)?;

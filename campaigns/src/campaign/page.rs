@@ -15,6 +15,7 @@ use keyquake_trials::{CoverageSummary, FeatureKind, Gap};
 use maud::html;
 
 use super::progress::percent;
+use super::reach;
 use super::section::{LinkedText, Section, page};
 use super::stored::StoredSummary;
 use super::summary::{CampaignSummary, ListedFinding, ListedShard, ListedTrial};
@@ -27,9 +28,13 @@ const DIGEST: usize = 19;
 pub const SUMMARIES: &str = "campaigns";
 
 /// Returns the tables that describe the campaign as a whole. This excludes the lists of findings and trials.
-pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
+pub fn circumstances(summary: &CampaignSummary) -> [Section; 9] {
     let gaps = summary.gaps.iter().map(|why| vec![why.clone()]);
-    let coverage = coverage_rows(&summary.coverage).into_iter();
+    let [missed, reached] = reach::sections(&summary.situations);
+    let avoided = summary
+        .avoided
+        .iter()
+        .map(|one| vec![one.findings.join(", "), one.conditions.join(", ")]);
     let unused = summary
         .unused
         .iter()
@@ -50,7 +55,13 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 7] {
             &["shard", "state", "trials", "host", "last seen"],
             summary.shards.iter().map(shard_row),
         ),
-        Section::new("Coverage so far", &["", "covered"], coverage),
+        missed,
+        reached,
+        Section::new(
+            "Combinations that most trials avoid or postpone",
+            &["because of", "combination"],
+            avoided,
+        ),
         Section::new("Available, but not used", &["kind", "values"], unused),
         Section::new(
             "Runs that passed when repeated in isolation",
@@ -137,7 +148,10 @@ fn trial_row(trial: &ListedTrial) -> Vec<LinkedText> {
         },
         minute(trial.began).into(),
         format!("{verdict}{but}").into(),
-        trial.what.as_str().into(),
+        match &trial.kind {
+            Some(kind) => format!("{kind}: {}", trial.what).into(),
+            None => trial.what.as_str().into(),
+        },
         trial.release.as_str().into(),
         trial.found.join(", ").into(),
         format!("{:.0} s", trial.took_s).into(),
@@ -283,6 +297,9 @@ pub fn markdown(summary: &CampaignSummary) -> String {
     let [verdict, counts] = headline(summary).map(|line| inline(&line));
     let name = inline(&name(summary).replacen('c', "C", 1));
     let mut text = format!("# {name}\n\n**{verdict}**\n\n{counts}\n");
+    if let Some(line) = reach::headline(&summary.situations) {
+        text += &format!("\n{line}\n");
+    }
     if let Some(system) = &summary.system {
         text += &format!("\n{}\n", inline(&tested(system, &summary.builds)));
     }
@@ -303,6 +320,7 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
     let lines = html! {
         p { (reason(summary)) }
         p { (counts) }
+        @if let Some(line) = reach::headline(&summary.situations) { p { (line) } }
         @if let Some(system) = &summary.system { p { (tested(system, &summary.builds)) } }
         p { (finished) " " (minute(summary.ended)) "." }
         p { code { (summary.command) } }

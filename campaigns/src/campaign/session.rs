@@ -76,6 +76,8 @@ pub fn notes(
         waiting: notes().flat_map(|notes| notes.waiting.clone()).collect(),
         untried: Untried::of_all(work().map(|work| (&work.words, &work.notes.untried))),
         unused: job.latest().work.notes.unused.clone(),
+        situations: notes().flat_map(|notes| notes.situations.clone()).collect(),
+        avoided: notes().flat_map(|notes| notes.avoided.clone()).collect(),
     }
 }
 

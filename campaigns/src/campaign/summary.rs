@@ -8,7 +8,9 @@ use keyquake_trials::title::title;
 use keyquake_trials::{CoverageSummary, JobShard, TrialRecord, clock};
 use serde::{Deserialize, Serialize};
 
+use super::avoidance::AvoidedCombination;
 use super::inconclusive::{CampaignNotes, inconclusive_reasons, once};
+use super::reach::{ListedSituation, situations};
 use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
@@ -48,6 +50,11 @@ pub struct CampaignSummary {
     /// Earlier findings that were expected to recur in this campaign, but did not.
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
+    /// The situations that apply to the store, with their counts in this campaign.
+    #[serde(default)]
+    pub situations: Vec<ListedSituation>,
+    #[serde(default)]
+    pub avoided: BTreeSet<AvoidedCombination>,
     pub coverage: CoverageSummary,
     /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
     /// key.
@@ -109,6 +116,9 @@ pub struct ListedTrial {
     pub counts: bool,
     /// The path of the fixed plan, or else a summary of the faults.
     pub what: String,
+    /// The kind of a random trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
     pub release: String,
     /// The IDs of the trial's findings.
     pub found: Vec<String>,
@@ -197,6 +207,8 @@ impl CampaignSummary {
             open,
             known: accepted,
             gone: resolved,
+            situations: situations(&notes.situations, &counting),
+            avoided: notes.avoided.clone(),
             coverage,
             unused: notes.unused.clone(),
             flaky: valid.filter_map(|one| one.note.repeats.clone()).collect(),
@@ -226,6 +238,7 @@ fn listed(trial: &TrialRecord) -> ListedTrial {
         verdict: trial.verdict,
         counts: trial.note.counts,
         what: plan.unwrap_or_else(|| title(&trial.features)),
+        kind: trial.note.kind.clone(),
         release: trial.features.release().unwrap_or_default().to_owned(),
         found: (trial.occurrences.iter())
             .map(|one| one.signature.id())

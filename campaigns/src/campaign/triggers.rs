@@ -1,10 +1,8 @@
 //! Derives the triggers of the bugs that end a campaign's trials.
 //!
-//! A trigger is a set of [conditions](super::conditions). One disruption yields a broad guess, and two yield the
-//! conditions that they share. The candidates that best separate the disrupted trials from the others are chosen. Finding
-//! IDs play no part in this, because a store often fails in several ways at one kind of step.
+//! A trigger is a set of [conditions](super::conditions): those that the disruptions by one finding share. That is the
+//! narrowest combination that explains them. Different findings never widen each other's triggers.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::conditions::{Condition, Conditions};
@@ -51,59 +49,41 @@ impl ObservedTrial {
 }
 
 pub(super) fn derive(trials: &VecDeque<ObservedTrial>) -> Triggers {
-    // The trials that each kind of entry has disrupted, as long as no chosen trigger covers it.
-    let mut unexplained: BTreeMap<&Conditions, BTreeSet<usize>> = BTreeMap::new();
-    for (index, trial) in trials.iter().enumerate() {
-        for (_, entry) in &trial.disruptions {
-            unexplained.entry(entry).or_default().insert(index);
+    let is_frequent = |trigger: &Conditions| {
+        let disrupted = trials
+            .iter()
+            .filter(|one| one.findings_of(trigger).next().is_some());
+        let survivors = trials.iter().filter(|one| one.survives(trigger));
+        trigger.iter().any(Condition::is_action)
+            && survivors.count() <= disrupted.count() * SURVIVORS_MAX
+    };
+    // A finding has several triggers if what its disruptions share is usually harmless.
+    let mut by_finding: BTreeMap<&String, Vec<Conditions>> = BTreeMap::new();
+    for (id, entry) in trials.iter().rev().flat_map(|trial| &trial.disruptions) {
+        let known = by_finding.entry(id).or_default();
+        match known
+            .iter_mut()
+            .find(|trigger| is_frequent(&(&**trigger & entry)))
+        {
+            Some(trigger) => trigger.retain(|condition| entry.contains(condition)),
+            None => known.push(entry.clone()),
         }
     }
-    let candidates = Vec::from_iter(candidates(&unexplained).into_iter().map(|trigger| {
-        let survivors = trials.iter().filter(|one| one.survives(&trigger)).count();
-        (trigger, survivors)
-    }));
     let mut triggers = Triggers::new();
-    loop {
-        let scored = candidates.iter().filter_map(|(trigger, survivors)| {
-            let covered = unexplained
-                .iter()
-                .filter(|(entry, _)| trigger.is_subset(entry));
-            let disrupted = BTreeSet::from_iter(covered.flat_map(|(_, trials)| trials)).len();
-            let score = (disrupted * SURVIVORS_MAX).checked_sub(*survivors)?;
-            (disrupted > 0).then_some((score, Reverse(trigger.len()), trigger))
-        });
-        let Some((.., trigger)) = scored.max() else {
-            return triggers;
-        };
-        unexplained.retain(|entry, _| !trigger.is_subset(entry));
-        let ids = trials.iter().flat_map(|one| one.findings_of(trigger));
-        triggers.insert(trigger.clone(), ids.cloned().collect());
-    }
-}
-
-fn candidates(disrupted: &BTreeMap<&Conditions, BTreeSet<usize>>) -> BTreeSet<Conditions> {
-    let mut all = BTreeSet::from_iter(disrupted.keys().map(|entry| guess(entry)));
-    for (entry, trials) in disrupted {
-        for (other, other_trials) in disrupted {
-            if trials.union(other_trials).count() > 1 {
-                all.insert(*entry & *other);
-            }
+    for (id, known) in by_finding {
+        for trigger in known.into_iter().filter(is_frequent) {
+            // The many ways to restart a node, or to send a wrong request, are alike until a trial survives one of them.
+            let mut unnamed = trigger.clone();
+            unnamed.retain(|condition| !matches!(condition, Condition::Entry(_)));
+            let is_alike = is_frequent(&unnamed)
+                && !trials
+                    .iter()
+                    .any(|one| one.survives(&unnamed) && !one.survives(&trigger));
+            triggers
+                .entry(if is_alike { unnamed } else { trigger })
+                .or_default()
+                .insert(id.clone());
         }
     }
-    all.retain(|trigger| trigger.iter().any(Condition::is_action));
-    all
-}
-
-/// Returns the likely trigger of a single disruption, by dropping the conditions that are usually coincidences.
-fn guess(entry: &Conditions) -> Conditions {
-    if entry.contains(&Condition::UnusualRequest) {
-        return [Condition::UnusualRequest].into();
-    }
-    let mut trigger = entry.clone();
-    trigger.retain(|condition| match condition {
-        Condition::Entry(_) => !entry.contains(&Condition::Restart),
-        Condition::AfterRotation | Condition::AfterMemberChange | Condition::Groups => false,
-        _ => true,
-    });
-    trigger
+    triggers
 }

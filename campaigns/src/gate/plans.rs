@@ -51,7 +51,7 @@ impl GatePlan {
     }
 
     pub fn random(
-        GeneratedPlan { plan, named }: GeneratedPlan,
+        GeneratedPlan { plan, named, .. }: GeneratedPlan,
         spares: Vec<GeneratedPlan>,
     ) -> GatePlan {
         GatePlan {

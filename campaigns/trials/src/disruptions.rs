@@ -21,6 +21,11 @@ pub(crate) fn disruptions(
     let mut blamed = Vec::from_iter(located.clone().filter(|(one, entry)| {
         one.severity() == Severity::Availability && (one.said.is_some() || Some(*entry) < last_lost)
     }));
+    // An outage has the same ID whatever its cause, so blame it only if no node had failed by then.
+    let failures = blamed.iter().filter(|(one, _)| !one.is_timing_related());
+    if let Some(first) = failures.map(|(_, entry)| *entry).min() {
+        blamed.retain(|(one, entry)| !one.is_timing_related() || *entry < first);
+    }
     if blamed.is_empty() {
         // If a store accepts a request that it must reject, the outage that follows is not a finding of its own.
         let steps =

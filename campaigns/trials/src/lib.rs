@@ -34,6 +34,7 @@ pub mod runner;
 mod segment;
 pub mod setup;
 mod shard;
+pub mod situations;
 pub mod title;
 pub mod width;
 pub mod work_dir;

@@ -8,13 +8,14 @@ use keyquake_findings::{FindingContext, FindingOccurrence, ID_VERSION, Signature
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
+use keyquake_record::RecordedRun;
 use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_relative_paths;
 use keyquake_systems::SystemName;
 
 use super::disruptions::disruptions;
 use super::plan_features::{features, tried};
-use crate::{TrialNote, TrialRecord};
+use crate::{TrialNote, TrialRecord, situations};
 
 /// Reads the record of a trial that has just finished.
 pub fn read_finished(dir: &Path) -> anyhow::Result<TrialRecord> {
@@ -41,8 +42,14 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         .iter()
         .map(|one| format!("{} {}", one.release, one.id));
     let check_ref = check_result.as_ref();
-    let context = check_ref
-        .and_then(|check_result| FindingContext::read(&run_dir.history(), check_result))
+    let recorded = check_ref.and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
+    let findings = check_ref
+        .iter()
+        .flat_map(|one| &one.invariants)
+        .flat_map(|one| &one.findings);
+    let context = recorded
+        .as_ref()
+        .and_then(|run| FindingContext::of(run, findings))
         .map(|context| context.with_plan(plan.cluster.nodes, &plan.workloads));
     let context = context.as_ref();
     let unchecked: BTreeMap<String, String> = (check_ref.iter().flat_map(|one| &one.invariants))
@@ -72,6 +79,9 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         unchecked,
         features: features(&plan),
         tried: context.map(|context| tried(&plan, &context.timeline.effective())),
+        situations: recorded
+            .map(|run| situations::count(run_dir, &plan, &run))
+            .unwrap_or_default(),
         disruptions: context
             .map(|context| disruptions(&occurrences, context, &plan.faults))
             .unwrap_or_default(),

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::features::Features;
 use crate::shard::Shard;
+use crate::situations::SituationCount;
 
 const NOTE: &str = "trial.json";
 const NOTE_FORMAT: u32 = 1;
@@ -32,6 +33,12 @@ pub struct TrialNote {
     /// The path of the fixed plan, unless the trial is random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
+    /// The name of the kind of a random trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The ID of the situation that the trial aimed at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aim: Option<String>,
     /// The reason for a missing verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
@@ -56,6 +63,8 @@ impl Default for TrialNote {
             counts: true,
             repeats: None,
             plan: None,
+            kind: None,
+            aim: None,
             failed: None,
             part: None,
         }
@@ -106,6 +115,9 @@ pub struct TrialRecord {
     /// The features that took effect, or `None` if they are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<Features>,
+    /// The situations that occurred, by ID.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub situations: BTreeMap<String, SituationCount>,
     #[serde(rename = "sightings")]
     pub occurrences: Vec<FindingOccurrence>,
     /// The IDs of the findings that disrupted the rest of the trial, each with the index of the plan entry that exposed
@@ -200,6 +212,14 @@ impl TrialRecord {
     pub fn tried(&self) -> Option<&Features> {
         let tried = self.tried.as_ref().unwrap_or(&self.features);
         (self.is_decided() && self.note.counts).then_some(tried)
+    }
+
+    /// Returns how often a situation occurred. It counts only if the trial [covered](Self::tried) anything.
+    pub fn tally(&self, situation: &str) -> SituationCount {
+        self.tried()
+            .and(self.situations.get(situation))
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Returns whether the findings are grouped and named by the rules of this version.

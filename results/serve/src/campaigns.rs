@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use keyquake_campaigns::campaign::page::{SUMMARIES, circumstances};
+use keyquake_campaigns::campaign::reach;
 use keyquake_campaigns::campaign::section::Section;
 use keyquake_campaigns::campaign::stored::StoredSummary;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
@@ -90,7 +91,9 @@ fn of_data(stored: StoredSummary<CampaignSummary>) -> StoredCampaign {
         of_job: stored.summary.part.map(|part| part.job),
         finished: stored.summary.ended,
         verdict: stored.summary.verdict,
-        headline: stored.headline,
+        headline: (stored.headline.into_iter())
+            .chain(reach::headline(&stored.summary.situations))
+            .collect(),
         tables: tables.filter(|table| !table.rows.is_empty()).collect(),
     }
 }

@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use keyquake_plan::generate::kinds::KINDS;
+use keyquake_systems::StoreFacts;
+use keyquake_trials::situations::SITUATIONS;
 use keyquake_workloads::Workload;
 use serde_json::Value;
 
@@ -50,8 +53,67 @@ fn table(name: &str, section: &str, listed_options: &mut ListedOptions) -> Strin
             markdown(&["Flag", "Description"], rows)
         }
         Some(("calls", command)) => markdown(&["Command", "Description"], calls(command)),
+        _ if name == "trial kinds" => trial_kinds(),
+        _ if name == "situations" => situations(),
         _ => catalogue(name),
     }
+}
+
+fn stores() -> [(&'static str, StoreFacts); 5] {
+    ["elastickv", "etcd", "NATS", "Vault", "Redis"].map(|name| {
+        (
+            name,
+            keyquake_systems::facts(name.to_lowercase().parse().unwrap()),
+        )
+    })
+}
+
+fn trial_kinds() -> String {
+    let stores = stores();
+    let rows = KINDS.iter().map(|kind| {
+        let limit = if kind.is_in_gates {
+            ""
+        } else {
+            " (not in gates)"
+        };
+        let mut row = vec![format!("`{}`", kind.name), format!("{}{limit}", kind.about)];
+        row.extend(
+            stores
+                .iter()
+                .map(|(_, store)| (kind.share)(store).to_string()),
+        );
+        row
+    });
+    let mut heads = vec!["Kind", "Trial"];
+    heads.extend(stores.iter().map(|(name, _)| name));
+    markdown(&heads, Vec::from_iter(rows))
+}
+
+fn situations() -> String {
+    let stores = stores();
+    let rows = SITUATIONS.iter().map(|one| {
+        let names = Vec::from_iter(
+            stores
+                .iter()
+                .filter(|(_, store)| one.applies_to(store))
+                .map(|(name, _)| *name),
+        );
+        let names = if names.len() == stores.len() {
+            "all".to_owned()
+        } else {
+            names.join(", ")
+        };
+        vec![
+            format!("`{}`", one.id),
+            one.title.clone(),
+            format!("`{}`", one.kind.name),
+            names,
+        ]
+    });
+    markdown(
+        &["ID", "Situation", "Kind of trial", "Stores"],
+        Vec::from_iter(rows),
+    )
 }
 
 /// Returns the options that belong in the table with this title.

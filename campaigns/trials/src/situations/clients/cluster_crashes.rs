@@ -7,7 +7,7 @@ use keyquake_record::RecordedRun;
 
 use super::cutoffs::{Cutoff, NodeState, changed_members, downtimes};
 use super::requests::Request;
-use crate::situations::Tally;
+use crate::situations::tally::SituationCount;
 
 pub(super) struct ClusterCrashes {
     /// The times at which the last running member had crashed.
@@ -58,8 +58,8 @@ impl ClusterCrashes {
         }
     }
 
-    pub fn tally(&self) -> Tally {
-        let mut tally = Tally::default();
+    pub fn tally(&self) -> SituationCount {
+        let mut tally = SituationCount::default();
         for &time_ns in self.times_ns.range(self.first_write_ns..) {
             if time_ns < self.last_success_ns {
                 tally.reached += 1;

@@ -5,13 +5,13 @@ use keyquake_operator::TASK;
 use keyquake_record::{FaultInterval, FaultStep, RecordedRun};
 
 use super::cutoffs::{MS, downtimes, kind_of};
-use crate::situations::Tally;
+use crate::situations::tally::SituationCount;
 
 /// A downtime starts at the last poll that found the process, which may then have run for this long.
 const PROCESS_POLL_NS: u64 = 250 * MS;
 
 /// Counts the tasks that a crash interrupted.
-pub(super) fn crashes(run: &RecordedRun) -> Tally {
+pub(super) fn crashes(run: &RecordedRun) -> SituationCount {
     tally(run, |task, fault| {
         kind_of(fault).is_some_and(|kind| kind.is_crash)
             && task.start_ns() < fault.start_ns()
@@ -22,7 +22,7 @@ pub(super) fn crashes(run: &RecordedRun) -> Tally {
 }
 
 /// Counts the tasks that started on a full disk.
-pub(super) fn on_full_disk(run: &RecordedRun) -> Tally {
+pub(super) fn on_full_disk(run: &RecordedRun) -> SituationCount {
     tally(run, |task, fault| {
         let start_ns = task.start_ns();
         let last_event = fault.events.iter().rfind(|event| event.time_ns <= start_ns);
@@ -38,14 +38,17 @@ pub(super) fn on_full_disk(run: &RecordedRun) -> Tally {
 }
 
 /// Counts the tasks for which `matches(task, fault)` holds with an effective fault.
-fn tally(run: &RecordedRun, matches: impl Fn(&FaultInterval, &FaultInterval) -> bool) -> Tally {
+fn tally(
+    run: &RecordedRun,
+    matches: impl Fn(&FaultInterval, &FaultInterval) -> bool,
+) -> SituationCount {
     let effective = || {
         run.timeline
             .faults
             .values()
             .filter(|entry| entry.at(FaultStep::Effective).is_some())
     };
-    let mut tally = Tally::default();
+    let mut tally = SituationCount::default();
     for task in effective().filter(|step| step.facts.kind == TASK.name) {
         // A task runs on one node at a time, and the history does not show on which, so the fault must hit them all.
         let hits =

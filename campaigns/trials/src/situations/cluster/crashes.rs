@@ -65,7 +65,10 @@ fn is_relevant(
 }
 
 pub(super) fn with_torn_log(evidence: &Evidence) -> Vec<Recovery> {
-    let Some(log) = evidence.cluster.system.raft_log().file else {
+    let Some(log) = keyquake_systems::facts(evidence.cluster.system)
+        .raft_log
+        .file
+    else {
         return Vec::new();
     };
     let mut recoveries = Vec::new();

@@ -37,7 +37,7 @@ fn compare_builds(evidence: &Evidence, one: &str, other: &str) -> Ordering {
         return by_release.then(is_default(one).cmp(&is_default(other)));
     }
     // Only the built-in store has several releases in one binary.
-    let is_built_in = keyquake_systems::system(evidence.cluster.system).is_built_in();
+    let is_built_in = keyquake_systems::facts(evidence.cluster.system).is_built_in;
     match (one.parse::<Release>(), other.parse::<Release>()) {
         (Ok(one), Ok(other)) if is_built_in => one.cmp(&other),
         _ => Ordering::Equal,

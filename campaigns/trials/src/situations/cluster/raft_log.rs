@@ -26,7 +26,7 @@ pub(super) struct InstallMessage {
 
 impl LogEvents {
     pub fn read(run: &Path, plan: &Plan, index: &EvidenceIndex) -> Self {
-        let patterns = plan.cluster.system.raft_log();
+        let patterns = keyquake_systems::facts(plan.cluster.system).raft_log;
         let mut events = LogEvents::default();
         for node in 0..plan.all_nodes() {
             let log = read_node_log(&run.join("logs"), &node_name(node)).unwrap_or_default();

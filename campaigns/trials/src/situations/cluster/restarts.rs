@@ -67,9 +67,9 @@ fn restarts(evidence: &Evidence, is_counted: impl Fn(&NodeStart) -> bool) -> Vec
 /// Returns whether a node of a store that can encrypt started without keys.
 fn lacks_keys(evidence: &Evidence, start: &NodeStart) -> bool {
     let cluster = &evidence.cluster;
-    let system = keyquake_systems::system(cluster.system);
-    if !system.has_rollout() {
-        return system.has_encryption()
+    let system = keyquake_systems::facts(cluster.system);
+    if !system.has_rollout {
+        return system.has_encryption
             && cluster.encryption.for_store(cluster.system) == Encryption::Off;
     }
     let sidecar =

@@ -1,0 +1,182 @@
+//! Decides the kind of each trial, and the situations that it aims at.
+//!
+//! This precedes the comparison of candidate plans by coverage, which on its own prefers the plans with the most
+//! features. Those trials are the most expensive, and they can't test the rollout.
+
+use std::collections::BTreeMap;
+
+use keyquake_nemesis::SeededRng;
+use keyquake_plan::generate::kinds::KINDS;
+use keyquake_plan::generate::{Aim, TrialKind};
+use keyquake_trials::TrialRecord;
+use keyquake_trials::situations::{SITUATIONS, Situation};
+
+use super::file::{CampaignFile, Combine};
+use super::needs::settings;
+
+/// One in this many trials is of the kind that the least reached situation needs. The others follow the kinds' shares.
+const AIMED_EVERY: usize = 3;
+/// A situation that has not been reached precedes all others until this many trials have aimed at it.
+const URGENT_ATTEMPTS: usize = 3;
+
+/// What the next trial should do.
+pub(super) struct Assignment {
+    pub kind: &'static TrialKind,
+    /// The kind's least reached situation.
+    pub goal: Option<Goal>,
+    /// The aims of all situations of the kind, least reached first.
+    pub aims: Vec<Aim>,
+}
+
+/// A situation that the campaign file allows.
+#[derive(Clone)]
+pub(super) struct Goal {
+    pub situation: &'static Situation,
+    pub settings: Combine,
+    /// The number of trials that reached it.
+    pub reached: usize,
+    /// The number of trials that aimed at it first.
+    attempts: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct KindCounts {
+    started: usize,
+    running: usize,
+}
+
+pub(super) struct Agenda {
+    /// The kinds that apply to the store, each with its share.
+    shares: Vec<(&'static TrialKind, usize)>,
+    counts: BTreeMap<&'static str, KindCounts>,
+    goals: Vec<Goal>,
+}
+
+impl Agenda {
+    pub fn new(file: &CampaignFile) -> Agenda {
+        let store = keyquake_systems::facts(file.system);
+        let goal = |situation| {
+            Some(Goal {
+                situation,
+                settings: settings(file, situation).ok()?,
+                reached: 0,
+                attempts: 0,
+            })
+        };
+        let goals = Vec::from_iter(
+            SITUATIONS
+                .iter()
+                .filter(|one| one.applies_to(&store))
+                .filter_map(goal),
+        );
+        let has_goal = |kind: &TrialKind| goals.iter().any(|goal| goal.situation.kind == kind);
+        let kinds = KINDS
+            .iter()
+            .filter(|kind| !kind.is_scripted() || has_goal(kind));
+        let shares = kinds.map(|&kind| (kind, (kind.share)(&store)));
+        Agenda {
+            shares: shares.filter(|(_, share)| *share > 0).collect(),
+            counts: BTreeMap::new(),
+            goals,
+        }
+    }
+
+    /// Returns the next trial of a gate, whose plans must not depend on the results of earlier trials.
+    pub fn next_for_gate(&mut self, rng: &mut SeededRng) -> Assignment {
+        let kind = self.furthest_behind(rng, |kind| kind.is_in_gates);
+        self.start(kind);
+        Assignment {
+            kind,
+            goal: None,
+            aims: Vec::new(),
+        }
+    }
+
+    pub fn next(&mut self, rng: &mut SeededRng) -> Assignment {
+        let mut order = rng.shuffled(&Vec::from_iter(0..self.goals.len()));
+        order.sort_by_key(|&index| {
+            let Goal {
+                situation,
+                reached,
+                attempts,
+                ..
+            } = self.goals[index];
+            let is_urgent = reached == 0 && attempts < URGENT_ATTEMPTS;
+            // A running trial may reach all situations of its kind.
+            (
+                !is_urgent,
+                self.counts(situation.kind).running,
+                reached + attempts,
+            )
+        });
+        let started: usize = self.counts.values().map(|counts| counts.started).sum();
+        let kind = match order.first() {
+            Some(&first) if (started + 1).is_multiple_of(AIMED_EVERY) => {
+                self.goals[first].situation.kind
+            }
+            _ => self.furthest_behind(rng, |_| true),
+        };
+        self.start(kind);
+        order.retain(|&index| self.goals[index].situation.kind == kind);
+        let aims = order
+            .iter()
+            .filter_map(|&index| self.goals[index].situation.aim)
+            .collect();
+        let goal = order.first().map(|&index| {
+            self.goals[index].attempts += 1;
+            self.goals[index].clone()
+        });
+        Assignment { kind, goal, aims }
+    }
+
+    /// Records the end of a trial that [`Self::next`] returned.
+    pub fn end(&mut self, kind: &TrialKind) {
+        let counts = self.counts.entry(kind.name).or_default();
+        counts.running = counts.running.saturating_sub(1);
+    }
+
+    /// Records the situations that any trial has reached.
+    pub fn add(&mut self, trial: &TrialRecord) {
+        for goal in &mut self.goals {
+            goal.reached += usize::from(trial.tally(&goal.situation.id).reached > 0);
+        }
+    }
+
+    /// Returns the number of situations that were reached, and the number of all.
+    pub fn progress(&self) -> (usize, usize) {
+        (
+            self.goals.iter().filter(|goal| goal.reached > 0).count(),
+            self.goals.len(),
+        )
+    }
+
+    fn counts(&self, kind: &TrialKind) -> KindCounts {
+        self.counts.get(kind.name).copied().unwrap_or_default()
+    }
+
+    fn start(&mut self, kind: &TrialKind) {
+        let counts = self.counts.entry(kind.name).or_default();
+        counts.started += 1;
+        counts.running += 1;
+    }
+
+    /// Returns the kind that is furthest behind its share, by the Sainte-Laguë method. Unlike a random order, this gives
+    /// even a short campaign the kinds with the largest shares.
+    fn furthest_behind(
+        &self,
+        rng: &mut SeededRng,
+        is_allowed: fn(&TrialKind) -> bool,
+    ) -> &'static TrialKind {
+        let due = |(kind, share): &(&TrialKind, usize)| {
+            (self.counts(kind).started as f64 + 0.5) / *share as f64
+        };
+        let kinds = rng
+            .shuffled(&self.shares)
+            .into_iter()
+            .filter(|(kind, _)| is_allowed(kind));
+        let (kind, _) = kinds
+            .min_by(|one, other| due(one).total_cmp(&due(other)))
+            .expect("some kinds apply to every store");
+        kind
+    }
+}
