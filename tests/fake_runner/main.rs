@@ -35,6 +35,8 @@ fn main() -> ExitCode {
     }
     let tests = tests![
         campaign::a_killed_campaign_leaves_no_trials_that_count,
+        campaign::a_release_without_a_binary_is_no_gap,
+        campaign::the_example_runs_without_a_file_and_counts_only_evidence,
         campaign::trials_start_until_the_deadline,
         campaign::a_violation_that_was_not_repeated_is_a_gap,
         campaign::an_inconclusive_trial_is_repeated_alone,

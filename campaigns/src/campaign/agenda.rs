@@ -180,3 +180,53 @@ impl Agenda {
         kind
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use keyquake_plan::generate::kinds::ROTATION_CRASHES;
+    use keyquake_systems::SystemName;
+
+    use super::*;
+    use crate::campaign::example::tests::example;
+    use crate::findings::tracked::tests::trial;
+
+    /// Simulates a campaign whose trials reach all situations of their kind, except the `blocked` one.
+    fn campaign(system: SystemName, trials: usize, blocked: &str) -> Vec<Assignment> {
+        let (mut agenda, mut rng) = (Agenda::new(&example(system)), SeededRng::new([1; 32], 1));
+        Vec::from_iter((0..trials).map(|_| {
+            let next = agenda.next(&mut rng);
+            let mut record = trial("1", &[]);
+            let reached = SITUATIONS.iter().filter(|one| one.kind == next.kind && one.id != blocked);
+            record.situations = reached.map(|one| (one.id.clone(), 1.into())).collect();
+            agenda.end(next.kind);
+            agenda.add(&record);
+            next
+        }))
+    }
+
+    #[test]
+    fn every_store_gets_its_kinds_and_regular_crashes_in_rotations() {
+        for name in ["reference", "elastickv", "etcd", "nats", "vault"] {
+            let system = name.parse().unwrap();
+            let (store, all) = (keyquake_systems::facts(system), campaign(system, 200, ""));
+            let has = |part: &[Assignment], kind| part.iter().any(|one| one.kind == kind);
+            for &kind in KINDS {
+                assert_eq!(has(&all[..40], kind), (kind.share)(&store) > 0, "{name}: {}", kind.name);
+            }
+            let is_regular = has(&all[..1], &ROTATION_CRASHES) && all.windows(25).all(|part| has(part, &ROTATION_CRASHES));
+            assert_eq!(is_regular, store.rotates_keys(), "{name}");
+        }
+    }
+
+    #[test]
+    fn blocked_situation_is_retried_without_taking_over() {
+        let attempts = |blocked| {
+            let all = campaign(SystemName::Elastickv, 200, blocked);
+            let is_attempt = |one: &&Assignment| one.goal.as_ref().is_some_and(|goal| goal.situation.id == "restart-empty");
+            [&all[..45], &all[100..]].map(|part| part.iter().filter(is_attempt).count())
+        };
+        let [early, late] = attempts("restart-empty");
+        assert!(early >= URGENT_ATTEMPTS && early > attempts("")[0], "{early}");
+        assert!((1..15).contains(&late), "{late}");
+    }
+}

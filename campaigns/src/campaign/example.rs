@@ -168,7 +168,7 @@ fn list(key: &str, values: impl IntoIterator<Item = Value>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use keyquake_nemesis::FaultKind;
     use keyquake_plan::Plan;
     use keyquake_plan::generate::HostCapabilities;
@@ -197,7 +197,7 @@ mod tests {
         }
     }
 
-    fn example(system: SystemName) -> CampaignFile {
+    pub fn example(system: SystemName) -> CampaignFile {
         let text = CAMPAIGN.example(system.as_str(), system, &Available::new(system, |_| None));
         CampaignFile::parse(&text).unwrap()
     }
@@ -233,6 +233,37 @@ mod tests {
                 .iter()
                 .any(|plan| features(plan).contains("brings many restarts with keys"))
         );
+    }
+
+    #[test]
+    fn bug_in_every_restart_does_not_rule_out_crashes_in_rotations() {
+        // With this setting, the campaign cannot disable snapshots instead.
+        let mut file = example(SystemName::Reference);
+        file.combine.snapshot_every = vec![200];
+        let plan = plans_avoiding(&file, 1, &after_failed_restarts()).remove(0);
+        let crashes = plan.faults.as_chunks().0.iter().map(|[step, crash]| {
+            assert!(crash.kind.is_crash && crash.when.is_some());
+            (step.call(), crash.kind.name, format!("{:?}", crash.target))
+        });
+        assert_eq!(BTreeSet::from_iter(crashes).len(), 7);
+    }
+
+    #[test]
+    fn lists_and_mixes_the_given_builds() {
+        for (store, binaries, releases) in [
+            ("elastickv", "./a", "6f"),
+            ("elastickv", "6d=./a ./b", "6d 6f 6f,n1=6d"),
+            ("etcd", "./a", ""),
+            ("etcd", "3.4=./a 3.5=./b", "3.4 3.5 3.5,n1=3.4"),
+        ] {
+            let binaries = Vec::from_iter(binaries.split(' ').map(str::to_owned));
+            let programs = keyquake_trials::binaries::parse(&binaries, &[]).unwrap();
+            let system = store.parse().unwrap();
+            let text = CAMPAIGN.with_builds(store, system, &Available::new(system, |_| None), &programs);
+            let file = CampaignFile::parse(&text).unwrap();
+            assert_eq!(file.combine.release.join(" "), releases);
+            assert_eq!(BTreeSet::from_iter(file.binary), BTreeSet::from_iter(binaries));
+        }
     }
 
     #[test]
