@@ -262,7 +262,9 @@ fn members(
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
             let text = format!("member {} is unreachable", words::node(node));
-            add(found, invariant, UNREACHABLE, !active, text);
+            // During a fault, a member may have gone down only after the store had queried it.
+            let was_away = !step.disturbed || step.unreachable.contains(&node);
+            add(found, invariant, UNREACHABLE, !active && was_away, text);
         } else if nodes.is_tainted(node) {
             add(
                 found,

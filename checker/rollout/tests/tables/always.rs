@@ -256,3 +256,25 @@ fn a_call_that_was_never_sent_leaves_the_node_checked() {
         .observe(&call_at(Call::RotateStorage, 0), &seen(Outcome::Failed));
     run.assert_forbids(&start(0, ALL), "ROL-RESTART", &[Outcome::Halts(None)]);
 }
+
+#[test]
+fn cutover_may_be_committed_if_a_node_crashes_before_the_response() {
+    for node in [0, 1] {
+        let mut model = keyquake_rollout::Model::new(&[Setup::full(Release::R6F); 3], 1);
+        model.assume(&call(Call::Bootstrap));
+        model.assume(&Step::Down { node });
+        let lost = Observation {
+            outcome: Outcome::Indeterminate,
+            members: Default::default(),
+        };
+        model.observe(&disturbed(call(Call::EnableStorageEnvelope)), &lost);
+        model.observe_keys(true, true, false);
+        let incapable = member(MemberChange::AddLearner, 3, Setup::bare(Release::R6F));
+        assert!(
+            !model
+                .expect(&incapable)
+                .outcomes
+                .contains(&Outcome::Accepted)
+        );
+    }
+}
