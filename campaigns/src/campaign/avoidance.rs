@@ -210,6 +210,19 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn second_way_into_a_bug_does_not_rule_out_what_trials_survive() {
+        let mut avoidance = after_failed_restarts();
+        let mut safe = plan("kill", "raft");
+        safe.cluster.snapshot_every = Some(NO_SNAPSHOTS);
+        avoidance.add(&safe, BTreeMap::new());
+        let mut with_groups = safe.clone();
+        with_groups.cluster.groups = 3;
+        fail(&mut avoidance, &with_groups, "F-1");
+        assert_eq!(avoidance.entries_at_risk(&with_groups), 2);
+        assert_eq!(avoidance.entries_at_risk(&safe), 0);
+    }
+
+    #[test]
     fn trigger_is_allowed_late_in_a_trial() {
         let mut late = plan("kill", "raft");
         late.faults
@@ -274,9 +287,11 @@ pub(super) mod tests {
     #[test]
     fn rare_bug_is_not_avoided() {
         let mut avoidance = after_failed_restarts();
-        for _ in 0..5 {
+        for _ in 0..3 {
             assert!(avoidance.has_triggers());
-            avoidance.add(&plan("kill", "raft"), BTreeMap::new());
+            for fault in ["kill", "restart"] {
+                avoidance.add(&plan(fault, "raft"), BTreeMap::new());
+            }
         }
         assert!(!avoidance.has_triggers());
     }

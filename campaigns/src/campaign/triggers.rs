@@ -57,13 +57,19 @@ pub(super) fn derive(trials: &VecDeque<ObservedTrial>) -> Triggers {
         trigger.iter().any(Condition::is_action)
             && survivors.count() <= disrupted.count() * SURVIVORS_MAX
     };
-    // A finding has several triggers if what its disruptions share is usually harmless.
+    // Triggers are widened only as long as no trial has survived what that adds.
+    let may_widen = |narrow: &[&Conditions], wide: &Conditions| {
+        let refutes = |one: &ObservedTrial| {
+            one.survives(wide) && !narrow.iter().any(|trigger| one.survives(trigger))
+        };
+        is_frequent(wide) && !trials.iter().any(refutes)
+    };
     let mut by_finding: BTreeMap<&String, Vec<Conditions>> = BTreeMap::new();
     for (id, entry) in trials.iter().rev().flat_map(|trial| &trial.disruptions) {
         let known = by_finding.entry(id).or_default();
         match known
             .iter_mut()
-            .find(|trigger| is_frequent(&(&**trigger & entry)))
+            .find(|trigger| may_widen(&[trigger, entry], &(&**trigger & entry)))
         {
             Some(trigger) => trigger.retain(|condition| entry.contains(condition)),
             None => known.push(entry.clone()),
@@ -72,13 +78,10 @@ pub(super) fn derive(trials: &VecDeque<ObservedTrial>) -> Triggers {
     let mut triggers = Triggers::new();
     for (id, known) in by_finding {
         for trigger in known.into_iter().filter(is_frequent) {
-            // The many ways to restart a node, or to send a wrong request, are alike until a trial survives one of them.
+            // The many ways to restart a node, or to send a wrong request, are usually alike.
             let mut unnamed = trigger.clone();
             unnamed.retain(|condition| !matches!(condition, Condition::Entry(_)));
-            let is_alike = is_frequent(&unnamed)
-                && !trials
-                    .iter()
-                    .any(|one| one.survives(&unnamed) && !one.survives(&trigger));
+            let is_alike = may_widen(&[&trigger], &unnamed);
             triggers
                 .entry(if is_alike { unnamed } else { trigger })
                 .or_default()
