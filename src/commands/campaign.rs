@@ -8,6 +8,7 @@ use anyhow::ensure;
 use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::avoidance::Avoidance;
 use keyquake_campaigns::campaign::backoff::FailureBackoff;
+use keyquake_campaigns::campaign::batches::RepeatBatches;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::example::CAMPAIGN;
 use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
@@ -182,6 +183,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         results,
         until: clock::now() + left.unwrap_or(args.time),
         repeats: VecDeque::new(),
+        batches: RepeatBatches::default(),
         running: 0,
         began: clock::timestamp(),
         stop: setup.options.stop.clone(),

@@ -10,6 +10,7 @@ mod agenda;
 pub mod available;
 pub mod avoidance;
 pub mod backoff;
+pub mod batches;
 pub mod bug_report;
 pub mod chooser;
 mod conditions;

@@ -19,6 +19,7 @@ use keyquake_trials::{Coverage, JobShard, TrialNote, TrialRecord, clock};
 
 use super::avoidance::Avoidance;
 use super::backoff::FailureBackoff;
+use super::batches::RepeatBatches;
 use super::chooser::Chooser;
 use super::file::CampaignFile;
 use super::fixed::FixedTrials;
@@ -36,9 +37,6 @@ use crate::share::uploads::Uploads;
 
 /// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
 pub const TRIAL_OVERHEAD: Duration = Duration::from_secs(15);
-/// Trials that must be repeated in isolation are collected into batches of this size. Starting a batch is expensive,
-/// because all running trials must finish first.
-const REPEAT_TOGETHER: usize = 3;
 /// How often the stop token is polled during a backoff.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -84,6 +82,7 @@ pub struct CampaignQueue<'a> {
     pub command: String,
     /// Trials that host load may have affected, and that will be repeated in isolation.
     pub repeats: VecDeque<Trial<TrialReason>>,
+    pub batches: RepeatBatches,
     pub known: KnownFile,
     pub notes: CampaignNotes,
     /// The job and shard that this campaign belongs to, if it is sharded.
@@ -171,8 +170,11 @@ impl CampaignQueue<'_> {
         if left < one {
             return Ok(NextTrial::Nothing);
         }
-        let repeats = self.repeats.len() as u32;
-        if repeats > 0 && (repeats as usize >= REPEAT_TOGETHER || left < one * (repeats + 2)) {
+        let slots = left.div_duration_f64(one) as usize;
+        if self
+            .batches
+            .is_due(self.repeats.len(), slots, self.open > 0)
+        {
             let next = self.repeats.pop_front();
             return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
         }

@@ -127,6 +127,7 @@ pub fn run_all<Q: TrialQueue>(
         let mut run = || {
             // These trials wait until no other trial is running.
             let mut alone = VecDeque::new();
+            let mut is_isolated = false;
             'all: loop {
                 let running_now = || running.load(Ordering::SeqCst);
                 let is_stopped = || options.stop.is_stopped();
@@ -155,6 +156,7 @@ pub fn run_all<Q: TrialQueue>(
                         return Ok(());
                     };
                     start(trial)?;
+                    is_isolated = true;
                 }
                 clock::engine_idle(running_now());
                 let (shown, receiver) = loop {
@@ -165,11 +167,13 @@ pub fn run_all<Q: TrialQueue>(
                         }
                         Err(RecvTimeoutError::Timeout) => {}
                     }
-                    if !width.is_fixed() && progress.long_checks() > checking {
+                    // A trial counts as isolated only if no other has started by its end.
+                    if !is_isolated && !width.is_fixed() && progress.long_checks() > checking {
                         continue 'all;
                     }
                 };
                 let were_running = running.fetch_sub(1, Ordering::SeqCst);
+                is_isolated = false;
                 progress.end(&shown);
                 let (trial, result) = receiver.unwrap_or_else(|panic| resume_unwind(panic));
                 queue.done(trial, result)?;
