@@ -7,7 +7,7 @@ use keyquake_operator::{Release, split_build};
 use keyquake_systems::StoreFacts;
 
 use super::draft::{Draft, Request};
-use super::script::Script;
+use super::script::TrialScript;
 use super::variety::WorkloadSet;
 use super::{rollout, swarm};
 use crate::{Encryption, Plan};
@@ -39,7 +39,7 @@ pub struct TrialKind {
     /// faults neither overlap nor hit a majority.
     pub(super) rollout: fn(&mut Draft<'_>) -> anyhow::Result<()>,
     /// A schedule that aims at specific events. If it adds no entry, one of the other two is used.
-    pub(super) script: Option<fn(Script<'_, '_>)>,
+    pub(super) script: Option<fn(TrialScript<'_, '_>)>,
 }
 
 /// The faults that a trial has in addition to those of its classes.
@@ -146,7 +146,7 @@ impl TrialKind {
         let mut draft = Draft::new(request, seed, time, self.workloads)?;
         if let Some(script) = self.script {
             let before = draft.plan.clone();
-            script(Script::new(&mut draft));
+            script(TrialScript::new(&mut draft));
             if !draft.plan.faults.is_empty() {
                 return Ok(draft.finish());
             }

@@ -22,19 +22,19 @@ const FIRST_AT: (u64, u64) = (2_500, 4_000);
 /// Without a known key file, a node crashes at one of this many files that it creates during a rolling rotation.
 const CREATED_FILES: u64 = 8;
 
-pub struct Script<'a, 'b> {
+pub struct TrialScript<'a, 'b> {
     pub draft: &'a mut Draft<'b>,
     pub rng: SeededRng,
     /// The start of the next sequence.
     pub at: u64,
 }
 
-impl<'a, 'b> Script<'a, 'b> {
+impl<'a, 'b> TrialScript<'a, 'b> {
     /// Starts a script. The load is steady, because each sequence needs requests before and after it.
-    pub fn new(draft: &'a mut Draft<'b>) -> Script<'a, 'b> {
+    pub fn new(draft: &'a mut Draft<'b>) -> TrialScript<'a, 'b> {
         keep_steady(&mut draft.plan);
         let mut rng = SeededRng::new(KEY, draft.plan.seed);
-        Script {
+        TrialScript {
             at: rng.between(FIRST_AT),
             rng,
             draft,

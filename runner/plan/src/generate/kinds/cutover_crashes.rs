@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{KILL, POWER_LOSS};
+use keyquake_operator::Call;
 
 use crate::Encryption;
-use crate::generate::aim::Aim;
+use crate::generate::aim::{Aim, Crash};
 use crate::generate::kind::{ClusterSize, Preferences, Snapshots, TrialKind};
 use crate::generate::rollout::RolloutSteps;
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 
 pub static CUTOVER_CRASHES: TrialKind = TrialKind {
     name: "cutover-crashes",
-    about: "A kill or power loss inside each cutover, followed by steps of the rollout",
+    about: "A kill or power loss inside each cutover and the first rotation, followed by steps of the rollout",
     share: |store| if store.has_rollout { 1 } else { 0 },
     is_in_gates: false,
     prefers: Preferences {
@@ -27,7 +28,7 @@ pub static CUTOVER_CRASHES: TrialKind = TrialKind {
     ..TrialKind::BASE
 };
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let aims = &script.draft.request.options.aims;
     let mut done = script.draft.plan.cluster.encryption.changes().to_vec();
     for &call in &Encryption::Raft.changes()[done.len()..] {
@@ -36,6 +37,15 @@ fn script(mut script: Script<'_, '_>) {
             break;
         }
         done.push(call);
+    }
+    // The first rotation meets a mix of plaintext and ciphertext.
+    let rotation = Crash {
+        call: Call::RotateStorage,
+        fault: &KILL,
+        is_leader: script.rng.once_in(2),
+    };
+    if script.crash(rotation) {
+        done.push(rotation.call);
     }
     // A release without a stage name has no further steps.
     let Ok(mut steps) = RolloutSteps::prepare(script.draft, false) else {

@@ -4,7 +4,7 @@ use keyquake_nemesis::{PARTITION_ONE, PAUSE, PlannedFault, Target};
 
 use crate::generate::episodes::BRIEF;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 use crate::generate::variety::WorkloadSet;
 
 pub static DEPOSED_LEADERS: TrialKind = TrialKind {
@@ -23,7 +23,7 @@ pub static DEPOSED_LEADERS: TrialKind = TrialKind {
 /// The time for the deposed leader to rejoin, in milliseconds.
 const REJOIN: u64 = 3_000;
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let kinds = script.faults(|kind| [&PAUSE, &PARTITION_ONE].contains(&kind));
     for kind in kinds.into_iter().cycle() {
         // The fault must continue for a while after the election.

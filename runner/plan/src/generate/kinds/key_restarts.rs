@@ -5,7 +5,7 @@ use keyquake_operator::Call;
 
 use crate::generate::episodes::BRIEF;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 
 pub static KEY_RESTARTS: TrialKind = TrialKind {
     name: "key-restarts",
@@ -28,7 +28,7 @@ pub static KEY_RESTARTS: TrialKind = TrialKind {
 /// still contain the rotation.
 const AFTER_ROTATION: (u64, u64) = (2_000, 7_000);
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let kinds = script.faults(|kind| kind.stops_nodes() && kind.terminates_nodes);
     let nodes = (0..script.draft.plan.cluster.nodes).cycle();
     script.at += AFTER_ROTATION.0;

@@ -4,7 +4,7 @@ use keyquake_nemesis::generate::last_heal;
 use keyquake_nemesis::{PAUSE, PlannedFault, Target};
 
 use crate::generate::draft::Draft;
-use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
+use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, Snapshots, TrialKind};
 use crate::generate::state::{LoadChanges, is_register_or_append};
 use crate::generate::swarm::Swarm;
 use crate::generate::variety::WorkloadSet;
@@ -13,7 +13,11 @@ pub static LAG: TrialKind = TrialKind {
     name: "lag",
     about: "A follower that is paused for 18 s under every workload, so that it may need a snapshot",
     share: |_| 1,
-    prefers: Preferences::of_size(ClusterSize::Tolerant),
+    prefers: Preferences {
+        size: ClusterSize::Tolerant,
+        snapshots: Snapshots::Frequent,
+        ..Preferences::NONE
+    },
     // A restart would discard the state in memory that the snapshot has to replace.
     faults: &[|kind| kind == &PAUSE],
     other_faults: OtherFaults::Untried,
@@ -44,7 +48,9 @@ fn schedule(draft: &mut Draft<'_>) {
     } else {
         swarm.apply(draft);
     }
-    if let Some(mut load) = LoadChanges::start(draft) {
+    // With a short snapshot interval, the usual load is enough.
+    let needs_backlog = !draft.store.takes_snapshots;
+    if let Some(mut load) = LoadChanges::start(draft).filter(|_| needs_backlog) {
         load.saturate(is_register_or_append);
     }
 }

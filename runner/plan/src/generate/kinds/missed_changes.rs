@@ -10,7 +10,7 @@ use crate::generate::aim::Aim;
 use crate::generate::draft::Draft;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
 use crate::generate::operator::spares;
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 use crate::generate::state::{LoadChanges, is_register_or_append};
 use crate::generate::variety::WorkloadSet;
 
@@ -45,7 +45,7 @@ const ABSENCE: u64 = 20_000;
 /// The time for the node to catch up.
 const CATCH_UP: u64 = 4_000;
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let nodes = script.draft.plan.cluster.nodes;
     let has_transfers = script.draft.store.has_rollout && script.draft.allowed.has_steps;
     let mut kinds = script.faults(|kind| kind.isolates.is_some());
@@ -123,7 +123,7 @@ fn script(mut script: Script<'_, '_>) {
 }
 
 /// Adds the spare, and returns the step that removes it. Stores may refuse to add a voter while a member is down.
-fn member_change(script: &mut Script<'_, '_>) -> Option<PlannedFault> {
+fn member_change(script: &mut TrialScript<'_, '_>) -> Option<PlannedFault> {
     let cluster = &mut script.draft.plan.cluster;
     let spare = cluster.nodes;
     if !script.draft.allowed.has_steps || cluster.groups > 1 || spares(spare) == 0 {

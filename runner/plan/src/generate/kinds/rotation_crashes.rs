@@ -5,7 +5,7 @@ use keyquake_nemesis::{KILL, POWER_LOSS};
 use crate::Encryption;
 use crate::generate::aim::Aim;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 
 pub static ROTATION_CRASHES: TrialKind = TrialKind {
     name: "rotation-crashes",
@@ -25,7 +25,7 @@ pub static ROTATION_CRASHES: TrialKind = TrialKind {
     ..TrialKind::BASE
 };
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let aims = &script.draft.request.options.aims;
     let mut crashes = Vec::from_iter(aims.iter().filter_map(Aim::crash));
     if script.draft.store.rotates_online() {

@@ -6,7 +6,7 @@ use keyquake_nemesis::{PAUSE, POWER_LOSS, PlannedFault, Target, When};
 
 use crate::generate::episodes::BRIEF;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::script::{Script, file_trigger};
+use crate::generate::script::{TrialScript, file_trigger};
 use crate::generate::variety::WorkloadSet;
 
 pub static TORN_WRITES: TrialKind = TrialKind {
@@ -25,7 +25,7 @@ pub static TORN_WRITES: TrialKind = TrialKind {
 /// The duration of the fault that arms each trigger, in milliseconds.
 const ARMING: u64 = 100;
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     let Some(log) = script.draft.store.raft_log.file.clone() else {
         return;
     };

@@ -5,7 +5,7 @@ use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_workloads::{Protocol, WATCH};
 
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::script::Script;
+use crate::generate::script::TrialScript;
 use crate::generate::state::LoadChanges;
 use crate::generate::variety::WorkloadSet;
 
@@ -34,7 +34,7 @@ const TASK: u64 = 1_000;
 /// The operations per second unless the store is saturated.
 const RATE: f64 = 200.0;
 
-fn script(mut script: Script<'_, '_>) {
+fn script(mut script: TrialScript<'_, '_>) {
     if let Some(mut load) =
         LoadChanges::start(script.draft).filter(|load| load.options.workload.is_empty())
     {
