@@ -105,9 +105,12 @@ pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
 }
 
 pub fn a_violation_that_was_not_repeated_is_a_gap(cli: &FakeCli) {
-    let bugs = "bug = ['none', 'none', 'writes-wait-for-slowest']";
-    cli.write("campaign.toml", &format!("{CLEAN}{bugs}"));
-    let campaign = cli.run("campaign campaign.toml --time 6m --parallel 3 --seed 1 --json");
+    cli.write("server", "recording two-outages\n");
+    cli.write("campaign.toml", &format!("binary = ['./server']{CLEAN}"));
+    let campaign = cli.run_scripted(
+        "campaign campaign.toml --time 6m --parallel 3 --seed 1 --json",
+        &[Outcome::Valid; 2],
+    );
     assert_eq!(campaign.code, 3);
     assert_eq!(campaign.json()["trials"]["valid"], 2);
     assert_contains(string(&campaign.json()["lacks"][0]), "no time to repeat");
@@ -115,20 +118,28 @@ pub fn a_violation_that_was_not_repeated_is_a_gap(cli: &FakeCli) {
 
 pub fn a_release_without_a_binary_is_no_gap(cli: &FakeCli) {
     cli.write("server", "recording valid-encrypted\n");
-    cli.write("campaign.toml", &format!("system = 'elastickv'{CLEAN}release = ['6f', '6d']"));
+    cli.write("campaign.toml", &format!("{CLEAN}release = ['6f', '6d']"));
     let line = "campaign campaign.toml --time 6m --parallel 1 --json";
-    assert_eq!(cli.run(line).code, 2);
+    assert_eq!(cli.run("campaign --system elastickv").code, 2);
     assert_eq!(cli.run(&format!("{line} --binary ./missing")).code, 2);
     assert_eq!(cli.run(&format!("{line} --binary ./server")).code, 0);
 }
 
 pub fn the_example_runs_without_a_file_and_counts_only_evidence(cli: &FakeCli) {
     assert_eq!(cli.run("campaign").code, 2);
-    let summary = cli.run("campaign --system reference --time 1m --parallel 1 --seed 1 --json").json();
-    assert_contains(string(&summary["command"]), "campaign --system reference --time 1m");
+    let summary = cli
+        .run("campaign --system reference --time 1m --parallel 1 --seed 1 --json")
+        .json();
+    assert_contains(
+        string(&summary["command"]),
+        "campaign --system reference --time 1m",
+    );
     // The recording that stands in for this trial has no crash.
     assert_eq!(summary["all_trials"][0]["kind"], "rotation-crashes");
     assert_eq!(summary["situations"][0]["id"], "leader-kill-in-rotation");
     assert_eq!(summary["situations"][0]["state"], "never-reached");
-    assert_contains(&cli.campaign_page("html"), "1 trial aimed at it, but it did not occur");
+    assert_contains(
+        &cli.campaign_page("html"),
+        "1 trial aimed at it, but it did not occur",
+    );
 }

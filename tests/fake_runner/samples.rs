@@ -42,7 +42,9 @@ fn sample(cli: &FakeCli, name: &str) -> String {
             let line = "campaign nightly.toml --time 3m --parallel 1 --seed 1";
             let summary = on_terminal(cli, line, &[]);
             // The remaining sections depend on the faults that the host supports.
-            let (start, _) = summary.split_once("Coverage so far").expect("a section");
+            let (start, _) = summary
+                .split_once("Situations not reached")
+                .expect("a section");
             format!("{start}…")
         }
         "findings" => {

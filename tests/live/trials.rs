@@ -176,3 +176,26 @@ faults = ["kill"]
         assert_contains(&campaign.stdout, "exit status: 3: no mail today");
     }
 }
+
+#[test]
+fn first_trial_of_a_campaign_kills_nodes_inside_rotations() {
+    let scene = Scene::new();
+    scene.write(
+        "campaign.toml",
+        "format = 1\ntime = '20s'\n[combine]\nencryption = ['storage']\nfaults = ['kill', 'operator']\n\
+         workload = ['register']\nrate = [100.0]\n",
+    );
+    let line = "campaign campaign.toml --time 40s --parallel 1 --seed 1 --json";
+    let campaign = scene.conclusive(&Vec::from_iter(line.split(' ')));
+    assert_eq!(campaign.code, 0);
+    let summary = campaign.json();
+    let in_rotation = end_to_end::array(&summary["situations"])
+        .iter()
+        .filter(|one| one["state"] == "reached")
+        .map(|one| end_to_end::string(&one["id"]))
+        .filter(|id| id.ends_with("-in-rotation"));
+    assert_eq!(
+        Vec::from_iter(in_rotation),
+        ["leader-kill-in-rotation", "follower-kill-in-rotation"]
+    );
+}

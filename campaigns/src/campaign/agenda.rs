@@ -196,7 +196,9 @@ mod tests {
         Vec::from_iter((0..trials).map(|_| {
             let next = agenda.next(&mut rng);
             let mut record = trial("1", &[]);
-            let reached = SITUATIONS.iter().filter(|one| one.kind == next.kind && one.id != blocked);
+            let reached = SITUATIONS
+                .iter()
+                .filter(|one| one.kind == next.kind && one.id != blocked);
             record.situations = reached.map(|one| (one.id.clone(), 1.into())).collect();
             agenda.end(next.kind);
             agenda.add(&record);
@@ -211,9 +213,15 @@ mod tests {
             let (store, all) = (keyquake_systems::facts(system), campaign(system, 200, ""));
             let has = |part: &[Assignment], kind| part.iter().any(|one| one.kind == kind);
             for &kind in KINDS {
-                assert_eq!(has(&all[..40], kind), (kind.share)(&store) > 0, "{name}: {}", kind.name);
+                assert_eq!(
+                    has(&all[..40], kind),
+                    (kind.share)(&store) > 0,
+                    "{name}: {}",
+                    kind.name
+                );
             }
-            let is_regular = has(&all[..1], &ROTATION_CRASHES) && all.windows(25).all(|part| has(part, &ROTATION_CRASHES));
+            let is_regular = has(&all[..1], &ROTATION_CRASHES)
+                && all.windows(25).all(|part| has(part, &ROTATION_CRASHES));
             assert_eq!(is_regular, store.rotates_keys(), "{name}");
         }
     }
@@ -222,11 +230,18 @@ mod tests {
     fn blocked_situation_is_retried_without_taking_over() {
         let attempts = |blocked| {
             let all = campaign(SystemName::Elastickv, 200, blocked);
-            let is_attempt = |one: &&Assignment| one.goal.as_ref().is_some_and(|goal| goal.situation.id == "restart-empty");
+            let is_attempt = |one: &&Assignment| {
+                one.goal
+                    .as_ref()
+                    .is_some_and(|goal| goal.situation.id == "restart-empty")
+            };
             [&all[..45], &all[100..]].map(|part| part.iter().filter(is_attempt).count())
         };
         let [early, late] = attempts("restart-empty");
-        assert!(early >= URGENT_ATTEMPTS && early > attempts("")[0], "{early}");
+        assert!(
+            early >= URGENT_ATTEMPTS && early > attempts("")[0],
+            "{early}"
+        );
         assert!((1..15).contains(&late), "{late}");
     }
 }

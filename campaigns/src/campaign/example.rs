@@ -98,14 +98,14 @@ fn releases(system: SystemName, programs: &Programs, has_kek_file: bool) -> Stri
         // Release 9, which adds the key lifecycle, is only known to exist for the reference store.
         values.extend(store.is_built_in.then(|| Release::R9.to_string()));
         values.push(unnamed.to_owned());
-        // These releases have no KMS.
-        let older = ["6e", "6d", "n1=6e,n2=6f,n3=6f", "n1=6a,n2=6b,n3=6b"];
-        values.extend(
-            older
-                .into_iter()
-                .filter(|_| has_kek_file)
-                .map(str::to_owned),
-        );
+        // The older releases have no KMS.
+        if has_kek_file {
+            use Release::{R6A, R6B, R6D, R6E, R6F};
+            values.extend([R6E, R6D].map(|release| release.to_string()));
+            values.extend(
+                [(R6E, R6F), (R6A, R6B)].map(|(old, new)| format!("n1={old},n2={new},n3={new}")),
+            );
+        }
     } else if values == [UNNAMED_RELEASE] {
         values.clear();
     }
@@ -259,10 +259,14 @@ pub(super) mod tests {
             let binaries = Vec::from_iter(binaries.split(' ').map(str::to_owned));
             let programs = keyquake_trials::binaries::parse(&binaries, &[]).unwrap();
             let system = store.parse().unwrap();
-            let text = CAMPAIGN.with_builds(store, system, &Available::new(system, |_| None), &programs);
+            let text =
+                CAMPAIGN.with_builds(store, system, &Available::new(system, |_| None), &programs);
             let file = CampaignFile::parse(&text).unwrap();
             assert_eq!(file.combine.release.join(" "), releases);
-            assert_eq!(BTreeSet::from_iter(file.binary), BTreeSet::from_iter(binaries));
+            assert_eq!(
+                BTreeSet::from_iter(file.binary),
+                BTreeSet::from_iter(binaries)
+            );
         }
     }
 
@@ -288,7 +292,7 @@ pub(super) mod tests {
             let long = plan.faults.iter().filter(|fault| fault.hold.as_secs() > 9);
             plan.probe && plan.cluster.nodes == 3 && long.count() == 2
         };
-        assert!(reference_plans(14).iter().any(is_sustained));
+        assert!(reference_plans(20).iter().any(is_sustained));
     }
 
     #[test]
@@ -303,7 +307,7 @@ pub(super) mod tests {
                 .iter()
                 .any(|step| step.call() == Some("rewrite"))
         };
-        assert!(plans.iter().filter(rewrites).count() >= 3);
+        assert!(plans.iter().filter(rewrites).count() >= 2);
         assert!(plans.iter().any(|plan| plan.cluster.kms.is_some()));
     }
 

@@ -37,32 +37,32 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
         Need::Fault(kind) => {
             let is_promised =
                 |name: &String| !unpromised(system, Some(name)).contains_key(kind.name);
-            keep(&mut combine.variant, true, is_promised, "another `variant`")?;
-            has_fault(combine, |one| one == kind, &format!("`{kind}`"))
+            keep(&mut combine.variant, true, is_promised, "another variant")?;
+            has_fault(combine, |one| one == kind, kind.name)
         }
-        Need::Crash => has_fault(combine, |kind| kind.is_crash, "`kill` or `power-loss`"),
+        Need::Crash => has_fault(combine, |kind| kind.is_crash, "kill or power-loss"),
         Need::Absence => has_fault(
             combine,
             |kind| kind.isolates.is_some(),
-            "`kill`, `pause` or `partition`",
+            "kill, pause or partition",
         ),
         Need::Isolation => has_fault(
             combine,
             |kind| [&PAUSE, &PARTITION_ONE].contains(&kind),
-            "`pause` or `partition`",
+            "pause or partition",
         ),
         Need::Replicas => keep(
             &mut combine.nodes,
             true,
             |nodes| *nodes >= TOLERANT_NODES,
-            "3 or more `nodes`",
+            "3 or more nodes",
         ),
         Need::Encrypted => keep_levels(combine, system, &[Encryption::Storage, Encryption::Raft]),
         Need::KeyChange(call) => {
             has_steps(combine)?;
             require(
                 !combine.without.contains(&call.to_string()),
-                &format!("`{call}`, which is in `without`"),
+                &format!("{call}, which the file excludes"),
             )?;
             keep_one_group(combine)?;
             let levels: &[Encryption] = match call {
@@ -98,9 +98,9 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
                 &mut combine.kms,
                 false,
                 |source| *source != KekSource::FILE,
-                "a build with a KMS, and its server in `kms`",
+                "a build with a KMS, and a KMS server",
             )?;
-            has_fault(combine, |kind| kind.needs_kms, "`kms`")
+            has_fault(combine, |kind| kind.needs_kms, "kms")
         }
         Need::Snapshots | Need::Compactions => {
             if keyquake_systems::facts(system).takes_snapshots && combine.snapshot_every.is_empty()
@@ -117,7 +117,7 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
             &mut combine.groups,
             false,
             |groups| *groups > 1,
-            "2 or more `groups`",
+            "2 or more Raft groups",
         ),
         Need::MixedBuilds => {
             let is_mixed = |value: &String| BTreeSet::from_iter(names_in(value)).len() > 1;
@@ -125,7 +125,7 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
                 &mut combine.release,
                 false,
                 is_mixed,
-                "two builds, mixed in one value of `release`",
+                "two builds, and a release setting that mixes them",
             )
         }
         Need::Protocol(protocol) => {
@@ -134,7 +134,7 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
                 &mut combine.protocol,
                 true,
                 matches,
-                &format!("`{protocol}` in `protocol`"),
+                &format!("{protocol} among the protocols"),
             )
         }
         Need::Transactions => has_workload(combine, &APPEND),
@@ -163,7 +163,7 @@ fn keep_one_group(combine: &mut Combine) -> Result<(), String> {
         &mut combine.groups,
         true,
         |groups| *groups == 1,
-        "1 in `groups`",
+        "a single Raft group",
     )
 }
 
@@ -178,7 +178,7 @@ fn keep_levels(
         &mut combine.encryption,
         suits(&default),
         suits,
-        &format!("`{}` in `encryption`", levels[0]),
+        &format!("{} among the encryption levels", levels[0]),
     )
 }
 
@@ -189,18 +189,18 @@ fn has_fault(
 ) -> Result<(), String> {
     require(
         combine.fault_kinds().into_iter().any(matches),
-        &format!("{names} in `faults`"),
+        &format!("{names} among the faults"),
     )
 }
 
 fn has_steps(combine: &Combine) -> Result<(), String> {
-    require(has_operator(combine), "`operator` in `faults`")
+    require(has_operator(combine), "operator among the faults")
 }
 
 fn has_workload(combine: &Combine, workload: &Workload) -> Result<(), String> {
     let (names, name) = (&combine.workload, workload.name);
     require(
         names.is_empty() || names.iter().any(|one| one == name),
-        &format!("`{name}` in `workload`"),
+        &format!("{name} among the workloads"),
     )
 }

@@ -248,11 +248,11 @@ mod tests {
     fn names_what_the_file_lacks() {
         assert_eq!(
             row("'kill'", &[]),
-            "never reached: needs `operator` in `faults`"
+            "never reached: needs operator among the faults"
         );
         assert_eq!(
             row("'operator'", &[]),
-            "never reached: needs `kill` in `faults`"
+            "never reached: needs kill among the faults"
         );
     }
 }
