@@ -263,10 +263,7 @@ fn cutover_may_be_committed_if_a_node_crashes_before_the_response() {
         let mut model = keyquake_rollout::Model::new(&[Setup::full(Release::R6F); 3], 1);
         model.assume(&call(Call::Bootstrap));
         model.assume(&Step::Down { node });
-        let lost = Observation {
-            outcome: Outcome::Indeterminate,
-            members: Default::default(),
-        };
+        let lost = seen(Outcome::Indeterminate);
         model.observe(&disturbed(call(Call::EnableStorageEnvelope)), &lost);
         model.observe_keys(true, true, false);
         let incapable = member(MemberChange::AddLearner, 3, Setup::bare(Release::R6F));
