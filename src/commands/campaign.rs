@@ -39,6 +39,7 @@ use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
 
 use super::campaign_input;
 use super::campaign_preview::{coverage, dry_run, example, surveyed};
+use super::quoted_options::quoted_options;
 use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
@@ -259,17 +260,11 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
 fn command(args: &CampaignArgs, seed: u64) -> String {
     let mut argv = vec!["keyquake campaign".to_owned()];
     argv.extend(args.file.iter().map(|file| shell_quote(file.as_os_str())));
-    for (option, values) in [
+    argv.extend(quoted_options(&[
         ("--system", args.system.as_slice()),
         ("--binary", &args.programs.binary),
         ("--image", &args.programs.image),
-    ] {
-        argv.extend(
-            values
-                .iter()
-                .map(|value| format!("{option} {}", shell_quote(value.as_ref()))),
-        );
-    }
+    ]));
     argv.extend(args.kms.map(|kms| format!("--kms {}", kms.as_str())));
     argv.extend([
         format!(

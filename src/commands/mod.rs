@@ -30,6 +30,7 @@ mod models;
 mod open_history;
 mod outputs;
 pub mod plan;
+mod quoted_options;
 mod repeat_session;
 pub mod replay;
 mod replay_exact;

@@ -31,7 +31,7 @@ pub(super) fn within(kind: &'static TrialKind, combine: &Combine) -> &'static Tr
 }
 
 /// Checks whether trials can have file triggers. A campaign mounts disks only for the faults that its file lists.
-pub(super) fn mounts_disks(combine: &Combine) -> bool {
+fn mounts_disks(combine: &Combine) -> bool {
     combine.runtime.iter().all(|runtime| runtime.is_process())
         && combine.fault_kinds().iter().any(|kind| kind.needs_power)
 }

@@ -96,16 +96,6 @@ impl Features {
         found.is_ok()
     }
 
-    /// Returns the features of all other kinds.
-    #[must_use]
-    pub fn without(&self, kind: FeatureKind) -> Features {
-        Features(
-            self.all()
-                .filter(|one| kind.value(&one.label).is_none())
-                .collect(),
-        )
-    }
-
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -23,6 +23,7 @@ use keyquake_trials::width::Width;
 
 use crate::cli::GateArgs;
 use crate::cli::defaults;
+use crate::commands::quoted_options::quoted_options;
 use crate::commands::sharding::share_options;
 
 /// The settings of a gate without a file.
@@ -174,19 +175,13 @@ impl<'a> GateInput<'a> {
         let args = self.args;
         let mut argv = vec!["keyquake gate".to_owned()];
         argv.extend(args.file.iter().map(|file| shell_quote(file.as_os_str())));
-        for (option, values) in [
+        argv.extend(quoted_options(&[
             ("--system", args.system.as_slice()),
             ("--binary", &args.candidate.binary),
             ("--image", &args.candidate.image),
             ("--previous-binary", &args.previous_binary),
             ("--previous-image", &args.previous_image),
-        ] {
-            argv.extend(
-                values
-                    .iter()
-                    .map(|value| format!("{option} {}", shell_quote(value.as_ref()))),
-            );
-        }
+        ]));
         let results = shell_quote(args.results.root.as_os_str());
         argv.push(format!(
             "--seed {}{} --results {results}",

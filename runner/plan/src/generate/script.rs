@@ -127,15 +127,15 @@ impl<'a, 'b> TrialScript<'a, 'b> {
             Some(KeyRotation::Online) => Trigger::During(ROTATE_KEY.name.to_owned()),
             Some(KeyRotation::Rolling) if !self.has_file_triggers() => return false,
             Some(KeyRotation::Rolling) => match self.draft.store.key_file.clone() {
-                Some(file) => file_trigger(file, FileEvent::Removed, 1),
+                Some(file) => file_trigger(file, Some(FileEvent::Removed), 1),
                 None => file_trigger(
                     "*".to_owned(),
-                    FileEvent::Created,
+                    Some(FileEvent::Created),
                     1 + self.rng.below(CREATED_FILES),
                 ),
             },
         };
-        // A leader that returns at once often succeeds itself, so keep it down half of the time.
+        // A leader that restarts immediately often succeeds itself, so keep it down half of the time.
         let failover = self.failover();
         let hold = if is_leader && self.rng.once_in(2) {
             failover
@@ -158,11 +158,11 @@ impl<'a, 'b> TrialScript<'a, 'b> {
     }
 }
 
-/// Returns a trigger for the `number`th such event on the target of its fault.
-pub fn file_trigger(file: String, event: FileEvent, number: u64) -> Trigger {
+/// Returns a trigger for the `number`th such event on the target of its fault. `None` matches any event.
+pub fn file_trigger(file: String, event: Option<FileEvent>, number: u64) -> Trigger {
     let step = StepPattern {
         file,
-        event: Some(event),
+        event,
         before_folder_sync: false,
         number: number as u32,
     };

@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use keyquake_cluster::StepPattern;
 use keyquake_nemesis::generate::last_heal;
-use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng, Target, Trigger, When};
+use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng, Target, When};
 use keyquake_workloads::Load;
 
 use crate::Plan;
 use crate::generate::draft::Draft;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
 use crate::generate::maintenance::{MaintenanceSteps, is_task};
+use crate::generate::script::file_trigger;
 use crate::generate::state::LoadChanges;
 use crate::generate::swarm::Swarm;
 
@@ -107,14 +107,9 @@ fn replace_schedule(plan: &mut Plan, enabled: &[&'static FaultKind], steps: &Mai
 /// Returns a trigger for one of the target's first `most` disk operations. Earlier ones are more likely, because fewer
 /// steps have the later ones.
 fn at_disk_operation(rng: &mut SeededRng, most: u64) -> When {
-    let step = StepPattern {
-        file: "*".to_owned(),
-        event: None,
-        before_folder_sync: false,
-        number: 1 + rng.below(most).min(rng.below(most)) as u32,
-    };
+    let number = 1 + rng.below(most).min(rng.below(most));
     When {
-        trigger: Trigger::File { step, node: None },
+        trigger: file_trigger("*".to_owned(), None, number),
         within: Some(Duration::from_millis(WITHIN)),
     }
 }

@@ -44,7 +44,7 @@ fn script(mut script: TrialScript<'_, '_>) {
     loop {
         // A trigger is armed with the preceding entry that has a start time.
         let arming = PlannedFault::held(0, ARMING, &PAUSE, other.clone());
-        let trigger = file_trigger(log.clone(), FileEvent::Tearable, 1);
+        let trigger = file_trigger(log.clone(), Some(FileEvent::Tearable), 1);
         let loss = PlannedFault {
             when: Some(When {
                 trigger,
