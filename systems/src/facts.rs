@@ -56,6 +56,8 @@ pub struct StoreFacts {
     pub key_file: Option<String>,
     /// Whether the store has the staged encryption rollout, with its releases, encryption levels and admin calls.
     pub has_rollout: bool,
+    /// The earlier stages of the rollout, and mixes of them, that the example campaign starts from.
+    pub older_releases: &'static [&'static str],
     /// The first release of the rollout in which a member can be replaced.
     pub replaces_members_since: Release,
     /// Whether a node refuses to start on a release that does not support the encryption already enabled on its disk.

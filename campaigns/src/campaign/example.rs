@@ -33,11 +33,7 @@ pub const CAMPAIGN: Templates = Templates {
 impl Templates {
     /// Returns the example file for a store. `spelling` is the value to write for `system`: the store's name or the
     /// path of its store file.
-    pub fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
-        self.with_builds(spelling, system, available, &Programs::default())
-    }
-
-    /// Like [`Self::example`], but lists these builds and only their releases.
+    /// If there are `programs`, the file lists them and only their releases.
     pub fn with_builds(
         &self,
         spelling: &str,
@@ -100,11 +96,7 @@ fn releases(system: SystemName, programs: &Programs, has_kek_file: bool) -> Stri
         values.push(unnamed.to_owned());
         // The older releases have no KMS.
         if has_kek_file {
-            use Release::{R6A, R6B, R6D, R6E, R6F};
-            values.extend([R6E, R6D].map(|release| release.to_string()));
-            values.extend(
-                [(R6E, R6F), (R6A, R6B)].map(|(old, new)| format!("n1={old},n2={new},n3={new}")),
-            );
+            values.extend(store.older_releases.iter().map(ToString::to_string));
         }
     } else if values == [UNNAMED_RELEASE] {
         values.clear();
@@ -180,6 +172,12 @@ pub(super) mod tests {
     use crate::campaign::avoidance::tests::after_failed_restarts;
     use crate::campaign::chooser::Chooser;
     use crate::campaign::file::CampaignFile;
+
+    impl Templates {
+        fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
+            self.with_builds(spelling, system, available, &Programs::default())
+        }
+    }
 
     #[test]
     fn examples_use_everything_that_is_available() {
@@ -301,13 +299,14 @@ pub(super) mod tests {
         assert!(other.kms.is_empty() && !other.release.contains(&"9".to_owned()));
         assert!(other.fault_kinds().iter().all(|kind| !kind.needs_kms));
 
-        let plans = reference_plans(28);
+        // One round of the reference store.
+        let plans = reference_plans(44);
         let rewrites = |plan: &&Plan| {
             plan.faults
                 .iter()
                 .any(|step| step.call() == Some("rewrite"))
         };
-        assert!(plans.iter().filter(rewrites).count() >= 2);
+        assert!(plans.iter().filter(rewrites).count() >= 3);
         assert!(plans.iter().any(|plan| plan.cluster.kms.is_some()));
     }
 

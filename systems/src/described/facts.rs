@@ -40,6 +40,7 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
             .as_ref()
             .and_then(|section| section.key_file.clone()),
         has_rollout: false,
+        older_releases: &[],
         replaces_members_since: Release::DEFAULT,
         refuses_downgrades: false,
         maintenance: Some(steps),
