@@ -134,7 +134,7 @@ pub fn the_example_runs_without_a_file_and_counts_only_evidence(cli: &FakeCli) {
         string(&summary["command"]),
         "campaign --system reference --time 1m",
     );
-    // The recording that stands in for this trial has no crash.
+    // The recording that replaces this trial has no crash.
     assert_eq!(summary["all_trials"][0]["kind"], "rotation-crashes");
     assert_eq!(summary["situations"][0]["id"], "leader-kill-in-rotation");
     assert_eq!(summary["situations"][0]["state"], "never-reached");

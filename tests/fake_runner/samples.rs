@@ -17,6 +17,7 @@ format = 1
 time = "20s"
 
 [combine]
+protocol = ["resp"]
 faults = ["kill"]
 bug = ["none", "none", "log-dir-not-synced"]
 "#;

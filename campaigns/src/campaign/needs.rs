@@ -18,7 +18,7 @@ use super::preferences::{FREQUENT_SNAPSHOTS, TOLERANT_NODES, for_lifecycle, has_
 /// The variant of a store file that makes snapshots frequent.
 const SNAPSHOT_VARIANT: &str = "frequent-snapshots";
 
-/// Returns the settings for trials that aim at a situation, or what the file lacks for them.
+/// Returns the settings for trials that aim at a situation, or the setting that is missing from the file.
 pub(super) fn settings(file: &CampaignFile, situation: &Situation) -> Result<Combine, String> {
     let mut combine = file.combine.clone();
     // Only a file trigger can crash a node while it starts, and a trial gets the disks for it with `power-loss`.
@@ -146,7 +146,7 @@ fn require(holds: bool, what: &str) -> Result<(), String> {
     holds.then_some(()).ok_or_else(|| what.to_owned())
 }
 
-/// Removes the unsuitable values of a list. An empty list stands for its default value.
+/// Removes the unsuitable values of a list. An empty list selects its default value.
 fn keep<T>(
     values: &mut Vec<T>,
     default_suits: bool,

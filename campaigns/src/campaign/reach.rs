@@ -12,7 +12,7 @@ use super::file::CampaignFile;
 use super::needs::settings;
 use super::section::Section;
 
-/// The IDs of the situations that apply to a store, each with what the campaign file lacks for it.
+/// The IDs of the situations that apply to a store, each with any required setting that is missing.
 pub type Applicable = BTreeMap<String, Option<String>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ fn listed(
     if listed.times > 0 {
         return listed;
     }
-    // The trials in which the event occurred tell more than those that only aimed at it.
+    // The trials in which the event occurred are better evidence than those that only aimed at it.
     let is_attempt = |trial: &&TrialRecord| match listed.unrecovered {
         0 => trial.note.aim.as_ref() == Some(id),
         _ => trial.tally(id).unrecovered > 0,

@@ -1,4 +1,4 @@
-//! Situations: the events that a campaign tries to bring about. They are counted from the evidence of a run, because a
+//! Situations: the events that a campaign tries to cause. They are counted from the evidence of a run, because a
 //! planned event often does not happen.
 
 mod clients;

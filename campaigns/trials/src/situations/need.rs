@@ -19,7 +19,7 @@ pub enum Need {
     Replicas,
     /// Encrypted data.
     Encrypted,
-    /// A rotation or cutover. For a store file, [`Call::RotateStorage`] stands for `rotate-key`.
+    /// A rotation or cutover. For a store file, [`Call::RotateStorage`] denotes `rotate-key`.
     KeyChange(Call),
     /// Steps of the encryption rollout.
     Rollout,

@@ -166,7 +166,7 @@ fn single_rows() -> Vec<Situation> {
         ),
         row(
             "all-nodes-crash",
-            "All nodes crashed at once, then served again",
+            "All nodes crashed simultaneously, then served again",
             &[Crash],
             &kinds::CRASHES,
             clients(ClientEvents::whole_cluster_crashes),

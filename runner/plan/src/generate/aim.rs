@@ -1,4 +1,4 @@
-//! Selects among the events that one kind of trial can bring about.
+//! Selects among the events that one kind of trial can cause.
 
 use keyquake_nemesis::FaultKind;
 use keyquake_operator::Call;
@@ -15,7 +15,7 @@ pub enum Aim {
 /// A crash during a key change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Crash {
-    /// For a store file, [`Call::RotateStorage`] stands for `rotate-key`.
+    /// For a store file, [`Call::RotateStorage`] denotes `rotate-key`.
     pub call: Call,
     pub fault: &'static FaultKind,
     pub is_leader: bool,

@@ -20,7 +20,7 @@ pub struct TrialKind {
     pub name: &'static str,
     /// The description in the manual.
     pub about: &'static str,
-    /// The number of trials per round, which is 0 if the store lacks what the kind needs.
+    /// The number of trials per round, which is 0 if the store cannot run the kind.
     pub share: fn(&StoreFacts) -> usize,
     /// Whether gates use the kind too. They have time for only a few random trials.
     pub is_in_gates: bool,
@@ -132,7 +132,7 @@ impl TrialKind {
         script: None,
     };
 
-    /// Checks whether the kind exists only to bring about specific events.
+    /// Checks whether the kind exists only to cause specific events.
     pub fn is_scripted(&self) -> bool {
         self.script.is_some()
     }

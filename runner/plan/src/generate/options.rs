@@ -35,7 +35,7 @@ pub struct PlanOptions {
     pub target: Option<String>,
     /// Whether the register workload must use compare-and-set.
     pub cas: bool,
-    /// What the trial should bring about, most important first. Its kind skips those that don't fit.
+    /// What the trial should cause, most important first. Its kind skips those that don't fit.
     pub aims: Vec<Aim>,
     /// Rules out steps and faults of a generated rollout.
     pub filter: Option<ScheduleFilter>,

@@ -1,4 +1,4 @@
-//! Finds the crashes of all members at once, and whether the store served requests afterwards.
+//! Finds the simultaneous crashes of all members, and whether the store served requests afterwards.
 
 use std::collections::BTreeSet;
 

@@ -137,7 +137,7 @@ impl ClientEvents {
         self.tasks_on_full_disk
     }
 
-    /// Counts the times that kills or power losses had all members down at once, after an acknowledged write. The store
+    /// Counts the times that kills or power losses had all members down together, after an acknowledged write. The store
     /// is unrecovered unless a later request succeeded.
     pub fn whole_cluster_crashes(&self) -> SituationCount {
         self.cluster_crashes

@@ -44,7 +44,7 @@ impl ClusterEvents {
     /// node's role when the step started. They are `unrecovered` unless the node's next process served. A rotation
     /// counts only if a write had been acknowledged under its envelope.
     ///
-    /// [`Call::RotateStorage`] also stands for `rotate-key`. An online rotation must have changed the key, the crash
+    /// [`Call::RotateStorage`] also denotes `rotate-key`. An online rotation must have changed the key, the crash
     /// must have started while the request was in flight, and a crashed leader must not have responded. In a rotation by
     /// restarts, the node must have been starting with the next key.
     pub(crate) fn crashes_during(
