@@ -61,7 +61,9 @@ impl Disk {
     /// Removes the ballast and checks that the disk has free space again.
     pub fn relieve(&self) -> Result<(), DiskError> {
         let path = self.root.join(BALLAST);
-        match fs::remove_file(&path) {
+        // Unlinking alone frees nothing while another process refers to the file, such as a child before its `exec`.
+        let truncated = OpenOptions::new().write(true).truncate(true).open(&path);
+        match truncated.and_then(|_| fs::remove_file(&path)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(refused("remove", &path)(error));
             }

@@ -66,6 +66,11 @@ pub fn full() {
     assert!(error.contains("has shrunk to 100 bytes"), "{error}");
     disk.relieve().unwrap();
     write("n1/more").unwrap();
+    // The space is freed even if the ballast is still open elsewhere.
+    disk.fill().unwrap();
+    let open = fs::File::open(&ballast).unwrap();
+    disk.relieve().unwrap();
+    drop(open);
     disks.clear(&journal).unwrap();
     journal.finish().unwrap();
 }
