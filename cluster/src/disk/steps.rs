@@ -141,6 +141,8 @@ struct State {
     /// The file operations that have been observed since the first [`StepPattern`] was set.
     done: Option<Vec<(Instant, DiskStep)>>,
     wanted: Option<AwaitedStep>,
+    /// The number of steps that have been awaited. Each one replaces the one before it.
+    generation: u64,
 }
 
 struct AwaitedStep {
@@ -266,6 +268,7 @@ impl Watcher for DiskSteps {
 pub struct HeldStep {
     steps: Arc<DiskSteps>,
     reached: oneshot::Receiver<DiskStep>,
+    generation: u64,
 }
 
 impl HeldStep {
@@ -285,8 +288,11 @@ impl HeldStep {
             held_since: None,
             pid: Box::new(pid),
         });
+        state.generation += 1;
+        let generation = state.generation;
         drop(state);
         Self {
+            generation,
             steps,
             reached: receiver,
         }
@@ -300,7 +306,10 @@ impl HeldStep {
 
 impl Drop for HeldStep {
     fn drop(&mut self) {
-        self.steps.lock().wanted = None;
+        let mut state = self.steps.lock();
+        if state.generation == self.generation {
+            state.wanted = None;
+        }
         self.steps.changed.notify_all();
     }
 }
@@ -333,4 +342,31 @@ fn has_pending_signal(pid: Option<u32>, signals: &[i32]) -> bool {
         Some(("State", state)) => state.starts_with(['Z', 'X']),
         _ => false,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replaced_step_does_not_cancel_its_successor() {
+        let steps = Arc::new(DiskSteps::default());
+        let hold = || {
+            HeldStep::new(
+                steps.clone(),
+                StepPattern {
+                    file: "*".to_owned(),
+                    event: None,
+                    number: 1,
+                    before_folder_sync: false,
+                },
+                || None,
+            )
+        };
+        let (first, second) = (hold(), hold());
+        drop(first);
+        assert!(steps.lock().wanted.is_some());
+        drop(second);
+        assert!(steps.lock().wanted.is_none());
+    }
 }
