@@ -12,7 +12,7 @@ mod resolve_target;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use keyquake_cluster::Cluster;
@@ -67,6 +67,7 @@ pub async fn run(
         progress: &progress,
         pace: Pace::start(&progress),
         failed_heals: AtomicUsize::new(0),
+        is_leaderless: AtomicBool::new(false),
         sink,
         active,
     };
@@ -104,6 +105,8 @@ struct Runner<'a> {
     progress: &'a ScheduleProgress<'a>,
     pace: Pace<'a>,
     failed_heals: AtomicUsize,
+    /// Whether no leader has been found since a search for one ran out of time.
+    is_leaderless: AtomicBool,
     sink: &'a dyn FaultSink,
     active: &'a ActiveFaults,
 }

@@ -1,5 +1,6 @@
 //! Resolves a target to nodes when a fault or step starts.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{ResolvedFault, Runner};
@@ -12,6 +13,9 @@ const LEADER_WITHIN: Duration = Duration::from_secs(3);
 /// How long a step waits for a leader. This is longer than for a fault, because a step need not happen at a precise
 /// time.
 const STEP_LEADER_WITHIN: Duration = Duration::from_secs(15);
+/// How long any entry waits after another one has waited in vain. Each wait delays the schedule, so a cluster that has
+/// failed for good would otherwise prolong the run by minutes.
+const LEADERLESS_WITHIN: Duration = Duration::from_secs(1);
 const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Runner<'_> {
@@ -90,6 +94,11 @@ impl Runner<'_> {
     }
 
     async fn find_leader(&self, group: u16, size: u16, within: Duration) -> Result<u16, String> {
+        let within = if self.is_leaderless.load(Ordering::Relaxed) {
+            LEADERLESS_WITHIN
+        } else {
+            within
+        };
         let deadline = Instant::now() + within;
         let mut ticker = tokio::time::interval(QUERY_INTERVAL);
         loop {
@@ -98,8 +107,14 @@ impl Runner<'_> {
                 tokio::time::timeout_at(deadline.into(), self.context.leader.leader_of(group))
                     .await;
             match response.ok().flatten() {
-                Some(leader) if leader < size => return Ok(leader),
+                Some(leader) if leader < size => {
+                    self.is_leaderless.store(false, Ordering::Relaxed);
+                    return Ok(leader);
+                }
                 _ if Instant::now() >= deadline => {
+                    // The shorter wait of a fault may end during an ordinary election.
+                    self.is_leaderless
+                        .fetch_or(within > LEADER_WITHIN, Ordering::Relaxed);
                     return Err(format!(
                         "there was no leader for {} s, so the target could not be resolved",
                         within.as_secs()
