@@ -60,7 +60,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         }
         let failed = fault
             .at(FaultStep::HealFailed)
-            .filter(|_| terminating_faults.may_terminate(kind));
+            .filter(|_| terminating_faults.may_terminate(kind) && !fault.facts.undo_failed);
         // Starvation can delay a node, but does not make it exit.
         let has_exit =
             fault.facts.failed_start.is_some() || fault.facts.unrecovered.iter().any(has_exited);

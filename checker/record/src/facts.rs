@@ -47,6 +47,9 @@ pub struct FaultFacts {
     /// If healing failed, every target that was not serving requests. Earlier versions recorded only `failed_start`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<UnrecoveredNode>,
+    /// Whether healing failed because keyquake could not undo the fault, which is no failure of the store.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub undo_failed: bool,
 }
 
 /// A membership change that the cluster accepted.

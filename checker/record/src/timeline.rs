@@ -111,6 +111,7 @@ impl Timeline {
         fault.facts.recovery = facts.recovery;
         fault.facts.failed_start = facts.failed_start;
         fault.facts.unrecovered = facts.unrecovered;
+        fault.facts.undo_failed = facts.undo_failed;
         fault.events.push(event.clone());
     }
 

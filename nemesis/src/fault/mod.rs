@@ -49,7 +49,7 @@ pub trait Fault: Send {
     fn rotation(&self) -> Option<RotationFacts> {
         None
     }
-    /// Returns the other facts that are specific to the kind, once the fault has been checked.
+    /// Returns the other facts that are specific to the kind, once the fault has been checked or healed.
     fn facts(&self) -> FaultFacts {
         FaultFacts::default()
     }

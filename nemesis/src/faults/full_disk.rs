@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use keyquake_cluster::{Disk, DiskFill};
+use keyquake_record::FaultFacts;
 
 use super::down::is_disk_failure_exit;
 use super::failing_disk::revive_all;
@@ -28,6 +29,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(FullDisk {
         nodes: resolved.nodes,
         filled: Vec::new(),
+        undo_failed: false,
     })
 }
 
@@ -35,6 +37,7 @@ struct FullDisk {
     nodes: Vec<u16>,
     /// The filled disks, each with its node and the size in bytes of the file that fills it.
     filled: Vec<(u16, Disk, u64)>,
+    undo_failed: bool,
 }
 
 impl FullDisk {
@@ -79,6 +82,13 @@ impl Fault for FullDisk {
         self.nodes.clone()
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            undo_failed: self.undo_failed,
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
@@ -113,6 +123,7 @@ impl Fault for FullDisk {
             let relieved = blocking(move || disk.relieve()).await;
             seen.push(relieved.map(|()| format!("the disk of {name} accepts writes again")));
         }
+        self.undo_failed = seen.iter().any(Result::is_err);
         seen.push(revive_all(context, &self.nodes).await);
         join(seen)
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
-use keyquake_record::counted;
+use keyquake_record::{FaultFacts, counted};
 
 use super::{ensure_serving, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
@@ -30,6 +30,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(MemoryLimit {
         nodes: resolved.nodes,
         limited: Vec::new(),
+        undo_failed: false,
     })
 }
 
@@ -51,6 +52,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 struct MemoryLimit {
     nodes: Vec<u16>,
     limited: Vec<Limited>,
+    undo_failed: bool,
 }
 
 /// A memory-limited node, with its limit in bytes and the number of times it had hit a limit before this fault.
@@ -184,6 +186,13 @@ impl Fault for MemoryLimit {
         self.nodes.clone()
     }
 
+    fn facts(&self) -> FaultFacts {
+        FaultFacts {
+            undo_failed: self.undo_failed,
+            ..FaultFacts::default()
+        }
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
@@ -213,6 +222,7 @@ impl Fault for MemoryLimit {
                 Err(error) => Err(error.to_string()),
             });
         }
+        self.undo_failed = seen.iter().any(Result::is_err);
         seen.extend(join_all(self.nodes.iter().map(|&node| recover(context, node))).await);
         join(seen)
     }

@@ -99,6 +99,7 @@ impl Runner<'_> {
             recovery: Some(recovery),
             failed_start,
             unrecovered,
+            undo_failed: fault.facts().undo_failed,
             ..FaultFacts::default()
         };
         log.record_with(state, None, facts, evidence);

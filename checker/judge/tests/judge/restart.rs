@@ -56,6 +56,22 @@ fn violated_when_a_node_does_not_serve_after_a_terminating_fault() {
 }
 
 #[test]
+fn a_fault_that_keyquake_failed_to_undo_is_not_a_failed_restart() {
+    let mut history = History::new();
+    history.ok(write(1, 10));
+    for step in [Armed, Effective, HealFailed] {
+        history.fault_of("full-disk", 0, step);
+    }
+    let Some(EventFacts::Fault(facts)) = history.facts.values_mut().last() else {
+        panic!("the last event is not a fault");
+    };
+    facts.undo_failed = true;
+    let result = history.check();
+    assert!(on(&result, "ROL-RESTART").findings.is_empty());
+    assert_inconclusive(&result, "SELF-NONEMPTY", "did not heal");
+}
+
+#[test]
 fn cpu_starvation_explains_a_slow_restart_but_not_an_exit() {
     const MINUTE_NS: u64 = 60_000_000_000;
     let check = |from_ns: u64, failed_processes: Vec<FailedProcess>| {
