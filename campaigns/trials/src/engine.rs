@@ -16,8 +16,8 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// While the concurrency limit is reached, the engine checks this often whether a trial has been waiting for its
-/// checker long enough for another trial to start in its place.
+/// While the concurrency limit is reached, the engine checks this often whether the limit has risen, or a trial has
+/// been waiting for its checker long enough for another trial to start in its place.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A plan to run, with the metadata that its command needs.
@@ -94,11 +94,13 @@ pub fn run_all<Q: TrialQueue>(
     progress: &TrialProgress,
 ) -> anyhow::Result<()> {
     let running = &AtomicUsize::new(0);
+    let starts = &AtomicUsize::new(0);
     thread::scope(|scope| {
         let (sender, receiver) = mpsc::channel();
         let start = |trial: Trial<Q::About>| {
             let sender = sender.clone();
             let at_start = running.fetch_add(1, Ordering::SeqCst) + 1;
+            let number = starts.fetch_add(1, Ordering::SeqCst) + 1;
             let shown = progress.add_trial(Q::name(&trial));
             let options = RunOptions {
                 observer: shown.clone(),
@@ -108,10 +110,12 @@ pub fn run_all<Q: TrialQueue>(
             let run = move || {
                 let start_time = clock::now();
                 let run = keyquake_runner::run(&trial.plan, &options);
+                // Another trial may have both started and ended during this one.
+                let least = 1 + usize::from(starts.load(Ordering::SeqCst) > number);
                 let receiver = FinishedTrial {
                     run,
                     took: clock::now() - start_time,
-                    parallel: at_start.max(running.load(Ordering::SeqCst)),
+                    parallel: at_start.max(running.load(Ordering::SeqCst)).max(least),
                     was_stopped: options.stop.is_stopped(),
                 };
                 let result = Q::examine(&trial, receiver);
@@ -168,7 +172,12 @@ pub fn run_all<Q: TrialQueue>(
                         Err(RecvTimeoutError::Timeout) => {}
                     }
                     // A trial counts as isolated only if no other has started by its end.
-                    if !is_isolated && !width.is_fixed() && progress.long_checks() > checking {
+                    if is_isolated || width.is_fixed() {
+                        continue;
+                    }
+                    let before = width.now;
+                    width.adapt(running_now());
+                    if width.now > before || progress.long_checks() > checking {
                         continue 'all;
                     }
                 };

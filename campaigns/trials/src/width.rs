@@ -136,6 +136,8 @@ fn next(
     limits: &RangeInclusive<usize>,
 ) -> usize {
     let wanted = match (busy, free_memory) {
+        // The last reduction takes effect only when a trial ends.
+        _ if busy > TOO_BUSY && running > now && free_memory >= FREE_MEMORY => now,
         _ if busy > TOO_BUSY || free_memory < FREE_MEMORY => now.saturating_sub(1),
         // If fewer trials ran than allowed, for example because one ran in isolation, low load does not show that the
         // host can handle more.
@@ -234,6 +236,7 @@ mod tests {
         assert_eq!(next(2, 2, 0.3, 0.9), 3);
         assert_eq!(next(2, 2, 0.9, 0.9), 2);
         assert_eq!(next(2, 2, 0.98, 0.9), 1);
+        assert_eq!(next(3, 4, 0.98, 0.9), 3);
         assert_eq!(next(1, 1, 0.98, 0.9), 1);
         assert_eq!(next(4, 4, 0.3, 0.1), 3);
         assert_eq!(next(4, 4, 0.3, 0.4), 4);
