@@ -84,6 +84,14 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "keyquake campaign nightly.toml --time 8h",
         "takes hours; `trials` runs a short campaign",
     ),
+    (
+        "keyquake campaign --system etcd --time 8h",
+        "takes hours; `trials` runs a short campaign",
+    ),
+    (
+        "keyquake campaign --system elastickv --binary ./elastickv --time 8h",
+        "takes hours; `trials` runs a short campaign",
+    ),
     ("keyquake serve", "never exits; `serve` requests its pages"),
     (
         "keyquake findings show F-3k9q",
