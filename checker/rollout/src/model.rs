@@ -87,6 +87,17 @@ impl Model {
         }
     }
 
+    /// Returns whether observing this outcome would rule out one of the possible states of the cluster.
+    pub fn rules_out_a_state(&self, step: &Step, outcome: &Outcome) -> bool {
+        let allows = |world| {
+            self.predict(world, step)
+                .cases
+                .iter()
+                .any(|case| case.outcome.allows(outcome))
+        };
+        !self.worlds.iter().all(allows)
+    }
+
     /// Predicts the outcomes of a step in a single world.
     pub(crate) fn predict(&self, world: &World, step: &Step) -> Prediction {
         let mut world = world.clone();

@@ -11,6 +11,17 @@ use super::{Expect, Rollout, StepRule};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Rollout {
+    /// Returns whether the model would conclude from this outcome that an earlier call, whose response was lost, was
+    /// committed. That is wrong if the outcome is instead due to a member that returned during this call.
+    pub(crate) fn may_mislead(&self, step: &Step, outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::Accepted | Outcome::Indeterminate)
+            && self
+                .state()
+                .model
+                .as_ref()
+                .is_some_and(|model| model.rules_out_a_state(step, outcome))
+    }
+
     /// Waits until the model knows the outcome of each member's start. A starting member may already respond to the
     /// leader, but the model counts it as down until it serves clients.
     pub(crate) async fn wait_for_starts(&self, is_running: impl Fn(u16) -> bool) {
@@ -137,6 +148,31 @@ mod tests {
         let step = call(Call::EnableStorageEnvelope, 0, vec![2]);
         assert!(explained(&rollout, &step, &Outcome::Accepted, None, &[]));
         assert!(!explained(&rollout, &step, &Outcome::Accepted, None, &[2]));
+    }
+
+    #[test]
+    fn acceptance_with_a_member_away_does_not_prove_an_earlier_commit() {
+        let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
+        let cutover = |away| call(Call::EnableStorageEnvelope, 0, away);
+        let mut lost = cutover(vec![]);
+        if let Step::Call { disturbed, .. } = &mut lost {
+            *disturbed = true;
+        }
+        rollout.observe(
+            &lost,
+            &Observation {
+                outcome: Outcome::Indeterminate,
+                members: Default::default(),
+            },
+        );
+        assert!(
+            rollout
+                .rule(&cutover(vec![2]), &Expect::default())
+                .unwrap()
+                .allows(&Outcome::Accepted)
+        );
+        assert!(rollout.may_mislead(&cutover(vec![2]), &Outcome::Accepted));
+        assert!(!rollout.may_mislead(&cutover(vec![]), &Outcome::Accepted));
     }
 
     #[test]

@@ -149,7 +149,9 @@ impl AdminStep<'_> {
         let mut response = self.call(context).await;
         let may = rule.consequences(&Outcome::Indeterminate).0;
         let halted = context.detect_halt(&mut response, &may, &ends).await;
-        let later = if rule.allows(&response.outcome) {
+        let later = if rule.allows(&response.outcome)
+            && !context.rollout.may_mislead(step, &response.outcome)
+        {
             None
         } else {
             self.rule_after_change(context, step, reachability, &response.outcome)
