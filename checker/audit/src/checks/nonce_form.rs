@@ -41,6 +41,17 @@ impl NonceForm {
                 *last = key.local_epoch.max(*last);
             }
         }
+        // A node keeps advancing its epoch after the plan has tampered with its files, and may lose that sidecar too.
+        for state in &known.states.tampered {
+            let node = node_id(full_node_id(
+                state.location.node.as_deref().unwrap_or_default(),
+            ));
+            for (key_id, key) in &state.sidecar.keys {
+                persisted
+                    .entry((node, *key_id))
+                    .and_modify(|last| *last = key.local_epoch.max(*last));
+            }
+        }
         NonceForm { members, persisted }
     }
 }

@@ -296,6 +296,23 @@ fn tampered_node_can_prove_timely_write() {
     assert_eq!(found(evidence), [] as [&str; 0]);
 }
 
+#[test]
+fn an_epoch_counts_as_persisted_even_if_the_plan_later_replaces_that_sidecar() {
+    let disks = registered();
+    let current = sidecar(&disks);
+    let mut old = current.clone();
+    old["keys"][STORAGE_KEY.to_string()]["local_epoch"] = json!(EPOCH - 1);
+    disks.write_sidecar("n1", &old);
+    let found = |all: &[Value]| {
+        let mut evidence = evidence();
+        evidence.index.sidecars = states(&disks, all);
+        evidence.tampered.insert("n1".to_owned(), 1_500_000_000);
+        anomalies(&audited(&disks, evidence), "ENC-NONCE-FORM")
+    };
+    assert_eq!(found(&[old.clone(), old.clone()]), ["epoch-not-persisted"]);
+    assert_eq!(found(&[old, current]), [] as [&str; 0]);
+}
+
 /// A request that is repeated much later may be accepted without changing any key. The next sidecar state then
 /// belongs to the next change.
 #[test]
