@@ -219,6 +219,10 @@ impl TrialQueue for CampaignQueue<'_> {
         Ok(next)
     }
 
+    fn is_past_deadline(&self) -> bool {
+        self.time_left().is_zero()
+    }
+
     fn take_back(&mut self, trial: Trial<TrialReason>) {
         self.coverage.end(&features(&trial.plan));
         self.running -= 1;

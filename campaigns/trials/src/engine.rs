@@ -62,6 +62,11 @@ pub trait TrialQueue {
     /// Returns the next trial. This is called again whenever a trial finishes.
     fn next(&mut self) -> anyhow::Result<NextTrial<Self::About>>;
 
+    /// Returns whether it is too late to start the trials that are waiting to run in isolation.
+    fn is_past_deadline(&self) -> bool {
+        false
+    }
+
     /// Returns a trial to the queue if the engine stopped while the trial was waiting to run in isolation.
     fn take_back(&mut self, _trial: Trial<Self::About>) {}
 
@@ -150,7 +155,7 @@ pub fn run_all<Q: TrialQueue>(
                     }
                 }
                 if running_now() == 0 {
-                    let next = if is_stopped() {
+                    let next = if is_stopped() || queue.is_past_deadline() {
                         None
                     } else {
                         alone.pop_front()
