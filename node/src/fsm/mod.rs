@@ -401,6 +401,26 @@ mod tests {
     use crate::flags::Flags;
 
     #[test]
+    fn a_torn_batch_does_not_prevent_the_start() {
+        let flags = Flags::parse_go(["--raftId", "n1"].map(Into::into).into_iter()).expect("flags");
+        let encryption = Arc::new(Encryption::new(&flags).expect("no keys"));
+        let dir = tempfile::tempdir().expect("temp dir");
+        let open = || Fsm::open(dir.path(), encryption.clone());
+        open()
+            .expect("a state")
+            .rows()
+            .insert("key", [1; 2000])
+            .expect("a row");
+        let journal = fs::File::options()
+            .write(true)
+            .open(dir.path().join(DATABASE).join("0.jnl"))
+            .expect("the journal");
+        std::os::unix::fs::FileExt::write_all_at(&journal, &[0; 512], 512).expect("a hole");
+        assert!(open().is_err());
+        assert!(recovery::StoredState::open(dir.path(), encryption.clone(), 1, || true).is_ok());
+    }
+
+    #[test]
     fn reads_fail_after_a_snapshot_could_not_be_loaded() {
         let flags = Flags::parse_go(["--raftId", "n1"].map(Into::into).into_iter()).expect("flags");
         let encryption = Arc::new(Encryption::new(&flags).expect("no keys"));

@@ -58,8 +58,12 @@ impl StoredState {
         let fsm = if is_replay_slow && !needs_database() {
             None
         } else {
-            let fsm = Fsm::open(dir, encryption.clone())?;
-            (fsm.applied()? >= snapshot_index).then_some(fsm)
+            match Fsm::open(dir, encryption.clone()) {
+                Ok(fsm) => (fsm.applied()? >= snapshot_index).then_some(fsm),
+                // A power loss can drop a page in the middle of an unsynced batch, which the engine treats as corruption.
+                Err(FsmError::Engine(fjall::Error::JournalRecovery(_))) => None,
+                Err(error) => return Err(error),
+            }
         };
         Ok(Self {
             dir: dir.to_owned(),
