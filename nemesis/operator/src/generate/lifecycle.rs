@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use keyquake_nemesis::generate::{FAULT_GAP, HOLD, last_heal, possible, target};
-use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, SeededRng, Target, Trigger, When};
+use keyquake_nemesis::{
+    FaultKind, Isolation, KMS_SLOW, PlannedFault, SeededRng, Target, Trigger, When,
+};
 use keyquake_rollout::{Call, FlagChange, KekFile, Mistake, Release, Send};
 use toml::Table;
 
@@ -18,9 +20,10 @@ const REWRITE: u64 = 1_300;
 const START: u64 = 1_300;
 /// The range of durations of a fault that is injected while a call is in flight.
 const HIT_HOLD: (u64, u64) = (500, 1_200);
-/// The minimum and maximum duration of a KMS fault that overlaps a node restart. Depending on the duration, the node
-/// either gives up on the KMS or is still waiting when the fault is healed.
-const OUTAGE_AT_START: (u64, u64) = (3_000, 8_000);
+/// The ranges of durations of a KMS fault that overlaps a node restart. After a short one, the node is still waiting
+/// for the KMS. During a long one, it gives up.
+const SHORT_OUTAGE_AT_START: (u64, u64) = (2_000, 4_000);
+const LONG_OUTAGE_AT_START: (u64, u64) = (7_000, 8_000);
 /// The range of durations of a KMS fault that overlaps key changes.
 const OUTAGE_AT_CHANGE: (u64, u64) = (1_500, 2_200);
 /// Generation stops after this many episodes (predefined sequences of steps) have been discarded because they did not
@@ -112,13 +115,21 @@ impl Episodes<'_> {
         }
         let others = self.kinds.iter().copied().filter(|kind| !kind.needs_kms);
         all.extend(others.map(Episode::Fault));
-        if let Some(kind) = self.rng.one_of(&mut self.kms_faults()) {
+        let mut outages = self.kms_faults();
+        if outages.len() > 1 {
+            // A slow KMS only delays a start.
+            outages.retain(|kind| *kind != &KMS_SLOW);
+        }
+        if let Some(kind) = self.rng.one_of(&mut outages) {
             all.extend([
                 Episode::KeyChangesWithoutKms,
                 Episode::StartWithoutKms(kind),
             ]);
         }
-        self.rng.shuffled(&all)
+        let mut all = self.rng.shuffled(&all);
+        // Episodes are taken from the end. These two are long, and would rarely fit after the others.
+        all.sort_by_key(|one| matches!(one, Episode::Retirement | Episode::StartWithoutKms(_)));
+        all
     }
 
     fn kms_faults(&self) -> Vec<&'static FaultKind> {
@@ -213,9 +224,12 @@ impl Episodes<'_> {
     /// Restarts a node during a KMS fault.
     fn start_without_kms(&mut self, kind: &'static FaultKind) {
         let node = self.node();
-        self.fault_with_steps(kind, node.clone(), OUTAGE_AT_START, |episodes| {
-            episodes.restart(node)
-        });
+        let holds = if self.rng.once_in(4) {
+            SHORT_OUTAGE_AT_START
+        } else {
+            LONG_OUTAGE_AT_START
+        };
+        self.fault_with_steps(kind, node.clone(), holds, |episodes| episodes.restart(node));
     }
 
     /// Changes keys during each KMS fault on a follower, and occasionally during one on any target. A leader without
@@ -288,6 +302,12 @@ impl Episodes<'_> {
             self.rng.between(HIT_HOLD),
             target(&mut self.rng, kind, self.nodes),
         );
+        // A single node may be repaired by a snapshot, which would hide what its rewrite job has lost.
+        let target = if call == Call::Rewrite && !self.rng.once_in(4) {
+            Target::All
+        } else {
+            target
+        };
         let fault = PlannedFault::generated(&mut self.rng, 0, hold, kind, target);
         self.trigger(call, fault);
         self.at += hold + START;
@@ -296,7 +316,9 @@ impl Episodes<'_> {
 
     /// Adds an entry that starts between 1 and 255 ms after the preceding call is sent.
     fn trigger(&mut self, call: Call, entry: PlannedFault) {
-        let magnitude = 1 << self.rng.below(8);
+        // The rewrite job starts only after its entry has been committed.
+        let least = if call == Call::Rewrite { 6 } else { 0 };
+        let magnitude = 1 << (least + self.rng.below(8 - least));
         self.schedule.push(PlannedFault {
             at: Duration::from_millis(magnitude + self.rng.below(magnitude)),
             when: Some(When {

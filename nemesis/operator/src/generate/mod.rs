@@ -17,6 +17,7 @@ mod least_tried;
 mod lifecycle;
 mod named_faults;
 mod predict;
+mod premature_calls;
 mod rolls;
 mod sequences;
 mod step_kind;
@@ -194,6 +195,7 @@ impl ScheduleBuilder<'_> {
             self.end = end.saturating_sub(self.time_for_last_calls());
         }
         self.if_allowed(Self::bootstrap_with_incomplete_flags);
+        self.if_allowed(Self::premature_calls);
         let mut steps = self.steps();
         // Reserve time at the end to restart the nodes that are down.
         while self.at + START + repair_time(&self.model) <= self.end {

@@ -1,5 +1,7 @@
 //! Trials that rewrap, rewrite and retire keys, or that restart nodes and rotate keys during KMS faults.
 
+use keyquake_nemesis::{KILL, POWER_LOSS};
+
 use crate::generate::draft::Draft;
 use crate::generate::kind::{Preferences, TrialKind};
 use crate::generate::rollout::RolloutSteps;
@@ -13,6 +15,8 @@ pub static LIFECYCLE: TrialKind = TrialKind {
         ..Preferences::ROLLOUT
     },
     has_steps: |_| true,
+    // Only a crash can interrupt the calls.
+    faults: &[|kind| [&KILL, &POWER_LOSS].contains(&kind)],
     rollout,
     ..TrialKind::BASE
 };

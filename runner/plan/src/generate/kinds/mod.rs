@@ -6,6 +6,7 @@ mod crash_points;
 mod crashes;
 mod cutover_crashes;
 mod deposed_leaders;
+mod early_stages;
 mod empty;
 mod failover;
 mod group_faults;
@@ -36,6 +37,7 @@ pub use self::crash_points::CRASH_POINTS;
 pub use self::crashes::CRASHES;
 pub use self::cutover_crashes::CUTOVER_CRASHES;
 pub use self::deposed_leaders::DEPOSED_LEADERS;
+pub use self::early_stages::EARLY_STAGES;
 pub use self::empty::EMPTY;
 pub use self::failover::FAILOVER;
 pub use self::group_faults::GROUP_FAULTS;
@@ -65,6 +67,7 @@ pub static KINDS: &[&TrialKind] = &[
     &GUARDS,
     &CATCH_UP,
     &MIGRATION,
+    &EARLY_STAGES,
     &LIFECYCLE,
     &GROUP_STEPS,
     &TASKS,
