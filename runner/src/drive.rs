@@ -201,7 +201,14 @@ async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, O
         .needs_keys()
         .then(|| Evidence::start(environment, &cluster))
         .transpose()?;
-    environment.encrypt().await?;
+    let encrypted = environment.encrypt().await;
+    if let Err(error) = encrypted {
+        // The collector would otherwise keep writing to the run's directory after the run has ended.
+        if let Some(evidence) = evidence {
+            evidence.abandon().await;
+        }
+        return Err(environment.exited_member(&cluster).await.unwrap_or(error));
+    }
     Ok((cluster, evidence))
 }
 

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use jiff::Timestamp;
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
-    Cluster, Disks, Groups, KMS_RECORD_FILE, Kms, KmsErrorSlot, KmsServer, Network, NetworkKind,
-    NodeSpec, ProcessRuntime, Runtime,
+    Cluster, Disks, Ending, Groups, KMS_RECORD_FILE, Kms, KmsErrorSlot, KmsServer, Network,
+    NetworkKind, NodeSpec, NodeStatus, ProcessRuntime, Runtime,
 };
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
@@ -21,8 +21,10 @@ use tokio::task::JoinSet;
 
 use super::docker::Docker;
 use super::error::{RunError, RunErrorKind};
+use super::exit_reason::{exit_log, of_exit};
 use super::info::{binaries, run_info};
 use super::rehearsal::rehearse;
+use super::start_failure::StartFailure;
 use super::stop::StopToken;
 use super::{RunOptions, disks, host_support, journal_dir, keys};
 use crate::observer::Observer;
@@ -295,13 +297,32 @@ impl Environment {
     ) -> anyhow::Result<()> {
         tokio::select! {
             ready = self.system.ready(spec, deadline) => Ok(ready?),
-            exit_status = cluster.wait_exit(spec.index) => {
-                let cause = anyhow!(
-                    "{} {} during startup; its log ends with:\n{}", spec.id, exit_status?, self.exit_log_excerpt(spec)
-                );
-                Err(RunError::new(RunErrorKind::Start, cause).into())
+            exit_status = cluster.wait_exit(spec.index) => Err(self.startup_exit(spec, exit_status?).await),
+        }
+    }
+
+    /// Returns the error for a member that has exited before the workloads, if there is one.
+    pub async fn exited_member(&self, cluster: &Cluster) -> Option<anyhow::Error> {
+        for spec in self.members() {
+            if let NodeStatus::Exited(exit_status) = cluster.status(spec.index) {
+                return Some(self.startup_exit(spec, exit_status).await);
             }
         }
+        None
+    }
+
+    async fn startup_exit(&self, spec: &NodeSpec, exit_status: Ending) -> anyhow::Error {
+        let log = exit_log(spec, exit_status).await;
+        let reason = log.and_then(|log| of_exit(self.operator.as_deref(), &log));
+        let failure = StartFailure::Exit {
+            message: format!(
+                "{} {exit_status} during startup; its log ends with:\n{}",
+                spec.id,
+                self.exit_log_excerpt(spec)
+            ),
+            log_line: reason.map(|reason| reason.line),
+        };
+        RunError::new(RunErrorKind::Start, failure).into()
     }
 
     /// Returns the log line that explains why a node exited, or else the last lines of its log.

@@ -7,6 +7,8 @@ use keyquake_operator::{Call, CallRequest, InFlight, Operator, Outcome};
 use keyquake_plan::Encryption;
 use keyquake_results::{EncryptionInfo, KeyStep};
 
+use crate::start_failure::StartFailure;
+
 /// Creates the key files in the run directory.
 pub fn make(
     operator: &dyn Operator,
@@ -30,15 +32,21 @@ pub fn make(
 pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeyStep> {
     let request = CallRequest::once(change);
     let result = operator.call(&request, None, &InFlight::default()).await;
+    let message = format!(
+        "the cluster could not be prepared: {change} failed; see the node logs: {}",
+        result.evidence
+    );
     match (result.outcome, result.index) {
         (Outcome::Accepted, Some(applied_index)) => Ok(KeyStep {
             change: change.to_string(),
             applied_index,
         }),
-        _ => anyhow::bail!(
-            "the cluster could not be prepared: {change} failed; see the node logs: {}",
-            result.evidence
-        ),
+        (Outcome::Refused(_), _) => Err(StartFailure::Rejected {
+            message,
+            call: change,
+        }
+        .into()),
+        _ => anyhow::bail!(message),
     }
 }
 

@@ -28,6 +28,7 @@ mod releases;
 mod running_cluster;
 mod scheduling;
 mod service;
+mod start_failure;
 mod starts;
 mod stop;
 
@@ -51,6 +52,7 @@ pub use self::info::host;
 pub use self::observer::{Observer, RunState, StepChange, StepEvent};
 pub use self::releases::is_script;
 pub use self::scheduling::unmeasured_load;
+pub use self::start_failure::StartFailure;
 pub use self::stop::StopToken;
 use keyquake_check::{JudgedRun, StoredRun};
 use keyquake_plan::Programs;

@@ -49,6 +49,17 @@ pub struct Finding {
     /// through [`Finding::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<FindingFacts>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<OutageLength>,
+}
+
+/// How long an outage lasted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutageLength {
+    /// The time during which the store had to serve.
+    pub duration_ns: u64,
+    /// Whether the requests succeeded again before the run ended.
+    pub has_ended: bool,
 }
 
 /// The location of an occurrence. Unknown parts are `None`.

@@ -72,7 +72,7 @@ pub use duplicate_writes::WrittenTwice;
 pub use expectations::{
     Expectations, FaultEffect, KeyGroups, MemberChange, Promises, TerminatingFaults, WrongClock,
 };
-pub use finding::{Finding, Location};
+pub use finding::{Finding, Location, OutageLength};
 pub use judgement::{
     Consequence, EncryptionStats, FaultStats, InvariantVerdict, Judgement, RootCause, Stats,
     Verdict, WorkloadStats,

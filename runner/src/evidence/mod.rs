@@ -188,6 +188,16 @@ impl Evidence {
         self.requests.clone()
     }
 
+    /// Ends all tasks, and leaves the evidence marked as incomplete.
+    pub async fn abandon(self) {
+        for watcher in self.version_watcher.into_iter().chain([self.watcher]) {
+            watcher.abort();
+            let _ = watcher.await;
+        }
+        self.requests.end();
+        let _ = self.collector.await;
+    }
+
     /// Collects evidence one last time and writes the evidence index. `known` is the evidence that the caller gathered
     /// at the end of the run.
     pub async fn finish(self, known: EvidenceIndex) -> anyhow::Result<()> {

@@ -11,7 +11,7 @@ use super::gaps::{Gap, SHOWN, Source};
 use super::outages::Outage;
 use super::requirements::Activity;
 use super::times::Times;
-use crate::finding::{Finding, Location};
+use crate::finding::{Finding, Location, OutageLength};
 use crate::run::{Run, seconds};
 
 /// Substrings of the errors that a store returns while its Raft groups have different leaders.
@@ -40,6 +40,7 @@ pub(super) fn findings(
                 first.explanation
             ),
             about: None,
+ outage: None,
             location: Location::default(),
             ..first
         });
@@ -71,7 +72,17 @@ fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
             only_kind(outage).filter(|_| ops.is_empty()),
         ),
     };
+    // A narrower gap can stay open merely because no more of its requests were sent.
+    let is_open = |gap: &&Gap| {
+        gap.time.end == u64::MAX
+            && !gap.scope.only_during_faults
+            && gap.scope.command == scope.command
+    };
     Finding {
+        outage: Some(OutageLength {
+            duration_ns: outage.first.required.total_ns(),
+            has_ended: !outage.gaps.iter().any(is_open),
+        }),
         ops,
         history,
         about: about.map(str::to_owned),

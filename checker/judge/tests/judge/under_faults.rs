@@ -363,6 +363,12 @@ fn starvation_does_not_excuse_rejecting_writes_for_good() {
         let result = history.check_observed(&planned(), &observed);
         if is_violation {
             assert_violated(&result, "AVAIL", &["unavailable"]);
+            assert!(
+                !crate::build::on(&result, "AVAIL").findings[0]
+                    .outage
+                    .unwrap()
+                    .has_ended
+            );
         } else {
             assert_inconclusive(&result, "AVAIL", "overloaded");
         }
