@@ -16,6 +16,7 @@ use keyquake_campaigns::gate::plans::GatePlan;
 use keyquake_campaigns::gate::queue::GateQueue;
 use keyquake_campaigns::gate::report::{GateReport, Problem, ProblemKind};
 use keyquake_campaigns::gate::session::{GateWork, INTERRUPTED, TIME_LIMIT};
+use keyquake_campaigns::gate::stage::WrongStage;
 use keyquake_campaigns::gate::{TEMPLATES, page};
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
@@ -92,10 +93,13 @@ fn run(
     )?;
     page::clear(results)?;
     let all = gate.plans(&setup.options.network).map_err(input)?;
-    builds
-        .check(all.all.iter().map(|one| &one.plan))
+    let identities = builds
+        .identify(all.all.iter().map(|one| &one.plan))
         .map_err(input)?;
-    let (outline, tested) = (gate.outline(&all)?, gate.tested(&all));
+    let (outline, tested) = (
+        gate.outline(&all, &identities)?,
+        gate.tested(&all, &identities),
+    );
     let plans = of_shard(all.all, shard, file.time);
     let mounts_disks = plans
         .iter()
@@ -112,7 +116,7 @@ fn run(
         args.seed,
         humantime::format_duration(file.gate.limit)
     );
-    let cache = GateCache::open(results, builds)?;
+    let cache = GateCache::open(results, &identities)?;
     let mut scope = GateScope {
         plans: plans.iter().map(|one| one.name.clone()).collect(),
         interruptions: Vec::new(),
@@ -136,8 +140,9 @@ fn run(
     };
     let mut queue = GateQueue::new(
         work.clone(),
-        &file.gate,
+        file,
         builds,
+        &identities,
         &cache,
         results,
         &mut known,
@@ -147,7 +152,14 @@ fn run(
         queue.part = Some(job.part.clone());
         let (share, earlier) = resume(job, share_store, work, results, &setup.work_dir)?;
         setup.options.mark = Some(share.mark.clone());
-        (queue.share, queue.earlier) = (Some(share), earlier);
+        queue.share = Some(share);
+        if identities.are_fixed() {
+            queue.earlier = earlier;
+        } else if !earlier.is_empty() {
+            eprintln!(
+                "those trials run again, because a script or a command on the PATH can start different builds"
+            );
+        }
     }
     plans.into_iter().try_for_each(|plan| queue.add(plan))?;
     let ran = run_all(&mut queue, gate.width(), &setup.options, &setup.progress);
@@ -159,9 +171,15 @@ fn run(
         share.update(None, |shared| shared.clone_from(&work));
         share.end(is_done)
     });
-    // Propagate the error only now, so that the results of finished trials are still uploaded.
-    ran?;
     setup.work_dir.end();
+    // Propagate the error only now, so that the results of finished trials are still uploaded.
+    ran.map_err(|error| {
+        if error.is::<WrongStage>() {
+            input(error)
+        } else {
+            error.into()
+        }
+    })?;
     if setup.options.stop.is_stopped() {
         scope.interruptions.push(Problem::new(
             ProblemKind::Interrupted,
@@ -181,7 +199,8 @@ fn run(
         report.warnings.push(text.to_owned());
     }
     report.part = part.filter(|_| !shard.is_unsharded());
-    if report.is_final() {
+    // If a failed gate started over, retrying could pass an intermittent regression.
+    if report.verdict == Verdict::Valid {
         cache.finish();
     }
     Ok((report, uploaded))
@@ -192,7 +211,7 @@ fn advice(gate: &GateInput<'_>, cache: &GateCache) -> String {
         return format!("To continue, run: {}", gate.command());
     }
     "Run the gate again, with a higher `limit` in a gate file if necessary. It can continue where it stopped only if \
-     the candidate is a compiled binary or an image digest"
+     the candidate is a compiled binary or an image"
         .to_owned()
 }
 

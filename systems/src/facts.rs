@@ -1,6 +1,7 @@
 //! What a store supports and promises.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use keyquake_operator::{KeyRotation, Release, SupportedSteps};
@@ -18,6 +19,8 @@ pub struct StoreFacts {
     pub needs_binaries: bool,
     /// The names of the store's other configurations, in alphabetical order.
     pub variants: Vec<String>,
+    /// The words of the adapter's command, as paths from its working directory. Not all of them name files.
+    pub adapter_paths: Vec<PathBuf>,
     pub(crate) protocols: Vec<(Protocol, Capabilities)>,
 
     /// How long a new cluster may take to serve clients.

@@ -1,5 +1,6 @@
 //! `keyquake gate` with a previous release, and the acceptance of findings.
 
+use keyquake_test_support::run_dirs;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -100,7 +101,7 @@ pub fn a_previous_release_that_cannot_run_decides_nothing(cli: &FakeCli) {
         "was inconclusive 4 times",
     );
     assert_eq!(cli.run(ACCEPT_ALL).code, 0);
-    assert_eq!(cli.run(GATE).code, 0);
+    assert_eq!(cli.run(GATE).code, 3);
 
     let missing = cli.run("gate gate.toml --previous-binary missing");
     assert_eq!(missing.code, 2);
@@ -202,12 +203,12 @@ pub fn an_interrupted_gate_saves_no_baseline_and_continues(cli: &FakeCli) {
     assert_eq!(trials_in(&cli.run(&line).stderr), 4);
 }
 
-pub fn identical_builds_are_reported_without_inventing_trials(cli: &FakeCli) {
+pub fn identical_builds_are_still_compared(cli: &FakeCli) {
     write_gate(cli, "cleartext-values", "valid", "");
     cli.write("old", &cli.read("new"));
     let gate = cli.run(GATE);
     assert_eq!(gate.code, 0);
-    assert_eq!(gate.json()["compared"][0]["previous"]["trials"], 0);
+    assert_eq!(gate.json()["compared"][0]["previous"]["trials"], 3);
     assert_contains(&cli.read("runs/gate/gate.md"), "identical to the candidate");
 }
 
@@ -240,5 +241,87 @@ pub fn random_trials_after_the_suite_are_optional(cli: &FakeCli) {
         let gate = cli.run(GATE);
         assert_eq!(gate.code, 0);
         assert_eq!(array(&gate.json()["plans"]).len(), 1 + random);
+    }
+}
+
+pub fn a_failed_gate_stays_failed_until_it_is_waived(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "valid", "");
+    assert_contains(
+        &cli.run(GATE).stderr,
+        "confirmed the regression F-r2r9: Plaintext",
+    );
+    let rerun = cli.run_scripted(GATE, &[Outcome::Valid; 20]);
+    assert_eq!((rerun.code, trials_in(&rerun.stderr)), (1, 0));
+
+    let page = cli.read("runs/gate/gate.md");
+    let entry = page
+        .split("\n\n")
+        .find(|block| block.contains("[[waiver]]"))
+        .expect("a waiver");
+    cli.write("known.toml", &format!("format = 1\n{entry}"));
+    assert_contains(&cli.run(GATE).stderr, "fill in `because`");
+    cli.write(
+        "known.toml",
+        &cli.read("known.toml").replace("\"\"", "'issue 7'"),
+    );
+    let waived = cli.run(GATE);
+    assert_eq!(waived.code, 0);
+    assert_eq!(results(&waived.json()), [(LEAK, "waived")]);
+    assert_contains(&cli.read("runs/gate/gate.md"), "| issue 7 |");
+
+    cli.write("new", "recording cleartext-values\nnewer\n");
+    assert_eq!(cli.run(GATE).code, 1);
+}
+
+pub fn a_shard_does_not_resume_a_script(cli: &FakeCli) {
+    write_gate(cli, "valid", "valid", "");
+    cli.write("new", "#!/bin/sh\n");
+    for _ in 0..2 {
+        assert_eq!(
+            trials_in(&cli.run(&format!("{GATE} --shard 1/1 --share share")).stderr),
+            2
+        );
+    }
+}
+
+pub fn only_the_runs_of_findings_keep_their_data(cli: &FakeCli) {
+    let with_data = || {
+        Vec::from_iter(
+            run_dirs(&cli.path("runs"))
+                .into_iter()
+                .filter(|run| run.join("history.kqh").exists()),
+        )
+    };
+    write_gate(cli, "valid", "valid", "");
+    assert_eq!((cli.run(GATE).code, with_data().len()), (0, 0));
+
+    write_gate(cli, "cleartext-values", "valid", "");
+    cli.write(
+        "gate.toml",
+        &format!("keep = '0MB'\n{}", cli.read("gate.toml")),
+    );
+    assert_eq!((cli.run(GATE).code, with_data().len()), (1, 2));
+    assert!(with_data().contains(&cli.read("runs/gate/blocking-runs.txt").trim_end().into()));
+}
+
+pub fn only_plans_with_a_race_are_repeated_by_default(cli: &FakeCli) {
+    write_gate(cli, "valid", "valid", "");
+    for (rounds, expected) in [
+        ("", &["data-types", "concurrency", "concurrency"][..]),
+        (
+            "rounds = 2",
+            &["data-types", "concurrency", "data-types", "concurrency"],
+        ),
+    ] {
+        cli.write("gate.toml", &format!("format = 1\nbinary = ['new']\n[gate]\nsuite = ['concurrency', 'data-types']\n{rounds}"));
+        let report = cli.run(&format!("{GATE} --parallel 1")).json();
+        assert_eq!(
+            Vec::from_iter(
+                array(&report["trials"])
+                    .iter()
+                    .map(|one| string(&one["name"]))
+            ),
+            expected
+        );
     }
 }

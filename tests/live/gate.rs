@@ -1,4 +1,4 @@
-//! Gates builds of the reference store that share old bugs, with a part of the built-in suite.
+//! Gates builds of the reference store behind launcher scripts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -16,21 +16,30 @@ fn gate(upgrade_bugs: &str) -> CommandOutput {
     let used = scene.file("used-directories", "");
     let old = format!("echo \"$dir\" >>'{used}'");
     let new = format!("grep -qxF \"$dir\" '{used}' && bugs='{upgrade_bugs}'");
+    let builds = [new, old].map(|command| format!("{command}\nbugs=\"{OLD_BUGS} $bugs\""));
+    run_gate(
+        &scene,
+        [&builds[0], &builds[1]],
+        "[gate]\nsuite = ['upgrade']\nlimit = '15m'",
+    )
+}
+
+/// Runs a gate file on a candidate and a previous release. Each first runs a shell command, which may set `bugs` or
+/// `store`.
+fn run_gate(scene: &Scene, [new, old]: [&str; 2], file: &str) -> CommandOutput {
     for (name, command) in [("old", old), ("new", new)] {
         let script = format!(
             "#!/bin/sh\n\
              for arg; do case $arg in --raftDataDir=*) dir=${{arg#*=}};; esac; done\n\
+             store='{}'\n\
              {command}\n\
-             exec '{}' \"$@\" {OLD_BUGS} $bugs\n",
+             exec \"$store\" \"$@\" $bugs\n",
             binary().display()
         );
         fs::set_permissions(scene.file(name, script), fs::Permissions::from_mode(0o755))
             .expect("a mode");
     }
-    scene.file(
-        "gate.toml",
-        "format = 1\n[gate]\nsuite = [\"upgrade\"]\nlimit = \"15m\"\n",
-    );
+    scene.file("gate.toml", format!("format = 1\n{file}\n"));
     let line = "gate gate.toml --binary ./new --previous-binary ./old --json";
     let output = scene.run(&Vec::from_iter(line.split(' ')));
     assert!(leftovers(scene.dir.path()).is_empty());
@@ -70,4 +79,42 @@ fn a_bug_that_shows_only_in_an_upgrade_blocks() {
         .as_str()
         .expect("a command");
     assert!(command.contains("6f@previous="), "{command}");
+}
+
+#[test]
+fn a_single_panic_at_startup_blocks() {
+    let scene = Scene::new();
+    let plan = scene.file("plan.toml", "format = 1\nseed = 1\ntime = '1s'\ncluster = { nodes = 1 }\nworkloads = [{ name = 'register' }]");
+    let panics = format!("mkdir '{plan}.once' 2>&- && {{ echo 'panic: nil map' >&2; exit 2; }}");
+    let output = run_gate(
+        &scene,
+        [&panics, ""],
+        "plan = [{ file = 'plan.toml' }]\n[gate]\nlimit = '24s'",
+    );
+    assert_eq!(output.code, 3, "{}{}", output.stdout, output.stderr);
+    assert_eq!(
+        findings(&output.json(), "undecided")[0]["title"],
+        "Node fails: panic: nil map"
+    );
+}
+
+#[test]
+fn a_previous_release_of_an_earlier_stage_stops_the_gate_with_advice() {
+    let scene = Scene::new();
+    let [new, old] = ["6f", "6d"].map(|stage| {
+        let link = scene.dir.path().join(format!("keyquake-node-{stage}"));
+        std::os::unix::fs::symlink(binary(), &link).expect("a link");
+        format!("store='{}'", link.display())
+    });
+    let output = run_gate(
+        &scene,
+        [&new, &old],
+        "system = 'elastickv'\n[gate]\nsuite = ['upgrade']",
+    );
+    assert_eq!(output.code, 2, "{}{}", output.stdout, output.stderr);
+    assert!(
+        output.stderr.contains("--previous-binary 6d="),
+        "{}",
+        output.stderr
+    );
 }

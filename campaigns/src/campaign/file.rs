@@ -110,7 +110,12 @@ impl SuiteSelection {
 }
 
 impl GateRules {
-    /// Returns how often each plan runs on the candidate if there is time.
+    /// Returns whether `rounds` is set. It then also applies to the built-in plans that have no race.
+    pub fn has_rounds(&self) -> bool {
+        self.rounds.is_some()
+    }
+
+    /// Returns how often a plan that is repeated runs on the candidate if there is time.
     pub fn rounds(&self) -> usize {
         self.rounds
             .map_or(if self.suite.is_on() { 2 } else { 1 }, NonZeroUsize::get)

@@ -17,6 +17,7 @@ use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
 
 use super::tracked::{TrackedFinding, by_store, distinguish_titles, findings_among};
+use super::waiver::Waiver;
 
 const FORMAT: u32 = 1;
 
@@ -27,6 +28,8 @@ pub struct KnownFindings {
     pub format: u32,
     #[serde(default, rename = "finding")]
     pub findings: Vec<KnownFinding>,
+    #[serde(default, rename = "waiver")]
+    pub waivers: Vec<Waiver>,
 }
 
 /// The known-findings file. It is reread on every access, because users edit it while a campaign runs.
@@ -207,6 +210,14 @@ impl KnownFindings {
             path.display(),
             known.format
         );
+        for waiver in &known.waivers {
+            ensure!(
+                !waiver.because.trim().is_empty(),
+                "the waiver of {} in {} has no reason; fill in `because`",
+                waiver.id,
+                path.display()
+            );
+        }
         Ok(known)
     }
 

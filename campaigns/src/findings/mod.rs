@@ -11,3 +11,4 @@ pub mod known;
 pub mod masking;
 pub mod store;
 pub mod tracked;
+pub mod waiver;

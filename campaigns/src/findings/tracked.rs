@@ -282,6 +282,7 @@ pub mod tests {
                 kind: (*name).to_owned(),
                 circumstances: Circumstances::new(),
                 extent: 1,
+                is_fatal: false,
             }],
             ..FindingOccurrence::default()
         };

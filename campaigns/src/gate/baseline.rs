@@ -1,10 +1,11 @@
 //! The baseline file, which records the performance of the last release under each plan. CI keeps it between gates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use keyquake_results::counted;
 use keyquake_systems::text_file;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +55,17 @@ impl Baseline {
             .get(&result.name)
             .zip(result.trial.machine.as_ref());
         kinds.is_some_and(|(before, now)| before != now)
+    }
+
+    /// Returns a warning if the baseline does not apply to some of the results.
+    pub fn warning(&self, results: &[GateResult]) -> Option<String> {
+        let skipped = BTreeSet::from_iter(
+            results
+                .iter()
+                .filter(|one| self.is_from_other_host(one))
+                .map(|one| &one.name),
+        );
+        (!skipped.is_empty()).then(|| format!("Performance was not compared under {}, because the baseline was measured on different hardware.", counted(skipped.len(), "plan")))
     }
 
     pub fn is_slower(&self, result: &GateResult, factor: f64) -> bool {

@@ -1,5 +1,8 @@
 //! The two builds of a gate: which binaries a trial runs, and what identifies them.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
 use anyhow::{Context, ensure};
 use keyquake_docker::ImageSource;
 use keyquake_plan::version::split_build;
@@ -8,13 +11,48 @@ use keyquake_results::digest_file;
 use keyquake_runner::is_script;
 use keyquake_trials::binaries::digests;
 
+use super::identity::BuildIdentity;
 use super::samples::BuildSide;
-use super::session::GateOutline;
 use super::suite::PREVIOUS_BUILD;
 
 pub struct GateBuilds {
     pub candidate: Programs,
     pub previous: Option<Programs>,
+}
+
+/// The identities of both builds at the start of a gate.
+pub struct GateIdentities {
+    pub candidate: BuildIdentity,
+    /// Empty if there is no previous release.
+    pub previous: BuildIdentity,
+    /// Whether all plans test the store that is built into keyquake.
+    is_built_in: bool,
+    adapter: Vec<PathBuf>,
+}
+
+impl GateIdentities {
+    pub fn of(&self, side: BuildSide) -> &BuildIdentity {
+        match side {
+            BuildSide::Candidate => &self.candidate,
+            BuildSide::Previous => &self.previous,
+        }
+    }
+
+    /// Returns whether both builds consist of the same files. Compiled launchers can still start different stores.
+    pub fn are_identical(&self) -> bool {
+        self.previous.is_fixed && self.previous.key() == self.candidate.key()
+    }
+
+    /// Returns whether an earlier process with the same identities must have tested the same builds.
+    pub fn are_fixed(&self) -> bool {
+        self.is_built_in
+            || self.candidate.is_fixed && (self.previous.is_fixed || self.previous.parts.is_empty())
+    }
+}
+
+/// Returns whether a release name in a plan refers to the previous release.
+pub(super) fn is_previous(release: &str) -> bool {
+    split_build(release).1 == Some(PREVIOUS_BUILD)
 }
 
 impl GateBuilds {
@@ -39,11 +77,24 @@ impl GateBuilds {
     }
 
     /// Fails if a binary is missing or unreadable, so that no trial runs with a build that the user did not mean.
-    pub fn check<'a>(&self, plans: impl Iterator<Item = &'a Plan>) -> anyhow::Result<()> {
-        digests(&self.candidate).context("invalid candidate")?;
-        if let Some(previous) = &self.previous {
-            digests(previous).context("invalid previous release")?;
-        }
+    pub fn identify<'a>(
+        &self,
+        plans: impl Iterator<Item = &'a Plan> + Clone,
+    ) -> anyhow::Result<GateIdentities> {
+        let mut stores = plans
+            .clone()
+            .map(|plan| keyquake_systems::facts(plan.cluster.system));
+        let adapter = Vec::from_iter(BTreeSet::from_iter(
+            stores.clone().flat_map(|store| store.adapter_paths.clone()),
+        ));
+        let previous = self.previous.clone().unwrap_or_default();
+        let identities = GateIdentities {
+            candidate: BuildIdentity::of(&self.candidate, &adapter).context("invalid candidate")?,
+            previous: BuildIdentity::of(&previous, &adapter).context("invalid previous release")?,
+            is_built_in: self.candidate.all().next().is_none()
+                && stores.all(|store| store.is_built_in),
+            adapter,
+        };
         for plan in plans.filter(|_| self.candidate.all().next().is_none()) {
             let system = plan.cluster.system;
             let store = keyquake_systems::facts(system);
@@ -56,37 +107,29 @@ impl GateBuilds {
                 system.on_path()?;
             }
         }
-        Ok(())
+        Ok(identities)
     }
 
-    /// Fails if a binary has been replaced since the gate started. Its trials would count for the wrong build.
-    pub fn ensure_unchanged(&self, outline: &GateOutline) -> anyhow::Result<()> {
-        let builds = [
-            (
-                BuildSide::Candidate,
-                Some(&self.candidate),
-                &outline.programs,
-            ),
-            (
-                BuildSide::Previous,
-                self.previous.as_ref(),
-                &outline.previous,
-            ),
-        ];
-        for (side, programs, initial) in builds {
+    /// Fails if a build has been replaced since the gate started. Its trials would count for the wrong build.
+    pub fn ensure_unchanged(&self, identities: &GateIdentities) -> anyhow::Result<()> {
+        let previous = self
+            .previous
+            .iter()
+            .map(|programs| (BuildSide::Previous, programs));
+        for (side, programs) in previous.chain([(BuildSide::Candidate, &self.candidate)]) {
+            let initial = identities.of(side);
+            let is_unchanged = match BuildIdentity::of(programs, &identities.adapter) {
+                Ok(now) if now.is_fixed == initial.is_fixed => now == *initial,
+                // A busy container engine may have failed to respond.
+                _ => digests(programs).is_ok_and(|now| initial.parts.starts_with(&now)),
+            };
             ensure!(
-                programs.is_none_or(|programs| digests(programs).is_ok_and(|now| now == *initial)),
-                "a binary of the {side} was modified or removed while the gate was running; run the gate again on a \
-                 copy that does not change"
+                is_unchanged,
+                "a file or image of the {side} was modified or removed while the gate was running; run the gate again \
+                 on a copy that does not change"
             );
         }
         Ok(())
-    }
-
-    /// Returns whether both builds are known to be the same.
-    pub fn are_identical(&self) -> bool {
-        let previous = self.previous.as_ref().and_then(identity);
-        previous.is_some() && previous == identity(&self.candidate)
     }
 
     /// Returns whether any build is given as an image.
@@ -98,18 +141,6 @@ impl GateBuilds {
             .flat_map(Programs::all);
         all.any(|(_, source)| matches!(source, ImageSource::Named(_)))
     }
-}
-
-/// Returns the digests that identify a build. Returns `None` for a script, an image tag or a binary from the `PATH`,
-/// because the same bytes or name can start different builds.
-pub fn identity(programs: &Programs) -> Option<String> {
-    let is_fixed = programs.all().all(|(_, source)| match source {
-        ImageSource::Named(name) => name.contains("sha256:"),
-        ImageSource::Program(path) => !is_script(path),
-    });
-    let mut digests = digests(programs).ok()?;
-    digests.sort();
-    (is_fixed && !digests.is_empty()).then(|| digests.join("\n"))
 }
 
 /// Describes a build for the report, or returns `None` if no binary or image was given.
@@ -146,47 +177,15 @@ mod tests {
         };
         for (name, side) in [("new", "candidate"), ("old", "previous release")] {
             let (candidate, previous) = (build("new", "2"), build("old", "1"));
-            let outline = GateOutline {
-                programs: digests(&candidate).unwrap(),
-                previous: digests(&previous).unwrap(),
-                ..GateOutline::default()
-            };
             let builds = GateBuilds {
                 candidate,
                 previous: Some(previous),
             };
-            builds.ensure_unchanged(&outline).unwrap();
+            let identities = builds.identify(std::iter::empty()).unwrap();
+            builds.ensure_unchanged(&identities).unwrap();
             build(name, "rebuilt");
-            let error = builds.ensure_unchanged(&outline).unwrap_err();
+            let error = builds.ensure_unchanged(&identities).unwrap_err();
             assert!(error.to_string().contains(side), "{error}");
-        }
-    }
-
-    #[test]
-    fn equal_scripts_and_tags_are_not_identical_builds() {
-        let dir = tempfile::tempdir().unwrap();
-        let are_identical = |build: Programs| {
-            let previous = Some(build.clone());
-            GateBuilds {
-                candidate: build,
-                previous,
-            }
-            .are_identical()
-        };
-        for (name, text, expected) in [("binary", "\x7fELF", true), ("script", "#!/bin/sh", false)]
-        {
-            let path = dir.path().join(name);
-            std::fs::write(&path, text).unwrap();
-            assert_eq!(
-                are_identical(parse(&[path.display().to_string()], &[]).unwrap()),
-                expected
-            );
-        }
-        for (image, expected) in [("store@sha256:1", true), ("store:latest", false)] {
-            assert_eq!(
-                are_identical(parse(&[], &[image.to_owned()]).unwrap()),
-                expected
-            );
         }
     }
 }

@@ -7,40 +7,44 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use keyquake_findings::stable_hash;
-use keyquake_plan::Programs;
+use keyquake_plan::Plan;
 use keyquake_trials::binaries::own_digest;
 use keyquake_trials::clock;
 use keyquake_trials::progress::warn;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::builds::{GateBuilds, identity};
-use super::result::GateResult;
+use super::builds::{GateIdentities, is_previous};
+use super::result::{GateResult, digest};
+use super::samples::BuildSide;
 
 /// The directory of the cache, within the results directory.
 const DIRECTORY: &str = ".gate-cache";
 
 pub struct GateCache {
     directory: PathBuf,
-    /// The file that holds `began` until the gate has reached a decision, or `None` if the candidate has no identity.
+    /// The keys of the builds, indexed by [`BuildSide`].
+    builds: [Option<String>; 2],
+    /// The file that holds `began` until the gate has passed, or `None` if the candidate has no identity.
     unfinished: Option<PathBuf>,
     /// When the first process of this gate started. Older trials belong to other gates.
     pub began: Timestamp,
 }
 
 impl GateCache {
-    pub fn open(results: &Path, builds: &GateBuilds) -> anyhow::Result<GateCache> {
-        // Another build of keyquake or other hardware may find different violations. A store file needs no key of its
-        // own, because it is embedded in each plan.
-        let host = keyquake_runner::host().kind().unwrap_or_default();
-        let directory = results.join(DIRECTORY).join(key(&[&own_digest()?, &host]));
-        let previous = builds
-            .previous
-            .as_ref()
-            .and_then(identity)
-            .unwrap_or_default();
-        let unfinished = identity(&builds.candidate)
-            .map(|candidate| directory.join(key(&[&candidate, &previous]) + ".unfinished"));
+    pub fn open(results: &Path, identities: &GateIdentities) -> anyhow::Result<GateCache> {
+        // Another build of keyquake may find different violations. A store file needs no key of its own, because it is
+        // embedded in each plan. The host has none either, or a rerun elsewhere would forget what the candidate did.
+        let directory = results.join(DIRECTORY).join(key(&[&own_digest()?]));
+        let mut builds = [identities.candidate.key(), identities.previous.key()];
+        if identities.are_identical() {
+            // The candidate's trials must not count as those of the previous release.
+            builds[1] = builds[1].take().map(|key| key + "\nprevious");
+        }
+        let [candidate, previous] = builds.each_ref().map(Option::as_deref);
+        let unfinished = candidate.map(|candidate| {
+            directory.join(key(&[candidate, previous.unwrap_or_default()]) + ".unfinished")
+        });
         let began = unfinished
             .as_deref()
             .and_then(read)
@@ -50,6 +54,7 @@ impl GateCache {
         }
         Ok(GateCache {
             directory,
+            builds,
             unfinished,
             began,
         })
@@ -69,18 +74,18 @@ impl GateCache {
         }
     }
 
-    /// Returns the results of the plan with this name and digest.
-    pub fn results(&self, programs: &Programs, name: &str, plan: &str) -> Vec<GateResult> {
-        self.path(programs, name, plan)
+    /// Returns the results of a plan on one build.
+    pub fn results(&self, side: BuildSide, name: &str, plan: &Plan) -> Vec<GateResult> {
+        self.path(side, name, plan)
             .as_deref()
             .and_then(read)
             .unwrap_or_default()
     }
 
-    /// Adds a result, unless it has no verdict. The cause of such a failure is often the host.
-    pub fn add(&self, programs: &Programs, result: &GateResult) {
-        if let Some(path) = self.path(programs, &result.name, &result.plan)
-            && result.trial.verdict.is_some()
+    /// Adds a result, unless it has neither a verdict nor a finding. The cause of such a failure is often the host.
+    pub fn add(&self, side: BuildSide, plan: &Plan, result: &GateResult) {
+        if let Some(path) = self.path(side, &result.name, plan)
+            && (result.trial.verdict.is_some() || !result.trial.occurrences.is_empty())
         {
             let mut all: Vec<GateResult> = read(&path).unwrap_or_default();
             all.push(result.clone());
@@ -88,11 +93,16 @@ impl GateCache {
         }
     }
 
-    fn path(&self, programs: &Programs, name: &str, plan: &str) -> Option<PathBuf> {
-        Some(
-            self.directory
-                .join(key(&[&identity(programs)?, name, plan]) + ".json"),
-        )
+    fn path(&self, side: BuildSide, name: &str, plan: &Plan) -> Option<PathBuf> {
+        let build = |side: BuildSide| self.builds[side as usize].as_deref();
+        let is_upgrade = plan.releases().iter().any(|release| is_previous(release));
+        let other = if is_upgrade {
+            build(BuildSide::Previous)?
+        } else {
+            ""
+        };
+        let key = key(&[build(side)?, other, name, &digest(plan).ok()?]);
+        Some(self.directory.join(key + ".json"))
     }
 }
 

@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use keyquake_judge::Verdict;
 use keyquake_results::junit_of_checks;
 
-use super::report::{GateReport, Problem};
+use super::comparison::ComparisonResult;
+use super::report::GateReport;
 use super::result::RANDOM;
 
-/// Returns JUnit XML with a test case for each plan, random trial and blocking finding.
+/// The verdict and the message of a test case that did not pass. A valid one is skipped.
+type CaseResult = Option<(Verdict, String)>;
+
+/// Returns JUnit XML with a test case for each plan, each random trial, and each finding that is not pre-existing.
 pub fn junit(report: &GateReport) -> String {
-    let mut cases: BTreeMap<String, (Option<&Problem>, Duration)> = BTreeMap::new();
+    let mut cases: BTreeMap<String, (CaseResult, Duration)> = BTreeMap::new();
     let random = Vec::from_iter(report.trials.iter().filter(|line| line.name == RANDOM));
     let case_name = |name: &str, run: Option<&String>| match random
         .iter()
@@ -30,12 +35,37 @@ pub fn junit(report: &GateReport) -> String {
             .entry(case_name(&problem.name, problem.run.as_ref()))
             .or_default();
         // A finding can be listed as several problems, worst first.
-        first.get_or_insert(problem);
+        first.get_or_insert((problem.kind.verdict(), problem.text.clone()));
+    }
+    let mut skip = |name: &String, text: String| {
+        cases
+            .entry(name.clone())
+            .or_default()
+            .0
+            .get_or_insert((Verdict::Valid, text));
+    };
+    for line in report.plans.iter().filter(|line| line.name != RANDOM) {
+        if let Some(reason) = &line.reason {
+            skip(&line.name, format!("Not tested: {reason}"));
+        }
+    }
+    for (result, label) in [
+        (ComparisonResult::Rare, "Rare"),
+        (ComparisonResult::Waived, "Waived"),
+    ] {
+        for one in report.findings(result) {
+            skip(
+                &one.id,
+                format!("{label}: {}. {}", one.headline(), one.evidence()),
+            );
+        }
     }
     let cases = cases.iter().map(|(name, (problem, took))| {
         (
             name.as_str(),
-            problem.map(|one| (one.kind.verdict(), one.text.as_str())),
+            problem
+                .as_ref()
+                .map(|(verdict, text)| (*verdict, text.as_str())),
             *took,
         )
     });
@@ -44,11 +74,9 @@ pub fn junit(report: &GateReport) -> String {
 
 #[cfg(test)]
 mod tests {
-    use keyquake_judge::Verdict;
-
     use super::*;
     use crate::gate::decision::tests::{decided, result, work};
-    use crate::gate::report::ProblemKind;
+    use crate::gate::report::{Problem, ProblemKind};
 
     fn report() -> GateReport {
         let problem =

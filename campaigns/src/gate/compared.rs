@@ -12,6 +12,7 @@ use super::comparison::{ComparisonResult, Occurrences, SymptomComparison};
 use super::evidence::GateEvidence;
 use super::samples::PlanSamples;
 use crate::findings::known::KnownFindings;
+use crate::findings::waiver::Waiver;
 
 /// A finding of the candidate build, compared with the previous release. If it was compared more than once, for
 /// different violations or plans, this holds the worst result.
@@ -24,6 +25,14 @@ pub struct ComparedFinding {
     pub circumstances: Circumstances,
     pub result: ComparisonResult,
     pub is_accepted: bool,
+    /// See [`SymptomComparison::is_new_harm`].
+    pub is_new_harm: bool,
+    /// Whether the finding is an outage that never ended.
+    #[serde(skip)]
+    is_lasting: bool,
+    /// The waiver, if it decides the result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiver: Option<Waiver>,
     /// Whether the gate ended while more trials could still have changed the result.
     pub is_cut_short: bool,
     pub plan: String,
@@ -56,12 +65,18 @@ pub fn compared(evidence: &GateEvidence, known: &KnownFindings) -> Vec<ComparedF
     }
     all.sort_by_key(|one| {
         let evidence = Reverse((one.is_cut_short, one.previous.trials));
-        (Reverse(one.result), one.severity, one.is_accepted, evidence)
+        (
+            Reverse(one.result),
+            one.severity,
+            one.is_accepted,
+            !one.is_new_harm,
+            evidence,
+        )
     });
     // Deduplicate accepted and unaccepted occurrences separately, so that an accepted one never hides an unaccepted
     // one.
     let mut seen = BTreeSet::new();
-    all.retain(|one| seen.insert((one.id.clone(), one.is_accepted)));
+    all.retain(|one| seen.insert((one.id.clone(), one.is_accepted && !one.is_new_harm)));
     all
 }
 
@@ -87,8 +102,7 @@ impl ComparedFinding {
         known: &KnownFindings,
     ) -> Option<ComparedFinding> {
         let (violation, today) = (one.violation.as_ref()?, clock::local().date());
-        // Prefer the latest run, because the directories of cached runs may be gone.
-        let occurrences = plan.candidate.iter().rev().flat_map(|sample| {
+        let occurrences = plan.candidate.iter().flat_map(|sample| {
             let same = sample
                 .violations()
                 .filter(|(_, other)| other.is_same_symptom(violation));
@@ -100,8 +114,9 @@ impl ComparedFinding {
                 )
             })
         });
-        let (is_accepted, sample, occurrence) =
-            occurrences.min_by_key(|(is_accepted, ..)| *is_accepted)?;
+        // Prefer the first run of this process. Cached runs may be gone, and later ones may have lost their data.
+        let (is_accepted, sample, occurrence) = occurrences
+            .min_by_key(|(is_accepted, sample, _)| (*is_accepted, sample.is_restored))?;
         Some(ComparedFinding {
             id: occurrence.signature.id(),
             title: occurrence.title(),
@@ -110,6 +125,12 @@ impl ComparedFinding {
             circumstances: violation.circumstances.clone(),
             result: one.result,
             is_accepted,
+            is_new_harm: one.is_new_harm(),
+            is_lasting: violation.is_fatal && occurrence.is_timing_related(),
+            waiver: one
+                .waiver
+                .clone()
+                .filter(|_| one.result == ComparisonResult::Waived),
             is_cut_short: one.is_open,
             plan: plan.name.clone(),
             other_plans,
@@ -122,8 +143,11 @@ impl ComparedFinding {
 
     /// Returns the finding's title, followed by the circumstances in which it occurred.
     pub fn headline(&self) -> String {
-        let circumstances = self.circumstances.iter().map(|one| format!(", {one}"));
-        format!("{}{}", self.title, String::from_iter(circumstances))
+        let circumstances = self.circumstances.iter().map(ToString::to_string);
+        let details = circumstances
+            .filter(|text| !self.title.contains(text))
+            .chain(self.is_lasting.then(|| "without recovery".to_owned()));
+        details.fold(self.title.clone(), |title, text| format!("{title}, {text}"))
     }
 
     /// Returns whether the previous release has shown the finding only under a different plan.
@@ -143,7 +167,7 @@ impl ComparedFinding {
         );
         if previous.shown > 0 && candidate.median_extent != previous.median_extent {
             text += &format!(
-                " (median number of affected locations, writes or keys: {}, previously {})",
+                " (median number of affected locations, writes, keys or seconds: {}, previously {})",
                 candidate.median_extent, previous.median_extent
             );
         } else if self.is_known_from_another_plan() {

@@ -1,10 +1,12 @@
 //! Counts how often each build showed a symptom under one plan. [`super::evidence`] decides the result.
 
-use keyquake_findings::{FindingOccurrence, Severity, Violation};
+use keyquake_findings::{FindingOccurrence, Violation};
 use serde::Serialize;
 
-use super::odds::{PairEvidence, ln_binomial, shown, suspicion};
+use super::odds::{PairEvidence, rank_odds, suspicion};
+use super::preemption::ViolationStep;
 use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanSamples};
+use crate::findings::waiver::Waiver;
 
 /// A comparison is abandoned after this many consecutive trials of one build that could not have shown the symptom.
 const BLIND_TRIALS: usize = 4;
@@ -18,6 +20,8 @@ pub enum ComparisonResult {
     PreExisting,
     /// The previous release has never shown the symptom, and reruns prove that it is rare on the candidate.
     Rare,
+    /// The symptom would be undecided or a regression, but the user has waived it.
+    Waived,
     Undecided,
     Regression,
 }
@@ -55,7 +59,9 @@ impl Occurrences {
 pub struct SymptomComparison {
     /// The violation, or `None` if the symptom is that the plan does not complete.
     pub violation: Option<Violation>,
-    pub severity: Severity,
+    /// Whether the symptom is data loss, exposure, a crash or a lasting outage.
+    pub is_harmful: bool,
+    pub waiver: Option<Waiver>,
     pub candidate: Occurrences,
     pub previous: Occurrences,
     /// The number of the candidate's trials since the first occurrence.
@@ -63,8 +69,7 @@ pub struct SymptomComparison {
     pub(super) pairs: PairEvidence,
     /// See [`suspicion`].
     pub suspicion: f64,
-    /// If every occurrence on the candidate affected far more data than on the previous release, the odds against
-    /// that happening by chance.
+    /// If the candidate has affected far more data than the previous release, the odds against that happening by chance.
     pub(super) wider: Option<f64>,
     /// Whether host load can cause the symptom, and the plan has not run in isolation yet.
     pub(super) may_be_load: bool,
@@ -75,6 +80,8 @@ pub struct SymptomComparison {
     pub is_open: bool,
     /// Whether the candidate's next trial must run in isolation.
     pub needs_isolation: bool,
+    /// Whether only trials of the previous release can settle the comparison.
+    pub awaits_previous: bool,
 }
 
 /// Returns a comparison for each symptom that the candidate has shown under a plan. All of them are undecided.
@@ -86,10 +93,21 @@ pub fn comparisons(plan: &PlanSamples) -> Vec<SymptomComparison> {
             all.extend(of_violation(plan, occurrence, violation));
         }
     }
+    // A finding that is waived, or that keeps the cluster from starting, has a comparison of its own.
+    let is_explained = |one: &BuildSample| {
+        one.occurrences.iter().any(|found| {
+            !one.has_verdict()
+                || plan.waiver(found).is_some()
+                    && one.disruptions.contains_key(&found.signature.id())
+        })
+    };
+    let extent = |one: &BuildSample| (!is_explained(one)).then_some(u64::from(one.is_stopped()));
     // A busy host stops a trial now and then, so a single one is only repeated.
-    if plan.role.must_complete() && plan.current().filter(|one| one.is_stopped()).count() > 1 {
-        all.extend(compare(plan, true, |sample| {
-            Some(u64::from(sample.is_stopped()))
+    let stopped = plan.current().filter(|one| extent(one) == Some(1)).count();
+    if plan.role.must_complete() && (stopped > 1 || plan.current().any(BuildSample::is_blank)) {
+        all.extend(compare(plan, false, extent).map(|one| SymptomComparison {
+            may_be_load: !plan.has_run_alone(),
+            ..one
         }));
     }
     all
@@ -104,6 +122,7 @@ fn of_violation(
     // count as clean, provided that the violation can occur in such a trial.
     let occurs_when_stopped =
         (plan.candidate.iter()).any(|one| one.is_stopped() && one.extent(violation) > 0);
+    let step = ViolationStep::of(plan, violation);
     let extent = |sample: &BuildSample| {
         let extent = sample.extent(violation);
         let is_checked = sample.gap.as_ref().is_none_or(|gap| {
@@ -116,12 +135,31 @@ fn of_violation(
             };
             has_run && !gap.invariants.contains(&occurrence.invariant)
         });
-        (extent > 0 || is_checked).then_some(extent)
+        (extent > 0 || is_checked && step.preemption(sample).is_none()).then_some(extent)
     };
+    let findings = || {
+        let all = plan.candidate.iter().flat_map(BuildSample::violations);
+        all.filter(|(_, other)| other.is_same_symptom(violation))
+            .map(|(found, _)| found)
+    };
+    let is_harmful = violation.is_fatal || findings().any(|found| found.severity().is_critical());
+    // The host may have been more or less busy during an earlier gate, but harm is never forgotten.
+    let compared = compare(plan, is_harmful || !occurrence.is_timing_related(), extent)?;
+    let is_preempted = compared.previous.trials == 0 && plan.previous.len() >= BLIND_TRIALS;
+    let preemption = plan
+        .previous
+        .iter()
+        .find_map(|one| step.preemption(one))
+        .filter(|_| is_preempted);
     Some(SymptomComparison {
         violation: Some(violation.clone()),
-        severity: occurrence.severity(),
-        ..compare(plan, occurrence.is_timing_related(), extent)?
+        is_harmful,
+        waiver: findings().find_map(|found| plan.waiver(found)).cloned(),
+        may_be_load: occurrence.is_timing_related() && !plan.has_run_alone(),
+        failure: preemption
+            .map(|one| one.to_string())
+            .or(compared.failure.clone()),
+        ..compared
     })
 }
 
@@ -129,20 +167,18 @@ fn of_violation(
 /// shown the symptom.
 fn compare(
     plan: &PlanSamples,
-    depends_on_load: bool,
+    includes_earlier_gates: bool,
     extent: impl Fn(&BuildSample) -> Option<u64>,
 ) -> Option<SymptomComparison> {
     let sides = [BuildSide::Candidate, BuildSide::Previous];
-    // The host may have been more or less busy during an earlier gate.
-    let counts = |sample: &&BuildSample| !(depends_on_load && sample.is_earlier);
+    let counts = |sample: &&BuildSample| includes_earlier_gates || !sample.is_earlier;
     let [new, old] =
         sides.map(|side| Vec::from_iter(plan.of(side).iter().filter(counts).filter_map(&extent)));
     // Exclude the first occurrence from the pairs. It started this comparison, so counting it would bias the test.
     let repeats = &new[new.iter().position(|extent| *extent > 0)? + 1..];
     let (candidate, previous) = (Occurrences::of(&new), Occurrences::of(&old));
-    let is_wider = previous.shown > 0
-        && candidate.median_extent >= WIDER_FACTOR * previous.median_extent
-        && new.iter().filter(|extent| **extent > 0).min() > old.iter().max();
+    let is_wider =
+        previous.shown > 0 && candidate.median_extent >= WIDER_FACTOR * previous.median_extent;
     let failure = sides.into_iter().find_map(|side| {
         let last: &[BuildSample; BLIND_TRIALS] = plan.of(side).last_chunk()?;
         let reason = &last[BLIND_TRIALS - 1].gap.as_ref()?.reason;
@@ -154,22 +190,29 @@ fn compare(
     });
     Some(SymptomComparison {
         violation: None,
-        severity: Severity::Availability,
+        is_harmful: false,
+        waiver: None,
         candidate,
         previous,
         repeats: repeats.len(),
         pairs: PairEvidence::of(repeats, &old),
         suspicion: suspicion(&new, &old),
-        wider: is_wider.then(|| ln_binomial(shown(&new) + shown(&old), shown(&old)).exp()),
-        may_be_load: depends_on_load && !plan.has_run_alone(),
+        wider: is_wider.then(|| rank_odds(&new, &old)).flatten(),
+        may_be_load: false,
         failure,
         result: ComparisonResult::Undecided,
         is_open: true,
         needs_isolation: false,
+        awaits_previous: false,
     })
 }
 
 impl SymptomComparison {
+    /// Returns whether this is harm that the previous release has not shown under the same plan. Only a waiver lets it pass.
+    pub fn is_new_harm(&self) -> bool {
+        self.is_harmful && self.previous.shown == 0
+    }
+
     /// Returns the number of trials that both builds have run since the symptom appeared.
     pub fn depth(&self) -> usize {
         (self.repeats + 1).min(self.previous.trials)

@@ -16,7 +16,7 @@ use super::report::{
 };
 use super::result::{GateResult, RANDOM};
 use super::samples::{BuildSample, PlanRole, PlanSamples};
-use super::session::GateWork;
+use super::session::{GateOutline, GateWork};
 use super::speed::Speed;
 use crate::findings::known::KnownFindings;
 
@@ -55,11 +55,11 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
     scope
         .plans
         .retain(|name| outline.role(name) != PlanRole::Optional);
-    let evidence = evidence(work);
+    let evidence = evidence(work, known);
     let findings = GateFindings::of(done, known);
     let compared = compared(&evidence, known);
     let mut problems = if evidence.has_previous() {
-        let blocking = |one| compared_problem(one, outline.block_pre_existing, &scope.advice);
+        let blocking = |one| compared_problem(one, outline, &scope.advice);
         compared.iter().filter_map(blocking).collect()
     } else {
         findings.problems.clone()
@@ -108,6 +108,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         speed: result.speed,
         before: outline.baseline.before(result).copied(),
         machine: result.trial.machine.clone(),
+        was_starved: result.trial.was_starved,
         is_other_machine: outline.baseline.is_from_other_host(result),
     };
     GateReport {
@@ -126,7 +127,11 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         plans,
         trials: done.iter().map(line).collect(),
         accepted: findings.accepted.iter().map(|one| one.id.clone()).collect(),
-        warnings: Vec::from_iter(findings.warning()),
+        warnings: findings
+            .warning()
+            .into_iter()
+            .chain(outline.baseline.warning(done))
+            .collect(),
         accepted_because: findings.accepted,
         compared,
     }
@@ -134,7 +139,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
 
 /// Combines the comparisons with all trials of the candidate. A trial is missing from the comparisons if there is no
 /// previous release, or if its shard was killed.
-fn evidence(work: &GateWork) -> GateEvidence {
+fn evidence(work: &GateWork, known: &KnownFindings) -> GateEvidence {
     let mut plans = work.compared.clone();
     for result in &work.done {
         let sample = BuildSample::of(&result.trial);
@@ -160,6 +165,7 @@ fn evidence(work: &GateWork) -> GateEvidence {
     let mut evidence = work.outline.evidence();
     for mut plan in plans {
         plan.role = work.outline.role(&plan.name);
+        plan.waivers = work.outline.waivers(known);
         evidence.add_plan(plan);
     }
     evidence
@@ -168,7 +174,7 @@ fn evidence(work: &GateWork) -> GateEvidence {
 /// Returns the problem for a compared finding, or `None` if the finding does not block the release.
 fn compared_problem(
     finding: &ComparedFinding,
-    block_pre_existing: bool,
+    outline: &GateOutline,
     advice: &str,
 ) -> Option<Problem> {
     let strict = || "It is not accepted, and `block-pre-existing` is set".to_owned();
@@ -178,19 +184,32 @@ fn compared_problem(
             "Regression",
             format!("Observed: {}", finding.observed),
         ),
+        ComparisonResult::Waived => return None,
+        ComparisonResult::Undecided if finding.is_new_harm => {
+            let next = finding.failure.as_deref().unwrap_or(advice);
+            let details = format!(
+                "Observed: {}. This blocks the release until the previous release shows it under the same plan, or you \
+                 waive it. {next}",
+                finding.observed
+            );
+            (ProblemKind::Undecided, "Undecided", details)
+        }
         _ if finding.is_accepted => return None,
         ComparisonResult::Undecided => {
             let details = finding.failure.as_deref().unwrap_or(advice);
             (ProblemKind::Undecided, "Undecided", details.to_owned())
         }
-        _ if !block_pre_existing => return None,
+        _ if !outline.block_pre_existing => return None,
         ComparisonResult::PreExisting => (ProblemKind::Finding, "Pre-existing", strict()),
         ComparisonResult::Rare => (ProblemKind::Finding, "Rare", strict()),
     };
     let title = format!("{} ({})", finding.headline(), finding.severity);
     let parts = [title, finding.evidence(), details];
     Some(Problem {
-        needs_time: kind == ProblemKind::Undecided && finding.failure.is_none(),
+        needs_time: kind == ProblemKind::Undecided
+            && finding.failure.is_none()
+            && !finding.is_new_harm,
+        waiver: (kind != ProblemKind::Finding).then(|| outline.blank_waiver(&finding.id)),
         ..Problem::compared(kind, &finding.id, result, parts, &finding.run)
     })
 }

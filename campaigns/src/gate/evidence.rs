@@ -2,9 +2,9 @@
 //!
 //! A comparison blocks the release until the trials speak against a large regression. It stays open beyond that point,
 //! and gets more trials while there is time. Blocking on every open comparison would reject most builds of a store
-//! that has many intermittent bugs.
+//! that has many intermittent bugs. [New harm](SymptomComparison::is_new_harm) is the exception, and always blocks.
 
-use keyquake_findings::{Severity, Violation};
+use keyquake_findings::Violation;
 
 use super::comparison::{ComparisonResult, SymptomComparison, comparisons};
 use super::odds::PairEvidence;
@@ -22,8 +22,10 @@ const SUSPECT_IF_ALWAYS: f64 = 0.15;
 /// Below this suspicion, a comparison is closed.
 const CLEARED: f64 = 0.05;
 /// A violation that the previous release has never shown blocks the release until both builds have run this many trials
-/// for each occurrence. For data loss, the comparison stays open for twice as many.
+/// for each occurrence.
 const TRIALS_FOR_RARE: usize = 4;
+/// A symptom that the previous release has shown in all of this many trials cannot have become much more frequent.
+const TRIALS_FOR_ALWAYS: usize = 3;
 
 pub struct GateEvidence {
     plans: Vec<PlanEvidence>,
@@ -45,8 +47,10 @@ pub struct PlanEvidence {
 struct Pooled {
     pairs: PairEvidence,
     is_on_previous: bool,
-    /// Whether both builds have been shown to always have the violation under some plan.
+    /// Whether the previous release has been shown to always have the violation under some plan.
     is_deterministic: bool,
+    /// Whether the candidate has repeatedly failed to start without a known reason, and the previous release never.
+    has_new_blank_trials: bool,
 }
 
 impl GateEvidence {
@@ -121,6 +125,7 @@ impl GateEvidence {
                 let one = &self.plans[at].comparisons[symptom];
                 let mut changed = self.plans[position].comparisons.iter();
                 if self.on_previous.len() == known
+                    && one.violation.is_some()
                     && !changed.any(|other| other.has_symptom_of(one))
                 {
                     continue;
@@ -131,10 +136,11 @@ impl GateEvidence {
                     comparisons,
                 } = &mut self.plans[at];
                 let one = &mut comparisons[symptom];
-                if samples.is_same_build {
-                    (one.result, one.is_open) = (ComparisonResult::PreExisting, false);
-                } else {
-                    decide(one, pooled, threshold);
+                decide(one, samples, pooled, threshold);
+                // One trial of the previous release shows whether the waiver is needed at all.
+                if one.waiver.is_some() && one.result >= ComparisonResult::Undecided {
+                    (one.result, one.is_open) =
+                        (ComparisonResult::Waived, samples.previous.is_empty());
                 }
             }
         }
@@ -146,10 +152,18 @@ impl GateEvidence {
             pooled.pairs.pool(other.pairs);
             pooled.is_deterministic |= one.violation.is_some()
                 && other.previous.is_always()
-                && other.candidate.is_always()
-                && other.repeats > 0
-                && other.suspicion <= SUSPECT_IF_ALWAYS;
+                && other.previous.trials >= TRIALS_FOR_ALWAYS;
         }
+        let blank = |side| {
+            self.plans
+                .iter()
+                .flat_map(|plan| plan.samples.of(side))
+                .filter(|one| one.is_blank())
+                .count()
+        };
+        pooled.has_new_blank_trials = one.violation.is_none()
+            && blank(BuildSide::Candidate) > 1
+            && blank(BuildSide::Previous) == 0;
         pooled.is_on_previous = match &one.violation {
             Some(violation) => self.on_previous.iter().any(|old| old.covers(violation)),
             None => one.previous.shown > 0,
@@ -159,35 +173,43 @@ impl GateEvidence {
 }
 
 /// Sets the result of a comparison. A regression needs odds of at least `threshold`.
-fn decide(one: &mut SymptomComparison, pooled: Pooled, threshold: f64) {
+fn decide(one: &mut SymptomComparison, plan: &PlanSamples, pooled: Pooled, threshold: f64) {
     let own = one.pairs.ratio();
     let is_worse = own >= threshold
         || own > 1.0 && pooled.pairs.ratio() >= threshold
         || one.wider.is_some_and(|odds| odds >= threshold);
-    one.needs_isolation = one.may_be_load && (is_worse || !pooled.is_on_previous);
+    let is_single_stop = one.violation.is_none() && one.candidate.shown == 1;
+    one.needs_isolation =
+        one.may_be_load && (is_worse || !pooled.is_on_previous && !is_single_stop);
     if is_worse && !one.needs_isolation {
         (one.result, one.is_open) = (ComparisonResult::Regression, false);
         return;
     }
     let (candidate, previous) = (one.candidate, one.previous);
     let is_new = one.violation.is_some() && !pooled.is_on_previous;
-    let trials_for_rare = TRIALS_FOR_RARE * candidate.shown;
-    // A bug that always occurs on both builds need not be confirmed again under every plan.
-    let is_known_tie = pooled.is_deterministic && previous.is_always();
-    let is_unrefuted = previous.trials == 0
-        || one.suspicion > SUSPECT
-        || candidate.is_always()
-            && !is_known_tie
-            && (candidate.trials < 2 || one.suspicion > SUSPECT_IF_ALWAYS);
+    // An old bug needs no confirmation, unless the candidate looks worse or a race could hide that it is.
+    let is_no_worse = previous.shown > 0
+        && candidate.shown * previous.trials <= previous.shown * candidate.trials;
+    let is_settled = is_single_stop
+        || is_no_worse && plan.is_repeatable
+        || previous.is_always()
+            && (pooled.is_deterministic || previous.trials >= TRIALS_FOR_ALWAYS);
+    let is_unrefuted = !is_settled
+        && (previous.trials == 0
+            || one.suspicion > SUSPECT
+            || candidate.is_always()
+                && (candidate.trials < 2 || one.suspicion > SUSPECT_IF_ALWAYS));
     // The extents of an infrequent violation would take too long to compare.
     let seems_wider = one.wider.is_some() && 2 * candidate.shown > candidate.trials;
-    // Plaintext or a key on disk is never harmless, however rare it is.
     let is_unexplained =
-        is_new && (one.severity == Severity::Exposure || one.depth() < trials_for_rare);
-    let blocks = is_unrefuted || seems_wider || is_unexplained || one.needs_isolation;
-    one.is_open = blocks
-        || one.suspicion > CLEARED
-        || is_new && one.severity.is_critical() && one.depth() < 2 * trials_for_rare;
+        is_new && !one.is_harmful && one.depth() < TRIALS_FOR_RARE * candidate.shown;
+    let needs_pairs = is_unrefuted && !previous.is_always()
+        || seems_wider
+        || is_unexplained
+        || one.needs_isolation;
+    let blocks = needs_pairs || is_unrefuted || one.is_new_harm() || pooled.has_new_blank_trials;
+    one.awaits_previous = blocks && !needs_pairs;
+    one.is_open = blocks || !is_settled && one.suspicion > CLEARED;
     one.result = if blocks || one.is_open && one.failure.is_some() {
         ComparisonResult::Undecided
     } else if pooled.is_on_previous {

@@ -65,7 +65,9 @@ fn merged_report(
     let outline = &job.latest().work.outline;
     let mut done: Vec<GateResult> = last.iter().flat_map(|one| one.work.done.clone()).collect();
     // A violation counts even if the shard was later rerun and did not reproduce it.
-    let is_violated = |result: &&GateResult| result.trial.verdict == Some(Verdict::Violated);
+    let is_violated = |result: &&GateResult| {
+        result.trial.verdict == Some(Verdict::Violated) || !result.trial.occurrences.is_empty()
+    };
     let all = job.sessions.iter().flat_map(|one| &one.work.done);
     for result in all.filter(is_violated) {
         if !done.iter().any(|one| one.trial.id == result.trial.id) {

@@ -17,21 +17,25 @@ pub mod comparison;
 pub mod decision;
 pub mod evidence;
 mod findings;
+pub mod identity;
 mod kms;
 pub mod merge;
 mod odds;
 pub mod page;
 pub mod parts;
 pub mod plans;
+mod preemption;
 pub mod queue;
 pub mod report;
 pub mod result;
+mod retention;
 pub mod samples;
 pub mod schedule;
 pub mod session;
 #[cfg(test)]
 mod simulation;
 pub mod speed;
+pub mod stage;
 pub mod status;
 pub mod suite;
 

@@ -58,8 +58,37 @@ pub fn suspicion(candidate: &[u64], previous: &[u64]) -> f64 {
     (rises.fold(f64::NEG_INFINITY, f64::max) - equal).exp()
 }
 
+/// Returns the odds against the candidate's extents ranking as high as they do by chance, or `None` unless they are
+/// higher in two thirds of all pairs of occurrences. This is the exact Mann-Whitney test.
+pub fn rank_odds(candidate: &[u64], previous: &[u64]) -> Option<f64> {
+    let (new, old) = (shown(candidate), shown(previous));
+    let pairs = candidate
+        .iter()
+        .flat_map(|one| previous.iter().map(move |other| (*one, *other)));
+    // A tie counts half.
+    let halves = pairs
+        .filter(|(one, _)| *one > 0)
+        .map(|(one, other)| usize::from(one <= other) + usize::from(one < other));
+    let inversions = halves.sum::<usize>().div_ceil(2);
+    if 3 * inversions > new * old {
+        return None;
+    }
+    // The numbers of orders with 0, 1, … inversions are the coefficients of a Gaussian binomial.
+    let mut orders = vec![0.0; inversions + 1];
+    orders[0] = 1.0;
+    for step in 1..=new {
+        for at in (old + step..=inversions).rev() {
+            orders[at] -= orders[at - old - step];
+        }
+        for at in step..=inversions {
+            orders[at] += orders[at - step];
+        }
+    }
+    Some(ln_binomial(new + old, old).exp() / orders.iter().sum::<f64>())
+}
+
 /// Returns the logarithm of the number of ways to choose `some` of `all` items.
-pub fn ln_binomial(all: usize, some: usize) -> f64 {
+fn ln_binomial(all: usize, some: usize) -> f64 {
     (0..some)
         .map(|at| ((all - at) as f64 / (at + 1) as f64).ln())
         .sum()
@@ -68,6 +97,16 @@ pub fn ln_binomial(all: usize, some: usize) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rank_odds_match_the_exact_distribution() {
+        // Of the 70 orders of four and four values, 1, 1, 2, 3, 5 and 5 have zero to five inversions.
+        for (candidate, orders) in [([50, 60, 70, 80], 1.0), ([5, 35, 70, 80], 17.0)] {
+            let odds = rank_odds(&candidate, &[0, 10, 20, 30, 40]).unwrap();
+            assert!((odds - 70.0 / orders).abs() < 1e-6, "{odds}");
+        }
+        assert_eq!(rank_odds(&[2; 4], &[2; 4]), None);
+    }
 
     #[test]
     fn a_pair_of_equal_builds_is_not_expected_to_add_evidence() {

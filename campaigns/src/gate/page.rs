@@ -1,8 +1,9 @@
-//! Renders a gate's report as Markdown and HTML: the builds, the decision, what blocks the release, the plans, and
-//! finally the old findings.
+//! Renders a gate's report as Markdown and HTML: the builds, the decision, what blocks the release, the other
+//! findings, and finally the plans.
 
 mod tables;
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -21,6 +22,18 @@ use crate::campaign::section::{LinkedText, Section, page_with};
 
 /// The directory of the latest report, within the results directory.
 const REPORT_DIR: &str = "gate";
+/// The file in that directory that lists one run for each problem, for CI jobs to archive.
+const BLOCKING_RUNS: &str = "blocking-runs.txt";
+const HOW_TO_WAIVE: &str =
+    "To release this build anyway, add this to the known-findings file, with your reason:";
+
+/// Returns the problems that have a section, each with its label.
+fn sections(report: &GateReport) -> impl Iterator<Item = (&'static str, &Problem)> {
+    report
+        .problems
+        .iter()
+        .filter_map(|one| Some((tables::section_label(one)?, one)))
+}
 
 fn regressions(report: &GateReport) -> impl Iterator<Item = &Problem> {
     report
@@ -48,7 +61,25 @@ fn headline(report: &GateReport) -> String {
             part.shard
         )
     } else if report.verdict == Verdict::Valid {
-        "this build may be released".to_owned()
+        let caveats = [
+            (report.untested().count(), "untested plan"),
+            (
+                report.findings(ComparisonResult::Rare).count(),
+                "rare finding",
+            ),
+            (
+                report.findings(ComparisonResult::Waived).count(),
+                "waived finding",
+            ),
+        ];
+        let caveats = caveats
+            .into_iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, noun)| counted(count, noun));
+        match Vec::from_iter(caveats).join(", ").as_str() {
+            "" => "this build may be released".to_owned(),
+            caveats => format!("this build may be released ({caveats})"),
+        }
     } else if regressions(report).next().is_some() {
         blocked_by(regressions(report).count(), "regression")
     } else if !report.is_final()
@@ -96,6 +127,27 @@ fn summary(report: &GateReport) -> Vec<String> {
     if stopped > 0 {
         reason += &format!(" Old bugs stop {}.", counted(stopped, "plan"));
     }
+    let (new, old) = report.plans.iter().fold((0, 0), |(new, old), line| {
+        (new + line.candidate.stopped, old + line.previous.stopped)
+    });
+    if new > 0 {
+        reason += &format!(
+            " {} of the candidate did not complete",
+            counted(new, "trial")
+        );
+        reason += &if old > 0 {
+            format!(", and {old} of the previous release.")
+        } else {
+            ".".to_owned()
+        };
+    }
+    let starved = report.trials.iter().filter(|line| line.was_starved).count();
+    if 4 * starved > report.trials.len() {
+        reason += &format!(
+            " The host was overloaded in {starved} of {}, which can make plans inconclusive.",
+            counted(report.trials.len(), "trial")
+        );
+    }
     if report.verdict != Verdict::Valid {
         let can_continue = |one: &Problem| one.needs_time || one.kind == ProblemKind::Interrupted;
         let advice = !report.is_final() && report.problems.iter().any(can_continue);
@@ -104,24 +156,16 @@ fn summary(report: &GateReport) -> Vec<String> {
             .chain(advice.then(|| report.advice.clone()))
             .collect();
     }
-    let rare = report
-        .compared
-        .iter()
-        .filter(|one| one.result == ComparisonResult::Rare)
-        .count();
+    let rare = report.findings(ComparisonResult::Rare).count();
     if rare > 0 {
         reason += &format!(
             " {} appeared only on the candidate, but too rarely to compare.",
             counted(rare, "finding")
         );
-    } else if report
-        .trials
-        .iter()
-        .all(|line| line.verdict != Some(Verdict::Violated))
-    {
+    } else if report.plans.iter().all(|line| line.candidate.violated == 0) {
         reason += " No trial found a violation.";
     } else {
-        reason += " All findings are pre-existing or accepted.";
+        reason += " All findings are pre-existing, accepted or waived.";
     }
     let rounds = tested.map(|line| line.conclusive).min().unwrap_or_default();
     let missed = |rate: f64| 100.0 * (1.0 - rate).powf(rounds as f64);
@@ -133,11 +177,11 @@ fn summary(report: &GateReport) -> Vec<String> {
         missed(0.1)
     );
     if !report.compared.is_empty() {
-        limits += " For old bugs, the gate looks for a rise such as from 30% to 90% of trials.";
+        limits += " Under the plans that it repeats, the gate also looks for an old bug's rise from 30% to 90% of trials.";
     }
     vec![
         reason,
-        limits + " To find rarer bugs, raise `rounds` in a gate file.",
+        limits + " To find rarer bugs, set `rounds` in a gate file.",
     ]
 }
 
@@ -149,14 +193,18 @@ pub fn markdown(report: &GateReport) -> String {
     for paragraph in summary(report) {
         text += &format!("\n{paragraph}\n");
     }
-    for problem in regressions(report) {
+    for (label, problem) in sections(report) {
         let [title, evidence, details] = problem.parts.each_ref().map(|part| inline(part));
         text += &format!(
-            "\n## Regression {}: {title}\n\n{evidence}.\n\n{details}\n",
+            "\n## {label} {}: {title}\n\n{evidence}.\n\n{details}\n",
             problem.name
         );
         if let Some(command) = &problem.reproduce {
             text += &format!("\n    {command}\n");
+        }
+        if let Some(waiver) = &problem.waiver {
+            let entry = waiver.to_string().trim_end().replace('\n', "\n    ");
+            text += &format!("\n{HOW_TO_WAIVE}\n\n    {entry}\n");
         }
     }
     text + &String::from_iter(tables::overview(report).iter().map(Section::markdown))
@@ -171,23 +219,24 @@ fn html(results: &Path, report: &GateReport) -> String {
         p class="wrap" { (report.ended.strftime("%Y-%m-%d %H:%M UTC")) ": " code { (report.command) } }
     };
     let has_report = |run: &str| results.join(run).join("report.html").is_file();
-    let mut sections = Vec::from(tables::overview(report));
-    sections.push(tables::trials(report));
-    for section in &mut sections {
+    let mut tables = Vec::from(tables::overview(report));
+    tables.push(tables::trials(report));
+    for section in &mut tables {
         section.unlink(has_report);
     }
     let main = html! {
-        @for problem in regressions(report) {
+        @for (label, problem) in sections(report) {
             @let [title, evidence, details] = &problem.parts;
-            h2 { "Regression " (problem.name) ": " (title) }
+            h2 { (label) " " (problem.name) ": " (title) }
             p { (evidence) "." }
             p class="wrap" { (details) }
             @if let Some(command) = &problem.reproduce { p class="wrap" { code { (command) } } }
             @if let Some(run) = problem.run.as_deref().filter(|run| has_report(run)) {
                 p { "Run " (LinkedText::run(run).html()) }
             }
+            @if let Some(waiver) = &problem.waiver { p { (HOW_TO_WAIVE) } pre { (waiver) } }
         }
-        @for section in &sections { (section.html()) }
+        @for section in &tables { (section.html()) }
     };
     page_with((&headline, "keyquake gate"), report.verdict, &lines, &main)
 }
@@ -200,9 +249,25 @@ pub fn add_commands(results: &Path, report: &mut GateReport) {
     }
 }
 
+/// Lists the directory of one run for each blocking finding. If no finding blocks, lists those of the other problems.
+fn blocking_runs(results: &Path, report: &GateReport) -> String {
+    let has_findings = sections(report).next().is_some();
+    let problems = report
+        .problems
+        .iter()
+        .filter(|one| !has_findings || tables::section_label(one).is_some());
+    let runs =
+        BTreeSet::from_iter(problems.filter_map(|one| Some(results.join(one.run.as_ref()?))));
+    String::from_iter(
+        runs.iter()
+            .filter(|run| run.is_dir())
+            .map(|run| format!("{}\n", run.display())),
+    )
+}
+
 /// Deletes the reports of the last gate, so that they can't be mistaken for those of a gate that fails to finish.
 pub fn clear(results: &Path) -> anyhow::Result<()> {
-    for name in ["gate.html", "gate.md", "junit.xml"] {
+    for name in ["gate.html", "gate.md", "junit.xml", BLOCKING_RUNS] {
         let path = results.join(REPORT_DIR).join(name);
         if path.exists() {
             fs::remove_file(&path)
@@ -220,6 +285,7 @@ pub fn write(results: &Path, report: &GateReport) -> anyhow::Result<PathBuf> {
         ("gate.html", html(results, report)),
         ("gate.md", markdown(report)),
         ("junit.xml", junit(report)),
+        (BLOCKING_RUNS, blocking_runs(results, report)),
     ] {
         let path = dir.join(name);
         let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, text));

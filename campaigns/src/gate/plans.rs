@@ -32,6 +32,8 @@ pub struct GatePlan {
     pub plan: Plan,
     /// What the plan tests, if it is built in.
     pub question: Option<String>,
+    /// See [`PlanSamples::is_repeatable`](super::samples::PlanSamples::is_repeatable).
+    pub is_repeatable: bool,
     /// The faults and settings from the gate file that a random plan was generated from.
     pub named: BTreeSet<Named>,
     /// The replacements for a random plan.
@@ -45,6 +47,7 @@ impl GatePlan {
             name,
             plan,
             question,
+            is_repeatable: false,
             named,
             spares,
         }
@@ -93,11 +96,10 @@ impl GatePlans {
             ));
         }
         let Suite { plans, omitted } = built_in(file, builds, network, seed)?;
-        all.extend(
-            plans
-                .into_iter()
-                .map(|one| GatePlan::fixed(one.name, one.plan, Some(one.question))),
-        );
+        all.extend(plans.into_iter().map(|one| GatePlan {
+            is_repeatable: !one.has_race && !file.gate.has_rounds(),
+            ..GatePlan::fixed(one.name, one.plan, Some(one.question))
+        }));
         all.extend(random(file, &builds.candidate, network, seed, spares)?);
         ensure!(
             !all.is_empty() || !omitted.is_empty(),

@@ -1,35 +1,46 @@
 //! Connects a gate to the trial engine: starts the trials that the schedule chooses, and records their results.
 
+mod restore;
+
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
 use keyquake_check::History;
-use keyquake_findings::FindingOccurrence;
+use keyquake_findings::{FindingOccurrence, shortened};
 use keyquake_judge::Verdict;
 use keyquake_plan::Programs;
+use keyquake_runner::StartFailure;
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
 use keyquake_trials::examine::{ExaminedTrial, examine};
 use keyquake_trials::progress::print_timestamped;
-use keyquake_trials::work_dir::{keep, remove};
-use keyquake_trials::{JobShard, TrialNote, TrialRecord, clock, may_be_load_induced};
+use keyquake_trials::work_dir::{discard, keep};
+use keyquake_trials::{JobShard, StartupExit, TrialNote, TrialRecord, clock, may_be_load_induced};
 
-use super::builds::GateBuilds;
+use super::builds::{GateBuilds, GateIdentities};
 use super::cache::GateCache;
+use super::compared::compared;
+use super::comparison::ComparisonResult;
 use super::evidence::GateEvidence;
 use super::kms;
 use super::plans::GatePlan;
 use super::result::{GateResult, RANDOM, digest};
+use super::retention::Retention;
 use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
 };
 use super::session::GateWork;
 use super::speed::Speed;
+use super::stage::{StageCheck, checks_stage};
 use super::status::{PlanStatus, status};
-use crate::campaign::file::GateRules;
+use crate::campaign::file::CampaignFile;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::findings::known::KnownFile;
 use crate::share::uploads::Uploads;
+
+/// The maximum length of a reason in a progress message, in characters.
+const REASON_MAX: usize = 200;
 
 pub struct GateTrial {
     scheduled: ScheduledTrial,
@@ -47,6 +58,7 @@ struct QueuedPlan {
 
 pub struct GateQueue<'a> {
     builds: &'a GateBuilds,
+    identities: &'a GateIdentities,
     cache: &'a GateCache,
     results: &'a Path,
     known: &'a mut KnownFile,
@@ -56,8 +68,11 @@ pub struct GateQueue<'a> {
     evidence: GateEvidence,
     schedule: GateSchedule,
     work: GateWork,
-    /// Whether a regression has been announced.
-    is_blocked: bool,
+    rounds: usize,
+    retention: Retention,
+    stage: StageCheck,
+    /// The IDs of the regressions that have been announced, or the names of their plans if they have none.
+    announced: BTreeSet<String>,
     /// The results of this shard's earlier processes.
     pub earlier: Vec<GateWork>,
     pub part: Option<JobShard>,
@@ -68,14 +83,17 @@ pub struct GateQueue<'a> {
 impl<'a> GateQueue<'a> {
     pub fn new(
         work: GateWork,
-        rules: &GateRules,
+        file: &CampaignFile,
         builds: &'a GateBuilds,
+        identities: &'a GateIdentities,
         cache: &'a GateCache,
         results: &'a Path,
         known: &'a mut KnownFile,
     ) -> Self {
+        let rules = &file.gate;
         GateQueue {
             builds,
+            identities,
             cache,
             results,
             known,
@@ -90,10 +108,12 @@ impl<'a> GateQueue<'a> {
                 } else {
                     OPTIONAL_SHARE
                 },
-                rounds: rules.rounds(),
             },
             work,
-            is_blocked: false,
+            rounds: rules.rounds(),
+            retention: Retention::new(file.keep),
+            stage: StageCheck::default(),
+            announced: BTreeSet::new(),
             earlier: Vec::new(),
             part: None,
             share: None,
@@ -106,16 +126,20 @@ impl<'a> GateQueue<'a> {
             name: plan.name.clone(),
             plan: digest(&plan.plan)?,
             role: self.work.outline.role(&plan.name),
-            is_same_build: self.builds.are_identical(),
+            is_same_build: self.identities.are_identical(),
+            is_repeatable: plan.is_repeatable,
+            waivers: self.work.outline.waivers(self.known.read()),
             ..PlanSamples::default()
         });
         self.schedule.slots.push(PlanSlot {
             time: plan.plan.time + TRIAL_OVERHEAD,
+            rounds: if plan.is_repeatable { 1 } else { self.rounds },
+            checks_stage: checks_stage(&plan.plan),
             ..PlanSlot::default()
         });
         self.plans.push(QueuedPlan { plan, first: None });
         self.restore_candidate(position);
-        if self.builds.previous.is_some() && !self.builds.are_identical() {
+        if self.builds.previous.is_some() {
             self.restore_previous(position);
         }
         Ok(())
@@ -141,83 +165,6 @@ impl<'a> GateQueue<'a> {
 
     fn samples(&self, position: usize) -> &PlanSamples {
         &self.evidence.plans()[position].samples
-    }
-
-    fn cached(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
-        let PlanSamples { name, plan, .. } = self.samples(position);
-        self.cache.results(
-            &self.builds.programs(&self.plans[position].plan.plan, side),
-            name,
-            plan,
-        )
-    }
-
-    fn restore_candidate(&mut self, position: usize) {
-        let PlanSamples {
-            name, plan, role, ..
-        } = self.samples(position).clone();
-        let shared: Vec<GateResult> = (self.earlier.iter().flat_map(|work| &work.done))
-            .filter(|result| result.name == name && result.plan == plan)
-            .cloned()
-            .collect();
-        for result in self
-            .cached(position, BuildSide::Candidate)
-            .into_iter()
-            .chain(shared.clone())
-        {
-            let mut sample = BuildSample::of(&result.trial);
-            let is_of_this_gate = result.trial.started >= self.cache.began
-                || shared.iter().any(|one| one.trial.id == sample.run);
-            let needs_repeat =
-                self.is_slow(&result) || sample.gap.is_some() && !role.must_complete();
-            let is_current = is_of_this_gate && !needs_repeat;
-            sample.is_earlier = !is_current;
-            if self.restore(position, BuildSide::Candidate, sample) && is_current {
-                self.count(position, result, false);
-            }
-        }
-        if let Some(sample) = self
-            .samples(position)
-            .current()
-            .find(|one| one.gap.is_none())
-        {
-            print_timestamped(format_args!(
-                "{name} was already completed in run {}",
-                sample.run
-            ));
-        }
-    }
-
-    fn restore_previous(&mut self, position: usize) {
-        let PlanSamples { name, plan, .. } = self.samples(position);
-        let shared = (self.earlier.iter().flat_map(|work| &work.compared))
-            .filter(|other| other.name == *name && other.plan == *plan)
-            .flat_map(|other| other.previous.clone());
-        let cached = self
-            .cached(position, BuildSide::Previous)
-            .into_iter()
-            .map(|result| BuildSample {
-                is_earlier: result.trial.started < self.cache.began,
-                ..BuildSample::of(&result.trial)
-            });
-        for sample in Vec::from_iter(shared.chain(cached)) {
-            self.restore(position, BuildSide::Previous, sample);
-        }
-    }
-
-    /// Adds a trial of an earlier process to the evidence. Returns `false` if it is a duplicate or has no verdict.
-    fn restore(&mut self, position: usize, side: BuildSide, mut sample: BuildSample) -> bool {
-        let is_useful = sample.has_verdict()
-            && self
-                .samples(position)
-                .of(side)
-                .iter()
-                .all(|one| one.run != sample.run);
-        if is_useful {
-            sample.is_restored = true;
-            self.evidence.add_trial(position, side, sample);
-        }
-        is_useful
     }
 
     /// Adds a trial of the candidate to the results of this gate.
@@ -273,7 +220,8 @@ impl<'a> GateQueue<'a> {
             result.trial.note.counts = false;
             result.trial.note.write(dir)?;
         }
-        keep(dir, self.results)?;
+        self.retention
+            .apply(&mut result.trial, &keep(dir, self.results)?);
         self.schedule.slots[position].must_repeat = is_repeated;
         let QueuedPlan { plan, first } = &mut self.plans[position];
         if is_repeated {
@@ -283,7 +231,7 @@ impl<'a> GateQueue<'a> {
         if let Some(first) = first.take().and_then(|first| first.speed) {
             result.speed = result.speed.map(|speed| speed.best(first));
         }
-        self.cache.add(&trial.programs, &result);
+        self.cache.add(side, &plan.plan, &result);
         self.evidence
             .add_trial(position, side, BuildSample::of(&result.trial));
         let is_unproven = self.evidence.plans()[position].samples.conclusive() == 0;
@@ -302,6 +250,32 @@ impl<'a> GateQueue<'a> {
         }
         self.count(position, result, true);
         Ok(())
+    }
+
+    fn announce_regressions(&mut self) {
+        let is_confirmed = |result| result == ComparisonResult::Regression;
+        let findings = compared(&self.evidence, self.known.read());
+        let mut all = Vec::from_iter(
+            findings
+                .iter()
+                .filter(|one| is_confirmed(one.result))
+                .map(|one| (&one.id, one.headline())),
+        );
+        if all.is_empty() {
+            let stopped = self
+                .evidence
+                .plans()
+                .iter()
+                .filter(|plan| plan.comparisons.iter().any(|one| is_confirmed(one.result)));
+            all.extend(
+                stopped.map(|plan| (&plan.samples.name, "The plan does not complete".to_owned())),
+            );
+        }
+        for (name, title) in all {
+            if self.announced.insert(name.clone()) {
+                print_timestamped(format_args!("confirmed the regression {name}: {title}"));
+            }
+        }
     }
 
     /// Records a trial that failed before it had a run directory.
@@ -340,24 +314,24 @@ fn has_only_load_symptoms(trial: &TrialRecord, known: &mut KnownFile) -> bool {
 
 fn outcome(trial: &TrialRecord) -> String {
     let ids = Vec::from_iter(trial.occurrences.iter().map(|one| one.signature.id()));
-    match trial.verdict {
-        None => "has no verdict".to_owned(),
-        Some(verdict) if ids.is_empty() => format!("is {verdict}"),
-        Some(verdict) => format!("is {verdict} ({})", ids.join(", ")),
+    let verdict = trial
+        .verdict
+        .map_or("has no verdict".to_owned(), |verdict| {
+            format!("is {verdict}")
+        });
+    match &trial.note.failed {
+        _ if !ids.is_empty() => format!("{verdict} ({})", ids.join(", ")),
+        Some(reason) => format!("{verdict}: {}", shortened(reason, REASON_MAX)),
+        None => verdict,
     }
 }
 
 impl TrialQueue for GateQueue<'_> {
     type About = GateTrial;
-    type Result = (ExaminedTrial, Option<Speed>);
+    type Result = (ExaminedTrial, Option<Speed>, Option<StartFailure>);
 
     fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
-        if !self.is_blocked && self.evidence.regressions().next().is_some() {
-            self.is_blocked = true;
-            print_timestamped(format_args!(
-                "confirmed a regression; checking the remaining plans for others"
-            ));
-        }
+        self.announce_regressions();
         let Some(scheduled) = self
             .schedule
             .start(&self.evidence, clock::now() - self.started)
@@ -404,17 +378,34 @@ impl TrialQueue for GateQueue<'_> {
         })
     }
 
+    fn is_past_deadline(&self) -> bool {
+        clock::now() - self.started >= self.schedule.limit
+    }
+
     fn binaries(trial: &Trial<GateTrial>) -> Option<&Programs> {
         Some(&trial.about.programs)
     }
 
     fn examine(trial: &Trial<GateTrial>, finished: FinishedTrial) -> Self::Result {
-        let examined = examine(finished, trial.about.note.clone());
+        let failure = finished
+            .run
+            .as_ref()
+            .err()
+            .and_then(|error| error.cause.downcast_ref::<StartFailure>())
+            .cloned();
+        let mut note = trial.about.note.clone();
+        if let Some(StartFailure::Exit { log_line, .. }) = &failure {
+            note.startup_exit = Some(StartupExit {
+                log_line: log_line.clone(),
+            });
+        }
+        let examined = examine(finished, note);
         let run = examined.as_ref().ok().and_then(Option::as_ref);
         let history = run.and_then(|(_, dir)| History::read(&dir.join("history.kqh")).ok());
         (
             examined,
             history.and_then(|history| Speed::of(&history.events)),
+            failure,
         )
     }
 
@@ -444,12 +435,12 @@ impl TrialQueue for GateQueue<'_> {
     fn done(
         &mut self,
         trial: Trial<GateTrial>,
-        (examined, speed): Self::Result,
+        (examined, speed, failure): Self::Result,
     ) -> anyhow::Result<()> {
-        let trial = trial.about;
+        let Trial { plan, about: trial } = trial;
         let ScheduledTrial { position, side, .. } = trial.scheduled;
         self.schedule.finish(trial.scheduled);
-        self.builds.ensure_unchanged(&self.work.outline)?;
+        self.builds.ensure_unchanged(self.identities)?;
         let (record, dir) = match examined {
             Ok(Some(examined)) => examined,
             Ok(None) => return Ok(()),
@@ -458,6 +449,11 @@ impl TrialQueue for GateQueue<'_> {
                 return Ok(());
             }
         };
+        if let Some(failure) = failure {
+            self.stage.add_failure(&plan, failure)?;
+        } else if record.verdict.is_some() {
+            self.stage.add_success(&plan);
+        }
         let result = GateResult {
             name: self.samples(position).name.clone(),
             plan: self.samples(position).plan.clone(),
@@ -469,11 +465,13 @@ impl TrialQueue for GateQueue<'_> {
             return self.add_candidate(&trial, result, &dir);
         }
         print_timestamped(format_args!("{} {}", trial.name, outcome(&result.trial)));
-        self.cache.add(&trial.programs, &result);
+        self.cache
+            .add(side, &self.plans[position].plan.plan, &result);
         self.evidence
             .add_trial(position, side, BuildSample::of(&result.trial));
         // Runs of the previous release would appear among the candidate's findings.
-        remove(&dir)
+        discard(&dir);
+        Ok(())
     }
 }
 

@@ -10,9 +10,11 @@ use serde::Serialize;
 
 use super::baseline::Baseline;
 use super::compared::ComparedFinding;
+use super::comparison::ComparisonResult;
 use super::result::RANDOM;
 use super::samples::BuildSample;
 use super::speed::Speed;
+use crate::findings::waiver::Waiver;
 
 #[derive(Debug, Serialize)]
 pub struct GateReport {
@@ -62,6 +64,9 @@ pub struct PlanLine {
     /// The ID of the old finding that stops the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped_by: Option<String>,
+    /// Why the plan has no conclusive trial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The number of the candidate's trials in this gate that left nothing unchecked.
     pub conclusive: usize,
     pub candidate: BuildTally,
@@ -91,6 +96,8 @@ pub struct BuildTally {
     pub violated: usize,
     /// The number of trials that are inconclusive or have no verdict.
     pub inconclusive: usize,
+    /// The number of trials, with or without findings, that did not complete the plan.
+    pub stopped: usize,
     /// The IDs of the findings.
     pub findings: BTreeSet<String>,
 }
@@ -99,6 +106,7 @@ impl BuildTally {
     pub fn of(samples: &[BuildSample]) -> BuildTally {
         let mut tally = BuildTally::default();
         for sample in samples {
+            tally.stopped += usize::from(sample.is_stopped());
             match (sample.occurrences.as_slice(), &sample.gap) {
                 ([], None) => tally.valid += 1,
                 ([], Some(_)) => tally.inconclusive += 1,
@@ -139,6 +147,9 @@ pub struct Problem {
     /// A command that repeats that run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reproduce: Option<String>,
+    /// The entry that would waive the problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiver: Option<Waiver>,
     /// Whether the gate ended before it could run the trials that would settle the problem.
     #[serde(skip)]
     pub needs_time: bool,
@@ -194,6 +205,7 @@ impl Problem {
             run: run.map(str::to_owned),
             parts: Default::default(),
             reproduce: None,
+            waiver: None,
             needs_time: false,
         }
     }
@@ -230,11 +242,25 @@ pub struct GateLine {
     /// The hardware of the host on which the trial ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
+    /// Whether the nodes were starved of CPU for much of the trial.
+    pub was_starved: bool,
     /// Whether the baseline was measured on different hardware, so that it cannot be compared.
     pub is_other_machine: bool,
 }
 
 impl GateReport {
+    /// Returns the plans that did not test the candidate, but don't block the release.
+    pub fn untested(&self) -> impl Iterator<Item = &PlanLine> {
+        self.plans.iter().filter(|line| {
+            line.name != RANDOM
+                && matches!(line.result, PlanResult::NotTested | PlanResult::Tolerated)
+        })
+    }
+
+    pub fn findings(&self, result: ComparisonResult) -> impl Iterator<Item = &ComparedFinding> {
+        self.compared.iter().filter(move |one| one.result == result)
+    }
+
     /// Returns whether the gate has reached a decision that more time would not change.
     pub fn is_final(&self) -> bool {
         let is_decisive = |one: &Problem| {

@@ -1,5 +1,6 @@
 //! The results of one plan on the candidate and on the previous release.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Not;
 
@@ -8,6 +9,8 @@ use keyquake_invariants::{Invariant, label};
 use keyquake_judge::Verdict;
 use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
+
+use crate::findings::waiver::Waiver;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuildSide {
@@ -35,6 +38,9 @@ pub struct BuildSample {
     /// Why the trial would not be valid even without its findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<EvidenceGap>,
+    /// See [`TrialRecord::disruptions`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disruptions: BTreeMap<String, u32>,
     /// Whether the trial belongs to an earlier gate. It then counts in comparisons, but the plan must run again.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub is_earlier: bool,
@@ -108,6 +114,7 @@ impl BuildSample {
                 kind: one.signature.to_string(),
                 circumstances: Circumstances::new(),
                 extent: 1,
+                is_fatal: false,
             });
         }
         BuildSample {
@@ -115,6 +122,7 @@ impl BuildSample {
             was_concurrent: trial.note.parallel > 1,
             occurrences,
             gap: EvidenceGap::of(trial),
+            disruptions: trial.disruptions.clone(),
             ..BuildSample::default()
         }
     }
@@ -138,6 +146,11 @@ impl BuildSample {
         self.gap
             .as_ref()
             .is_none_or(|gap| gap.kind != EvidenceGapKind::NoVerdict)
+    }
+
+    /// Returns whether the trial has no verdict, and no finding that explains why.
+    pub fn is_blank(&self) -> bool {
+        !self.has_verdict() && self.occurrences.is_empty()
     }
 
     /// Returns whether the store failed to complete the plan.
@@ -182,8 +195,13 @@ pub struct PlanSamples {
     pub role: PlanRole,
     pub candidate: Vec<BuildSample>,
     pub previous: Vec<BuildSample>,
-    /// Whether both builds are the same binary, so that `previous` is not needed.
+    /// Whether both builds consist of the same files. Only the report uses this.
     pub is_same_build: bool,
+    /// Whether the plan's outcome depends on no race, so that one trial of a build is representative.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_repeatable: bool,
+    #[serde(skip)]
+    pub waivers: Vec<Waiver>,
 }
 
 impl PlanSamples {
@@ -208,6 +226,12 @@ impl PlanSamples {
     pub fn with_unknown_format(&self) -> Option<&BuildSample> {
         self.current()
             .find(|sample| sample.gap.as_ref().is_some_and(|gap| gap.is_unknown_format))
+    }
+
+    pub fn waiver(&self, finding: &FindingOccurrence) -> Option<&Waiver> {
+        self.waivers
+            .iter()
+            .find(|waiver| finding.has_current_id(&waiver.id))
     }
 
     pub fn has_run_alone(&self) -> bool {

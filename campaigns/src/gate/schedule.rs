@@ -20,6 +20,10 @@ const PATIENT_DEPTH: usize = 8;
 pub struct PlanSlot {
     /// The time to allow for one trial.
     pub time: Duration,
+    /// The number of conclusive trials that the plan should get on the candidate.
+    pub rounds: usize,
+    /// Whether the plan shows if the previous release has the [stage](super::stage) that the suite assumes.
+    pub checks_stage: bool,
     /// The number of running trials, indexed by [`BuildSide`].
     pub running: [usize; 2],
     /// Whether a trial was set aside, and must be repeated in isolation.
@@ -41,20 +45,18 @@ pub struct GateSchedule {
     pub limit: Duration,
     /// [`OPTIONAL_SHARE`] or [`SUITE_OPTIONAL_SHARE`].
     pub optional_share: f64,
-    /// The number of conclusive trials that each plan should get on the candidate.
-    pub rounds: usize,
 }
 
 /// The reasons for a trial, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// A plan has not run yet, although half of the time has passed.
-    Overdue,
-    /// A comparison of data loss or exposure blocks the release.
+    Stage,
+    /// A plan has not run yet.
+    First,
+    /// A comparison of harm blocks the release.
     Critical,
     Blocking,
     Retry,
-    First,
     /// The decision needs the trial, but it would hold up others.
     Last,
     Optional,
@@ -64,7 +66,7 @@ enum Need {
 struct Wish {
     need: Need,
     /// Orders wishes of the same need, highest first.
-    suspicion: f64,
+    priority: f64,
     side: BuildSide,
     is_alone: bool,
 }
@@ -73,7 +75,7 @@ impl Wish {
     fn candidate(need: Need) -> Wish {
         Wish {
             need,
-            suspicion: 1.0,
+            priority: 1.0,
             side: BuildSide::Candidate,
             is_alone: false,
         }
@@ -106,7 +108,7 @@ impl GateSchedule {
             let compared = (plan.comparisons.iter())
                 .filter(|one| regressions.is_empty() || !is_affected && is_obvious(one))
                 .filter_map(|one| for_comparison(one, slot));
-            let own = (self.for_plan(plan, slot, evidence.has_previous(), elapsed))
+            let own = (Self::for_plan(plan, slot, evidence.has_previous()))
                 .filter(|_| regressions.is_empty() || plan.samples.current().count() < 2);
             for wish in compared.chain(own) {
                 let share = match wish.need {
@@ -115,7 +117,7 @@ impl GateSchedule {
                     _ => 1.0,
                 };
                 let is_best = (best.as_ref()).is_none_or(|(_, best)| {
-                    (wish.need, best.suspicion) < (best.need, wish.suspicion)
+                    (wish.need, best.priority) < (best.need, wish.priority)
                 });
                 if is_best
                     && (elapsed + slot.time).as_secs_f64() <= share * self.limit.as_secs_f64()
@@ -139,11 +141,9 @@ impl GateSchedule {
 
     /// Returns the trial that a plan needs regardless of its findings.
     fn for_plan(
-        &self,
         PlanEvidence { samples, .. }: &PlanEvidence,
         slot: &PlanSlot,
         has_previous: bool,
-        elapsed: Duration,
     ) -> Option<Wish> {
         if slot.running != [0, 0] {
             return None;
@@ -156,8 +156,15 @@ impl GateSchedule {
             PlanStatus::NotRun if samples.role == PlanRole::Optional => {
                 Some(Wish::candidate(Need::Random))
             }
-            PlanStatus::NotRun if elapsed > self.limit / 2 => Some(Wish::candidate(Need::Overdue)),
-            PlanStatus::NotRun => Some(Wish::candidate(Need::First)),
+            // Longest first, so that no long trial runs alone at the end.
+            PlanStatus::NotRun => Some(Wish {
+                priority: slot.time.as_secs_f64(),
+                ..Wish::candidate(if slot.checks_stage {
+                    Need::Stage
+                } else {
+                    Need::First
+                })
+            }),
             PlanStatus::Unproven {
                 has_attempts_left: true,
                 ..
@@ -169,7 +176,7 @@ impl GateSchedule {
                 } else {
                     0
                 };
-                let needs_control = is_compared && !samples.is_same_build && trials > 1;
+                let needs_control = is_compared && trials > 1;
                 Some(if needs_control && samples.previous.len() < trials {
                     Wish {
                         side: BuildSide::Previous,
@@ -183,9 +190,9 @@ impl GateSchedule {
             }
             PlanStatus::Tested if samples.role.must_complete() => {
                 let rounds = samples.conclusive();
-                (rounds < self.rounds && trials / 2 < self.rounds).then(|| Wish {
+                (rounds < slot.rounds && trials / 2 < slot.rounds).then(|| Wish {
                     // Each clean trial makes it less likely that the plan has missed a frequent bug.
-                    suspicion: (rounds as f64).powi(-3),
+                    priority: (rounds as f64).powi(-3),
                     ..Wish::candidate(Need::Optional)
                 })
             }
@@ -197,10 +204,24 @@ impl GateSchedule {
 /// Returns the trial that advances a comparison. The builds alternate, so that both see the same host load.
 fn for_comparison(one: &SymptomComparison, slot: &PlanSlot) -> Option<Wish> {
     let [candidate, previous] = slot.running;
-    // A suspected regression is likely to need several more pairs, so two may run concurrently.
-    let most_running = if one.suspicion > SUSPECT { 4 } else { 2 };
+    let most_running = match one.previous.trials {
+        // The next trial of the previous release may settle the comparison.
+        0 => 1,
+        trials if one.awaits_previous => trials.div_ceil(2),
+        // A suspected regression is likely to need several more pairs, so two may run concurrently.
+        _ if one.suspicion > SUSPECT => 4,
+        _ => 2,
+    };
     if !one.is_open || one.failure.is_some() || candidate + previous >= most_running {
         return None;
+    }
+    if one.awaits_previous {
+        // This may take all the time that is left, so it follows the work that is bounded.
+        return Some(Wish {
+            side: BuildSide::Previous,
+            priority: 1.0 / (2 + one.previous.trials + previous) as f64,
+            ..Wish::candidate(Need::Last)
+        });
     }
     let side = if one.previous.trials + previous <= one.repeats + candidate {
         BuildSide::Previous
@@ -211,13 +232,13 @@ fn for_comparison(one: &SymptomComparison, slot: &PlanSlot) -> Option<Wish> {
         ComparisonResult::Undecided if one.depth() >= PATIENT_DEPTH && one.suspicion < 1.0 => {
             Need::Last
         }
-        ComparisonResult::Undecided if one.severity.is_critical() => Need::Critical,
+        ComparisonResult::Undecided if one.is_harmful => Need::Critical,
         ComparisonResult::Undecided => Need::Blocking,
         _ => Need::Optional,
     };
     Some(Wish {
         need,
-        suspicion: one.suspicion,
+        priority: one.suspicion,
         side,
         // Isolation is unnecessary if the first trials of the previous release show the symptom too.
         is_alone: one.needs_isolation && side == BuildSide::Candidate && one.previous.trials > 1,

@@ -6,9 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
 use super::evidence::GateEvidence;
+use super::identity::short_name;
 use super::result::{GateResult, RANDOM};
 use super::samples::{PlanRole, PlanSamples};
 use crate::campaign::named::Untried;
+use crate::findings::known::KnownFindings;
+use crate::findings::waiver::Waiver;
 use crate::share::kind::JobKind;
 use crate::share::session::{ShardSession, ShardWork};
 
@@ -49,7 +52,7 @@ pub struct GateOutline {
     /// The number of random trials.
     pub random: usize,
     pub seed: u64,
-    /// The store's binaries and images with their digests.
+    /// The [identity](super::identity) of the candidate.
     pub programs: Vec<String>,
     /// The faults and settings from which random trials are generated.
     pub words: Untried,
@@ -57,7 +60,7 @@ pub struct GateOutline {
     /// The plans that are allowed to be inconclusive.
     pub inconclusive: Vec<PathBuf>,
     pub baseline: Baseline,
-    /// The binaries and images of the previous release with their digests.
+    /// The identity of the previous release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -89,6 +92,24 @@ impl GateOutline {
             _ if self.suite.iter().any(|name| name == plan) => PlanRole::Suite,
             _ => PlanRole::Listed,
         }
+    }
+
+    /// Returns the entry that would waive a finding in this gate, once it has a reason.
+    pub fn blank_waiver(&self, id: &str) -> Waiver {
+        Waiver {
+            id: id.to_owned(),
+            candidate: short_name(&self.programs),
+            previous: short_name(&self.previous),
+            because: String::new(),
+        }
+    }
+
+    /// Returns the waivers that name the builds of this gate.
+    pub fn waivers(&self, known: &KnownFindings) -> Vec<Waiver> {
+        let own = self.blank_waiver("");
+        let applies =
+            |one: &&Waiver| (&one.candidate, &one.previous) == (&own.candidate, &own.previous);
+        known.waivers.iter().filter(applies).cloned().collect()
     }
 
     pub fn names(&self, plan: &str) -> bool {

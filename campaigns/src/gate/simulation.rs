@@ -1,6 +1,6 @@
 //! Drives the real schedule, evidence and decision with simulated stores.
 //!
-//! A store has 19 plans and 0 to 16 old bugs. Each bug appears under 1 or 5 plans, in 10 to 60 % of their trials.
+//! A store has 0 to 16 old bugs. Each bug appears under 1 or 5 plans, in 10 to 60 % of their trials.
 
 use std::time::Duration;
 
@@ -14,13 +14,35 @@ use super::decision::tests::{compared_suite, decided, scope};
 use super::evidence::GateEvidence;
 use super::report::{Problem, ProblemKind};
 use super::samples::{BuildSample, PlanRole, PlanSamples};
-use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot};
+use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE};
 use super::session::GateWork;
 use crate::findings::known::KnownFindings;
 use crate::findings::tracked::tests::trial;
 
-const PLANS: usize = 19;
-const RERUNS: usize = 150;
+/// The plans of a gate, and the number of trials that fit into its time limit.
+#[derive(Clone, Copy, Debug)]
+struct Shape {
+    plans: usize,
+    /// The number of plans that are repeated.
+    races: usize,
+    limit: usize,
+    optional_share: f64,
+}
+
+/// A gate file with its own plans and `rounds = 2`.
+const LISTED: Shape = Shape {
+    plans: 19,
+    races: 19,
+    limit: 169,
+    optional_share: OPTIONAL_SHARE,
+};
+/// The default gate on two cores.
+const SUITE: Shape = Shape {
+    plans: 44,
+    races: 11,
+    limit: 300,
+    optional_share: SUITE_OPTIONAL_SHARE,
+};
 const SEVERITIES: [Severity; 5] = [
     Severity::DataLoss,
     Severity::Exposure,
@@ -37,52 +59,73 @@ struct Bug {
 }
 
 struct Store {
+    shape: Shape,
     rng: SeededRng,
     bugs: Vec<Bug>,
 }
 
 impl Store {
-    fn new(seed: u64, old_bugs: u64, regression: Option<[u64; 2]>) -> Store {
-        let mut rng = SeededRng::new(*b"keyquake test of two-build gates", seed);
-        let old =
-            (0..old_bugs).map(|_| ([10 + rng.below(51); 2], if rng.once_in(2) { 1 } else { 5 }));
-        let rates = Vec::from_iter(old.chain(regression.map(|percent| (percent, 1))));
-        let bugs = Vec::from_iter(rates.into_iter().enumerate().map(
-            |(number, (percent, plans))| {
-                let mut sample = BuildSample::of(&trial("", &[&number.to_string()]));
-                sample.occurrences[0].severity = Some(SEVERITIES[rng.below(5) as usize]);
-                let plans = rng.shuffled(&Vec::from_iter(0..PLANS))[..plans].to_vec();
-                Bug {
-                    sample,
-                    plans,
-                    percent,
-                }
-            },
-        ));
-        Store { rng, bugs }
+    fn new(shape: Shape, seed: u64) -> Store {
+        let rng = SeededRng::new(*b"keyquake test of two-build gates", seed);
+        let mut store = Store {
+            shape,
+            rng,
+            bugs: Vec::new(),
+        };
+        for _ in 0..seed % 17 {
+            let (percent, plans) = (
+                10 + store.rng.below(51),
+                if store.rng.once_in(2) { 1 } else { 5 },
+            );
+            store.add_bug([percent; 2], plans, None);
+        }
+        store
+    }
+
+    /// Adds a bug under this many plans. Half of the bugs that affect availability are crashes.
+    fn add_bug(&mut self, percent: [u64; 2], plans: usize, severity: Option<Severity>) {
+        let mut sample = BuildSample::of(&trial("", &[&self.bugs.len().to_string()]));
+        let drawn = SEVERITIES[self.rng.below(5) as usize];
+        let found = &mut sample.occurrences[0];
+        found.severity = severity.or(Some(drawn));
+        found.violations[0].is_fatal = found.severity() == Severity::Availability
+            && (severity.is_some() || self.rng.once_in(2));
+        let plans = self.rng.shuffled(&Vec::from_iter(0..self.shape.plans))[..plans].to_vec();
+        self.bugs.push(Bug {
+            sample,
+            plans,
+            percent,
+        });
     }
 
     /// Runs a gate with time for `limit` trials. After `working` trials, every trial fails to start. Returns the
     /// results, and the number of trials.
     fn gate(mut self, limit: usize, working: usize) -> (GateWork, usize) {
         let seconds = |trials: usize| Duration::from_secs(trials as u64);
-        let mut evidence = GateEvidence::new(true, PLANS);
-        for plan in 0..PLANS {
+        let Shape {
+            plans,
+            races,
+            optional_share,
+            ..
+        } = self.shape;
+        let mut evidence = GateEvidence::new(true, plans);
+        for plan in 0..plans {
             evidence.add_plan(PlanSamples {
                 name: plan.to_string(),
                 role: PlanRole::Suite,
+                is_repeatable: plan >= races,
                 ..PlanSamples::default()
             });
         }
-        let slot = PlanSlot {
+        let slot = |plan| PlanSlot {
+            rounds: if plan < races { 2 } else { 1 },
             time: seconds(1),
             ..PlanSlot::default()
         };
         let mut schedule = GateSchedule {
-            slots: vec![slot; PLANS],
+            slots: (0..plans).map(slot).collect(),
             limit: seconds(limit),
-            optional_share: OPTIONAL_SHARE,
-            rounds: 2,
+            optional_share,
         };
         let mut trials = 0;
         while let Some(next) = schedule.start(&evidence, seconds(trials)) {
@@ -121,48 +164,88 @@ fn is_slow() -> bool {
 }
 
 /// Returns the percentage of gates that block the release, and the percentage that name a regression.
-fn blocked(regression: Option<[u64; 2]>) -> (f64, f64) {
+fn blocked(shape: Shape, change: impl Fn(&mut Store)) -> (f64, f64) {
     let gates = 17 * if is_slow() { 60 } else { 6 };
     let verdicts = Vec::from_iter((0..gates).map(|seed| {
-        let (work, _) = Store::new(seed, seed % 17, regression).gate(PLANS + RERUNS, usize::MAX);
+        let mut store = Store::new(shape, seed);
+        change(&mut store);
+        let (work, _) = store.gate(shape.limit, usize::MAX);
         decided(&work).verdict
     }));
     let percent = |verdict| {
         100.0 * verdicts.iter().filter(|one| **one == verdict).count() as f64 / gates as f64
     };
     let (blocked, named) = (100.0 - percent(Verdict::Valid), percent(Verdict::Violated));
-    println!(
-        "{regression:?}: {blocked:.1} % of {gates} gates blocked, {named:.1} % as a regression"
-    );
+    println!("{shape:?}: {blocked:.1} % of {gates} gates blocked, {named:.1} % as a regression");
     (blocked, named)
 }
 
 #[test]
 fn equal_builds_are_rarely_blocked() {
-    let (blocked, named) = blocked(None);
-    assert!(blocked <= 5.0 && named <= 2.0);
+    for (blocked, named) in [LISTED, SUITE].map(|shape| blocked(shape, |_| ())) {
+        assert!(blocked <= 5.0 && named <= 2.0);
+    }
 }
 
 #[test]
 fn deterministic_regressions_are_named() {
-    assert!(blocked(Some([100, 0])).1 >= 95.0);
+    for shape in [LISTED, SUITE] {
+        assert!(blocked(shape, |store| store.add_bug([100, 0], 1, None)).1 >= 95.0);
+    }
 }
 
 #[test]
 fn a_rise_from_30_to_90_percent_is_usually_blocked() {
-    assert!(blocked(Some([90, 30])).0 >= 85.0);
+    assert!(blocked(LISTED, |store| store.add_bug([90, 30], 1, None)).0 >= 85.0);
+}
+
+#[test]
+fn intermittent_data_loss_is_blocked() {
+    let anywhere = |store: &mut Store| store.add_bug([20, 0], 8, Some(Severity::DataLoss));
+    let in_races = |store: &mut Store| {
+        anywhere(store);
+        store.bugs.last_mut().unwrap().plans = Vec::from_iter(0..8);
+    };
+    assert!(blocked(LISTED, anywhere).0 >= 95.0);
+    assert!(blocked(SUITE, in_races).0 >= 95.0);
+    // Eight plans that run once see such a bug in only 83 % of the gates.
+    assert!(blocked(SUITE, anywhere).0 >= 83.0);
+}
+
+#[test]
+fn intermittent_crashes_are_blocked() {
+    for shape in [LISTED, SUITE] {
+        assert!(
+            blocked(shape, |store| store.add_bug(
+                [10, 0],
+                shape.plans,
+                Some(Severity::Availability)
+            ))
+            .0 >= 95.0
+        );
+    }
+}
+
+#[test]
+fn every_plan_runs_before_any_comparison() {
+    let (work, _) = Store::new(SUITE, 16).gate(SUITE.plans, usize::MAX);
+    assert!(work.compared.iter().all(|plan| plan.candidate.len() == 1));
 }
 
 #[test]
 fn a_worse_candidate_never_passes_wherever_the_gate_stops() {
     for seed in 0..if is_slow() { 34 } else { 4 } {
         // Every other store has the new bug in the previous release too, but rarely.
-        let store = || Store::new(seed, seed % 17, Some([100, 10 * (seed % 2)]));
-        let (work, trials) = store().gate(PLANS + RERUNS, usize::MAX);
+        let store = || {
+            let mut store = Store::new(LISTED, seed);
+            store.add_bug([100, 10 * (seed % 2)], 1, None);
+            store
+        };
+        let (work, trials) = store().gate(LISTED.limit, usize::MAX);
         assert_eq!(decided(&work).verdict, Verdict::Violated, "seed {seed}");
         for stop in 0..=trials {
             let (timed_out, _) = store().gate(stop, usize::MAX);
-            let (failed, _) = store().gate(PLANS + RERUNS, stop);
+            let (failed, _) = store().gate(LISTED.limit, stop);
             let mut interrupted = scope(&timed_out);
             interrupted.interruptions.push(Problem::new(
                 ProblemKind::Interrupted,

@@ -12,7 +12,7 @@ pub enum PlanStatus<'a> {
     NotRun,
     /// A trial ran to its end, and checked every invariant.
     Tested,
-    /// This bug stops the plan, also on the previous release if there is one.
+    /// This bug stops the plan. It is waived, or also stops the previous release if there is one.
     StoppedBy(&'a FindingOccurrence),
     /// Every trial left something unchecked, or one wrote an unknown format.
     Unproven {
@@ -35,7 +35,7 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
     if plan.conclusive() > 0 {
         return PlanStatus::Tested;
     }
-    if let Some(bug) = stopping_bug(plan, has_previous && !plan.is_same_build) {
+    if let Some(bug) = stopping_bug(plan, has_previous) {
         return PlanStatus::StoppedBy(bug);
     }
     let mut attempts = plan.current().filter(|sample| !sample.is_restored);
@@ -68,7 +68,9 @@ fn stopping_bug(plan: &PlanSamples, needs_previous: bool) -> Option<&FindingOccu
                 .filter(|one| one.gap.is_some() && one.extent(violation) > 0);
             stopped.count() > (samples.len() / 2).max(1)
         };
-        can_stop(bug) && stops(&plan.candidate) && (!needs_previous || stops(&plan.previous))
+        can_stop(bug)
+            && stops(&plan.candidate)
+            && (!needs_previous || plan.waiver(bug).is_some() || stops(&plan.previous))
     });
     stopping
         .map(|(bug, _)| bug)

@@ -6,7 +6,7 @@ use keyquake_runner::{with_causes, with_relative_paths};
 
 use super::engine::FinishedTrial;
 use super::read::read_finished;
-use super::work_dir::remove;
+use super::work_dir::{discard, remove};
 use crate::{TrialNote, TrialRecord};
 
 /// The record and directory of a trial. It is `None` if the trial was stopped, and an error if the trial has no
@@ -40,7 +40,7 @@ pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
         read_finished(&dir)
     };
     let free_space_and_read = || {
-        free_space(&dir)?;
+        free_space(&dir);
         if let Some(run) = run.as_ref().filter(|run| !run.is_stored) {
             run.folder.write_run(&run.info)?;
             run.folder.write_verdict(&run.judgement)?;
@@ -64,7 +64,8 @@ pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
 }
 
 /// Deletes the largest files of a trial, but keeps its logs.
-fn free_space(dir: &Path) -> anyhow::Result<()> {
-    let mut all = ["nodes", "evidence"].into_iter();
-    all.try_for_each(|name| remove(&dir.join(name)))
+fn free_space(dir: &Path) {
+    for name in ["nodes", "evidence"] {
+        discard(&dir.join(name));
+    }
 }

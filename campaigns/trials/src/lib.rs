@@ -42,6 +42,6 @@ pub mod work_dir;
 pub use coverage::{Coverage, CoverageSummary, Gap, is_outcome};
 pub use feature_kind::FeatureKind;
 pub use features::Features;
-pub use record::{JobShard, TrialNote, TrialRecord, may_be_load_induced};
+pub use record::{JobShard, StartupExit, TrialNote, TrialRecord, may_be_load_induced};
 pub use segment::Segment;
 pub use shard::Shard;

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
-use keyquake_findings::{FindingContext, FindingOccurrence, ID_VERSION, Signature, defects};
+use keyquake_findings::{
+    FindingContext, FindingOccurrence, ID_VERSION, Signature, defects, startup_exit,
+};
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
@@ -16,6 +19,9 @@ use keyquake_systems::SystemName;
 use super::disruptions::disruptions;
 use super::plan_features::{features, tried};
 use crate::{TrialNote, TrialRecord, situations};
+
+/// A trial counts as starved if its nodes were starved of CPU for this share of the plan's time.
+const STARVED_SHARE: f64 = 0.25;
 
 /// Reads the record of a trial that has just finished.
 pub fn read_finished(dir: &Path) -> anyhow::Result<TrialRecord> {
@@ -62,9 +68,16 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         })
         .collect();
     let unknown_format = unknown_format(run_dir);
-    let occurrences = check_ref.map_or(Vec::new(), |check_result| {
-        of_store(plan.cluster.system, defects(check_result, context))
-    });
+    let occurrences = match (check_ref, &note.failed, &note.startup_exit) {
+        (Some(check_result), ..) => defects(check_result, context),
+        (None, Some(reason), Some(exit)) => vec![startup_exit(reason, exit.log_line.as_deref())],
+        _ => Vec::new(),
+    };
+    let occurrences = of_store(plan.cluster.system, occurrences);
+    let load = recorded
+        .as_ref()
+        .and_then(|run| run.evidence.as_ref()?.machine.as_ref());
+    let starved = Duration::from_nanos(load.map_or(0, |load| load.starved_ns(0, u64::MAX)));
     Ok(Some(TrialRecord {
         id: run_dir.id().to_owned(),
         started: run.started,
@@ -90,6 +103,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         plan_s: plan.time.as_secs_f64(),
         entries: plan.faults.len(),
         phases: phases.collect(),
+        was_starved: starved > plan.time.mul_f64(STARVED_SHARE),
         data_bytes: run_dir.has_data().then(|| run_dir.disk_bytes()),
         note,
     }))

@@ -42,9 +42,18 @@ pub struct TrialNote {
     /// The reason for a missing verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
+    /// Set by a gate if that reason is a node's exit, which is then the trial's finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub startup_exit: Option<StartupExit>,
     /// The job and shard that the trial belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<JobShard>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartupExit {
+    /// The line of the node's log that explains the exit.
+    pub log_line: Option<String>,
 }
 
 /// Identifies one shard of a job.
@@ -66,6 +75,7 @@ impl Default for TrialNote {
             kind: None,
             aim: None,
             failed: None,
+            startup_exit: None,
             part: None,
         }
     }
@@ -136,6 +146,9 @@ pub struct TrialRecord {
     /// hardware.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
+    /// Whether the nodes were starved of CPU for much of the trial.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_starved: bool,
     /// The size on disk in bytes, or `None` once the data was deleted.
     pub data_bytes: Option<u64>,
     pub note: TrialNote,

@@ -92,6 +92,13 @@ pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Deletes a directory that is no longer needed. A failure is only a warning, because it affects no result.
+pub fn discard(dir: &Path) {
+    if let Err(error) = remove(dir) {
+        warn(with_causes(&error));
+    }
+}
+
 /// Deletes a directory if it exists.
 pub fn remove(dir: &Path) -> anyhow::Result<()> {
     match fs::remove_dir_all(dir) {

@@ -13,7 +13,8 @@ mod violations;
 
 use std::collections::BTreeMap;
 
-use keyquake_judge::{Finding, InvariantVerdict, Judgement};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::{Finding, Judgement};
 
 use crate::context::FindingContext;
 use crate::former_name::former_name;
@@ -85,12 +86,7 @@ pub(crate) struct Defect<'a> {
 }
 
 impl<'a> Defect<'a> {
-    fn of(
-        invariant: &'a InvariantVerdict,
-        finding: &'a Finding,
-        context: &FindingContext,
-    ) -> Defect<'a> {
-        let invariant = invariant.id.as_str();
+    fn of(invariant: &'a str, finding: &'a Finding, context: &FindingContext) -> Defect<'a> {
         let (name, released_name) = exits::name(invariant, finding)
             .or_else(|| steps::name(invariant, finding, context))
             .or_else(|| outages::name(invariant, finding, context))
@@ -245,12 +241,30 @@ pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<F
     causes(judgement, context).iter().map(occurrence).collect()
 }
 
+/// Returns the defect of a run that has no verdict because a node exited while the cluster was starting. It has the same
+/// ID as any other exit with that log line.
+pub fn startup_exit(explanation: &str, log_line: Option<&str>) -> FindingOccurrence {
+    let finding = Finding {
+        anomaly: Anomaly::Exit.into(),
+        explanation: explanation.to_owned(),
+        said: log_line.map(str::to_owned),
+        ..Finding::default()
+    };
+    let context = FindingContext::default();
+    let first = Defect::of(Invariant::RolRestart.as_str(), &finding, &context);
+    Group {
+        first,
+        others: Vec::new(),
+    }
+    .occurrence(&context)
+}
+
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
 pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> Vec<Cause<'a>> {
     let findings = (judgement.invariants.iter())
         .flat_map(|invariant| invariant.findings.iter().map(move |one| (invariant, one)));
     let mut defects: Vec<Defect<'_>> = findings
-        .map(|(invariant, one)| Defect::of(invariant, one, context))
+        .map(|(invariant, one)| Defect::of(&invariant.id, one, context))
         .collect();
     for at in 0..defects.len() {
         defects[at].circumstances = violations::circumstances(&defects[at], &defects, context);

@@ -22,7 +22,7 @@ mod violation;
 pub use causes::root_causes;
 pub use context::FindingContext;
 pub use crash_frames::{add_crash_frames, is_crash};
-pub use defects::{defects, power_loss};
+pub use defects::{defects, power_loss, startup_exit};
 pub use log_template::log_template;
 pub use occurrence::{FindingOccurrence, has, is_timing_related};
 pub use severity::Severity;

@@ -28,19 +28,27 @@ pub struct Violation {
     pub kind: String,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub circumstances: Circumstances,
-    /// The number of affected locations, writes or keys.
+    /// The number of affected locations, writes or keys, or the seconds of an outage.
     pub extent: u64,
+    /// Whether a process failed, or an outage never ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fatal: bool,
 }
 
 impl Violation {
-    /// Whether this violation has the same kind as `other`, and its circumstances are a subset of `other`'s.
+    /// Whether this violation has the same kind as `other`, is at least as fatal, and its circumstances are a subset of
+    /// `other`'s.
     pub fn covers(&self, other: &Violation) -> bool {
-        self.kind == other.kind && self.circumstances.is_subset(&other.circumstances)
+        self.kind == other.kind
+            && self.circumstances.is_subset(&other.circumstances)
+            && (self.is_fatal || !other.is_fatal)
     }
 
     /// Whether both violations differ at most in their extent.
     pub fn is_same_symptom(&self, other: &Violation) -> bool {
-        self.kind == other.kind && self.circumstances == other.circumstances
+        self.kind == other.kind
+            && self.circumstances == other.circumstances
+            && self.is_fatal == other.is_fatal
     }
 }
 

@@ -22,6 +22,11 @@ pub(crate) struct ImageFacts {
 }
 
 impl Engine {
+    /// Returns the ID of an image, or `None` if the engine does not have it.
+    pub async fn image_id(&self, name: &str) -> Result<Option<String>, DockerError> {
+        Ok(self.image(name).await?.map(|image| image.id))
+    }
+
     pub(crate) async fn image(&self, name: &str) -> Result<Option<ImageFacts>, DockerError> {
         match self.docker.inspect_image(name).await {
             Ok(response) => {

@@ -22,6 +22,7 @@ mod plan_tests;
 mod request;
 mod rollout;
 mod scenario;
+mod stages;
 mod steps;
 mod supervision;
 
@@ -43,6 +44,7 @@ pub use operator::{
 pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout};
 pub use scenario::{SCENARIOS, Scenario};
+pub use stages::last_release_without;
 pub use steps::{
     ADMIN, CATALOGUE, DESTROY_KEK, MEMBER, ROLL, ROTATE_KEK, Rotations, SAVE, SPLIT, Supervision,
     TRANSFER, transferred_group,

@@ -49,7 +49,7 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
 }
 
 /// Renders the JUnit XML of several checks. Each check has a name and a duration, plus a verdict and a message if it
-/// did not pass.
+/// did not pass. A valid check with a message is shown as skipped.
 pub fn checks<'a>(
     suite: &str,
     checks: impl Iterator<Item = (&'a str, Option<(Verdict, &'a str)>, Duration)>,
@@ -57,7 +57,11 @@ pub fn checks<'a>(
     let mut cases = TestSuite::new(suite);
     let mut total = Duration::ZERO;
     for (name, problem, took) in checks {
-        let mut status = status(problem.map_or(Verdict::Valid, |(verdict, _)| verdict));
+        let mut status = match problem {
+            None => TestCaseStatus::success(),
+            Some((Verdict::Valid, _)) => TestCaseStatus::skipped(),
+            Some((verdict, _)) => status(verdict),
+        };
         if let Some((_, text)) = problem {
             status.set_message(xml(text));
         }

@@ -65,13 +65,23 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
         file.gate.rounds(),
         all.iter().filter(|one| one.name == RANDOM).count() * spares_per_trial(file),
     );
+    let repeated = all
+        .iter()
+        .filter(|one| !one.is_repeatable && one.name != RANDOM)
+        .count();
     let more = [
-        (rounds > 1).then(|| counted(rounds - 1, "more round")),
+        (rounds > 1 && repeated > 0).then(|| {
+            format!(
+                "{} of {}",
+                counted(rounds - 1, "more round"),
+                counted(repeated, "plan")
+            )
+        }),
         (spares > 0).then(|| format!("up to {spares} replacements for incomplete random trials")),
         gate.builds
             .previous
             .as_ref()
-            .map(|_| "7 or more trials for each violated plan".to_owned()),
+            .map(|_| "trials that compare each violated plan".to_owned()),
     ];
     let more = Vec::from_iter(more.into_iter().flatten());
     if takes > file.gate.limit {

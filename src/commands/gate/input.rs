@@ -9,7 +9,7 @@ use keyquake_campaigns::campaign::kms::check_servers;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::releases::drop_missing_releases;
 use keyquake_campaigns::gate::baseline::Baseline;
-use keyquake_campaigns::gate::builds::{GateBuilds, describe};
+use keyquake_campaigns::gate::builds::{GateBuilds, GateIdentities, describe};
 use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
 use keyquake_campaigns::gate::report::TestedBuilds;
 use keyquake_campaigns::gate::result::{RANDOM, digest};
@@ -18,7 +18,7 @@ use keyquake_cluster::NetworkKind;
 use keyquake_docker::ImageSource;
 use keyquake_plan::RuntimeName;
 use keyquake_results::shell_quote;
-use keyquake_trials::binaries::{self, digests};
+use keyquake_trials::binaries;
 use keyquake_trials::width::Width;
 
 use crate::cli::GateArgs;
@@ -29,6 +29,8 @@ use crate::commands::sharding::share_options;
 /// The settings of a gate without a file.
 const DEFAULT_FILE: &str =
     "format = 1\nknown = \"known-findings.toml\"\n[gate]\nsuite = true\nlimit = \"25m\"\n";
+
+const SUITE_TRIALS_PER_CPU: u32 = 2;
 
 pub struct GateInput<'a> {
     pub args: &'a GateArgs,
@@ -83,9 +85,13 @@ impl<'a> GateInput<'a> {
 
     /// Returns the most trials that run concurrently. The built-in plans send few requests, so more of them fit on a host.
     pub fn parallel(&self) -> u32 {
-        self.args
-            .parallel
-            .unwrap_or(if self.file.gate.suite.is_on() { 4 } else { 2 })
+        self.args.parallel.unwrap_or_else(|| {
+            if self.file.gate.suite.is_on() {
+                SUITE_TRIALS_PER_CPU * Width::measured().now as u32
+            } else {
+                2
+            }
+        })
     }
 
     /// Returns the concurrency limit. Overload makes the suite's trials inconclusive and triggers old bugs, so the default
@@ -116,7 +122,11 @@ impl<'a> GateInput<'a> {
         )
     }
 
-    pub fn outline(&self, plans: &GatePlans) -> anyhow::Result<GateOutline> {
+    pub fn outline(
+        &self,
+        plans: &GatePlans,
+        identities: &GateIdentities,
+    ) -> anyhow::Result<GateOutline> {
         let rules = &self.file.gate;
         let mut digested = Vec::new();
         for one in plans.all.iter().filter(|one| one.name != RANDOM) {
@@ -130,16 +140,12 @@ impl<'a> GateInput<'a> {
             omitted: omitted.clone().collect(),
             random: rules.random,
             seed: self.args.seed,
-            programs: digests(&self.builds.candidate)?,
+            programs: identities.candidate.parts.clone(),
             words: self.configured.clone(),
             slower: rules.slower,
             inconclusive: rules.inconclusive.clone(),
             baseline: self.baseline.clone(),
-            previous: self
-                .builds
-                .previous
-                .as_ref()
-                .map_or(Ok(Vec::new()), digests)?,
+            previous: identities.previous.parts.clone(),
             block_pre_existing: rules.block_pre_existing,
             suite: built_in
                 .map(|one| one.name.clone())
@@ -149,7 +155,7 @@ impl<'a> GateInput<'a> {
         })
     }
 
-    pub fn tested(&self, plans: &GatePlans) -> TestedBuilds {
+    pub fn tested(&self, plans: &GatePlans, identities: &GateIdentities) -> TestedBuilds {
         // A listed plan names its own store, which can differ from that of the gate file.
         let systems: BTreeSet<&str> = plans
             .all
@@ -166,7 +172,7 @@ impl<'a> GateInput<'a> {
                 .or(on_path.map(|path| path.display().to_string()))
                 .unwrap_or_else(|| "the store that is built into keyquake".to_owned()),
             previous: self.builds.previous.as_ref().and_then(describe),
-            are_identical: self.builds.are_identical(),
+            are_identical: identities.are_identical(),
         }
     }
 

@@ -14,6 +14,13 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         is_built_in: false,
         needs_binaries: false,
         variants: file.variants.keys().cloned().collect(),
+        adapter_paths: file
+            .clients
+            .command
+            .iter()
+            .flatten()
+            .map(|word| file.working_dir().join(word))
+            .collect(),
         protocols: Vec::from_iter(
             Protocol::ALL
                 .iter()

@@ -40,6 +40,7 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
         lists_envelopes: false,
         key_file: None,
         has_rollout: true,
+        adapter_paths: Vec::new(),
         older_releases: &["6e", "6d", "n1=6e,n2=6f,n3=6f", "n1=6a,n2=6b,n3=6b"],
         replaces_members_since: Release::DEFAULT,
         refuses_downgrades: false,

@@ -9,6 +9,7 @@ use crate::gate::result::{GateResult, RANDOM};
 use crate::gate::samples::{BuildSample, PlanRole};
 use crate::gate::session::GateWork;
 use crate::gate::status::{PlanStatus, status};
+use crate::gate::suite::is_upgrade;
 
 /// Returns a line for each plan, and the problems that concern plans rather than findings. `has_violation` is whether
 /// a finding already blocks the release.
@@ -80,6 +81,7 @@ pub fn assess(
                 PlanResult::NotRun
             },
             stopped_by: None,
+            reason: Some(why.to_owned()),
             conclusive: 0,
             candidate: BuildTally::default(),
             previous: BuildTally::default(),
@@ -96,6 +98,27 @@ pub fn assess(
             "old bugs stop {untested} of the {all} built-in plans, which is more than a third; fix them first"
         );
         problems.push(Problem::new(ProblemKind::Inconclusive, "suite", text, None));
+    }
+    // A shard has only some of the upgrades, so its merge decides.
+    let upgrades = Vec::from_iter(
+        work.outline
+            .suite
+            .iter()
+            .filter(|name| is_upgrade(name) && work.outline.role(name) == PlanRole::Suite),
+    );
+    let is_stopped = |name: &&String| {
+        lines
+            .iter()
+            .any(|line| line.name == **name && line.result == PlanResult::NotTested)
+    };
+    if !upgrades.is_empty() && upgrades.iter().all(is_stopped) && !has_violation {
+        let text = "old bugs stop every upgrade plan; fix one of them, or list the plans in `inconclusive`";
+        problems.push(Problem::new(
+            ProblemKind::Inconclusive,
+            "upgrades",
+            text,
+            None,
+        ));
     }
     let position = |line: &PlanLine| scope.plans.iter().position(|name| *name == line.name);
     lines.sort_by_key(|line| position(line).unwrap_or(usize::MAX));
@@ -154,7 +177,15 @@ fn of_plan(
     {
         result = PlanResult::Regression;
     }
+    let gap = samples.current().rev().find_map(|one| one.gap.as_ref());
+    let reason = match &stopped_by {
+        Some(bug) => Some(format!("{bug} stops the plan")),
+        None => gap
+            .filter(|_| samples.conclusive() == 0)
+            .map(|gap| gap.reason.clone()),
+    };
     let line = PlanLine {
+        reason,
         name: samples.name.clone(),
         result,
         stopped_by,

@@ -1,5 +1,7 @@
 //! Tests of the gate's verdict, using synthetic results.
 
+mod harm;
+
 use Verdict::{Inconclusive, Valid, Violated};
 
 use super::*;
@@ -7,6 +9,8 @@ use crate::campaign::file::CampaignFile;
 use crate::campaign::named::Untried;
 use crate::findings::known::KnownFinding;
 use crate::findings::tracked::tests::{signature, trial};
+use crate::gate::ci_output::junit;
+use crate::gate::page::markdown;
 use crate::gate::session::TIME_LIMIT;
 
 pub fn result(name: &str, verdict: Verdict, found: &[&str]) -> GateResult {
@@ -81,8 +85,8 @@ fn accepting(work: &GateWork, finding: &str) -> GateReport {
         work,
         scope(work),
         &KnownFindings {
-            format: 1,
             findings: vec![entry],
+            ..KnownFindings::default()
         },
     )
 }
@@ -174,7 +178,7 @@ fn a_violation_that_was_never_compared_is_undecided() {
         problems(&work),
         (Inconclusive, vec![ProblemKind::Undecided])
     );
-    assert!(!crate::gate::page::markdown(&decided(&work)).contains("0 of 0"));
+    assert!(!markdown(&decided(&work)).contains("0 of 0"));
 }
 
 #[test]
@@ -259,9 +263,7 @@ fn a_built_in_plan_that_did_not_run_is_inconclusive() {
     assert_eq!(decided(&work).verdict, Inconclusive);
     work.missing.push(("2".to_owned(), TIME_LIMIT.to_owned()));
     work.unfinished.push("2".to_owned());
-    assert!(
-        crate::gate::page::markdown(&decided(&work)).starts_with("# inconclusive: time ran out")
-    );
+    assert!(markdown(&decided(&work)).starts_with("# inconclusive: time ran out"));
     // Only a plan that the host can't run may be skipped.
     work.outline.inconclusive = vec!["2".into()];
     assert_eq!(decided(&work).verdict, Inconclusive);
@@ -302,4 +304,53 @@ fn an_unknown_format_is_one_inconclusive_problem() {
         (problem.text.as_str(), problem.needs_time),
         (message, false)
     );
+}
+
+#[test]
+fn the_headline_and_junit_count_untested_plans_and_rare_findings() {
+    let halt = stopped(&["exit"]);
+    let mut work = suite_with(1, &halt, &halt);
+    work.compared[1].candidate[0] = BuildSample::of(&trial("1", &["stale-read"]));
+    let report = decided(&work);
+    let page = markdown(&report);
+    assert!(
+        page.starts_with("# valid: this build may be released (1 untested plan, 1 rare finding)"),
+        "{page}"
+    );
+    assert!(page.find("## Findings that may be new").unwrap() < page.find("## Plans").unwrap());
+    assert_eq!(junit(&report).matches("<skipped").count(), 2);
+}
+
+#[test]
+fn one_upgrade_must_be_tested() {
+    let halt = stopped(&["exit"]);
+    let mut plans = suite_with(1, &halt, &halt).compared;
+    plans[0].name = "upgrade".to_owned();
+    assert_eq!(
+        decided(&compared_suite(plans.clone())).verdict,
+        Inconclusive
+    );
+    plans[1].name = "upgrade-snapshot".to_owned();
+    assert_eq!(decided(&compared_suite(plans)).verdict, Valid);
+}
+
+#[test]
+fn the_report_names_overload_reasons_and_an_unused_baseline() {
+    let mut work = work(&[result("a", Valid, &[]), result("b", Inconclusive, &[])]);
+    work.outline.inconclusive = vec!["b".into()];
+    work.outline
+        .baseline
+        .machines
+        .insert("a".to_owned(), "one".to_owned());
+    work.done[0].trial.machine = Some("another".to_owned());
+    work.done[1].trial.was_starved = true;
+    work.done[1].trial.inconclusive_reason = Some("too few operations".to_owned());
+    let page = markdown(&decided(&work));
+    for part in [
+        "overloaded in 1 of 2 trials",
+        "| b | too few operations |",
+        "not compared under 1 plan",
+    ] {
+        assert!(page.contains(part), "{page}");
+    }
 }

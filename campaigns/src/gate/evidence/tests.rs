@@ -21,7 +21,7 @@ fn plan_with(anomaly: &str, candidate: &[u64], previous: &[u64]) -> PlanSamples 
 }
 
 fn plan(candidate: &[u64], previous: &[u64]) -> PlanSamples {
-    plan_with("exit", candidate, previous)
+    plan_with("stale-read", candidate, previous)
 }
 
 /// Returns the result of the first comparison, and whether it is open.
@@ -61,21 +61,26 @@ fn an_old_bug_under_another_plan_hides_no_regression() {
 }
 
 #[test]
-fn a_violation_is_pre_existing_only_after_reruns() {
+fn an_old_bug_is_confirmed_only_if_the_plan_has_a_race() {
     assert_eq!(result([plan(&[1], &[1])]).0, Undecided);
-    assert_eq!(result([plan(&[1], &[1; 20])]).0, Undecided);
+    assert_eq!(result([plan(&[1], &[1; 3])]), (PreExisting, false));
     assert_eq!(result([plan(&[1; 3], &[1, 0, 0])]).0, Undecided);
-    assert_eq!(result([plan(&[1; 3], &[1; 3])]), (PreExisting, true));
-    assert_eq!(result([plan(&[1; 4], &[1; 4])]), (PreExisting, false));
+    let repeatable = |plan| PlanSamples {
+        is_repeatable: true,
+        ..plan
+    };
+    assert_eq!(result([repeatable(plan(&[1], &[1]))]), (PreExisting, false));
+    assert_eq!(result([repeatable(plan(&[1], &[0, 1]))]).0, Undecided);
+    assert_eq!(result([repeatable(plan(&[40], &[1]))]).0, Undecided);
 }
 
 #[test]
-fn a_violation_that_does_not_recur_is_rare_unless_it_exposes_data() {
+fn a_violation_that_does_not_recur_is_rare_unless_it_is_harmful() {
     assert_eq!(result([plan(&[1, 0, 0], &[0; 3])]).0, Undecided);
     assert_eq!(result([plan(&[1, 0, 0, 0], &[0; 4])]), (Rare, false));
     assert_eq!(result([plan(&[1, 0, 0, 1], &[0; 4])]).0, Undecided);
     let once = |anomaly| result([plan_with(anomaly, &[1, 0, 0, 0], &[0; 4])]);
-    assert_eq!(once("lost-write"), (Rare, true));
+    assert_eq!(once("lost-write"), (Undecided, true));
     assert_eq!(once("nonce-reused"), (Undecided, true));
 }
 
@@ -83,6 +88,10 @@ fn a_violation_that_does_not_recur_is_rare_unless_it_exposes_data() {
 fn a_more_widespread_violation_is_a_regression() {
     assert_eq!(result([plan(&[40; 4], &[2; 4])]), (Undecided, true));
     assert_eq!(result([plan(&[40; 7], &[2; 7])]), (Regression, false));
+    // The candidate still has the old bug, and once shows only that.
+    let mut mixed = [40; 12];
+    mixed[1] = 2;
+    assert_eq!(result([plan(&mixed, &[2; 12])]), (Regression, false));
     assert_eq!(result([plan(&[3; 7], &[2; 7])]), (PreExisting, false));
 }
 
@@ -126,4 +135,20 @@ fn a_trial_that_left_the_invariant_unchecked_is_not_clean() {
     excused.candidate.extend(blind);
     assert_eq!(result([accused]).0, Undecided);
     assert_eq!(result([excused]).0, Undecided);
+}
+
+#[test]
+fn harm_under_another_plan_excuses_nothing() {
+    let leak = |candidate: &[u64], previous: &[u64]| plan_with("clear-value", candidate, previous);
+    let (new, old) = ([1, 0, 1, 0, 0, 0], || leak(&[1; 4], &[1; 4]));
+    assert_eq!(result([leak(&new, &[0; 5]), old()]).0, Undecided);
+    assert_eq!(result([leak(&new, &[0, 0, 0, 0, 1]), old()]).0, PreExisting);
+}
+
+#[test]
+fn a_lasting_outage_is_neither_forgotten_nor_excused_by_a_short_one() {
+    let mut outage = plan_with("unavailable", &[9, 0, 0, 0, 0, 0], &[9; 6]);
+    outage.candidate[0].occurrences[0].violations[0].is_fatal = true;
+    outage.candidate[0].is_earlier = true;
+    assert_eq!(result([outage]).0, Undecided);
 }

@@ -22,11 +22,20 @@ fn run_of(problem: &Problem) -> LinkedText {
         .map_or_else(|| "".into(), LinkedText::run)
 }
 
-/// Returns the tables that follow the regressions.
-pub fn overview(report: &GateReport) -> [Section; 6] {
+/// Returns the label of a problem that has a section of its own, instead of a row.
+pub fn section_label(problem: &Problem) -> Option<&'static str> {
+    match problem.kind {
+        ProblemKind::Regression => Some("Regression"),
+        ProblemKind::Undecided if !problem.needs_time => Some("Undecided"),
+        _ => None,
+    }
+}
+
+/// Returns the tables that follow those sections.
+pub fn overview(report: &GateReport) -> [Section; 8] {
     // The summary reports once that time ran out, and the other tables show what is left to do.
     let problems = (report.problems.iter())
-        .filter(|one| one.kind != ProblemKind::Regression && !one.needs_time)
+        .filter(|one| section_label(one).is_none() && !one.needs_time)
         .map(|one| {
             vec![
                 one.name.as_str().into(),
@@ -43,11 +52,11 @@ pub fn overview(report: &GateReport) -> [Section; 6] {
             until,
         ]
     };
-    let compared = |title, results: &[ComparisonResult]| {
+    let compared = |title, is_listed: fn(&ComparedFinding) -> bool| {
         let rows = report
             .compared
             .iter()
-            .filter(|one| results.contains(&one.result))
+            .filter(|one| is_listed(one))
             .map(compared_row);
         Section::new(
             title,
@@ -62,20 +71,57 @@ pub fn overview(report: &GateReport) -> [Section; 6] {
             &["warning"],
             report.warnings.iter().map(|text| vec![text.clone()]),
         ),
+        compared("Findings that may be new", |one| {
+            one.result == ComparisonResult::Rare
+                || one.result == ComparisonResult::Undecided && one.previous.shown == 0
+        }),
         Section::new(
-            "Plans",
-            &["plan", "result", "candidate", "previous"],
-            report.plans.iter().map(plan_row),
+            "Waived findings",
+            &[
+                "finding",
+                "title",
+                "plan",
+                "candidate",
+                "previous",
+                "reason",
+            ],
+            report.compared.iter().filter_map(|one| {
+                Some(
+                    [
+                        compared_row(one),
+                        vec![one.waiver.as_ref()?.because.clone()],
+                    ]
+                    .concat(),
+                )
+            }),
         ),
-        compared(
-            "Findings that may be new",
-            &[ComparisonResult::Undecided, ComparisonResult::Rare],
-        ),
-        compared("Pre-existing findings", &[ComparisonResult::PreExisting]),
+        compared("Pre-existing findings", |one| {
+            one.result == ComparisonResult::PreExisting
+                || one.result == ComparisonResult::Undecided && one.previous.shown > 0
+        }),
         Section::new(
             "Accepted findings that occurred",
             &["finding", "violates", "reason", "until"],
             report.accepted_because.iter().map(accepted),
+        ),
+        Section::new(
+            "Plans without a conclusive trial",
+            &["plan", "reason"],
+            report
+                .plans
+                .iter()
+                .filter(|line| !matches!(line.result, PlanResult::Regression | PlanResult::NotRun))
+                .filter_map(|line| {
+                    Some(vec![
+                        line.name.clone(),
+                        shortened(line.reason.as_ref()?, SHOWN),
+                    ])
+                }),
+        ),
+        Section::new(
+            "Plans",
+            &["plan", "result", "candidate", "previous"],
+            report.plans.iter().map(plan_row),
         ),
     ]
 }

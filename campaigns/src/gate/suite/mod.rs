@@ -47,6 +47,7 @@ pub struct SuiteOptions<'a> {
 pub struct SuitePlan {
     pub name: String,
     pub question: String,
+    pub has_race: bool,
     pub plan: Plan,
 }
 
@@ -64,6 +65,11 @@ pub struct Suite {
     pub omitted: Vec<OmittedPlan>,
 }
 
+/// Returns whether the built-in plan with this name rolls from the previous release to the candidate.
+pub fn is_upgrade(name: &str) -> bool {
+    name.starts_with("upgrade")
+}
+
 /// Returns the plans that apply to a store.
 ///
 /// # Errors
@@ -72,17 +78,13 @@ pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
     let store = keyquake_systems::facts(options.system);
     let mut suite = Suite::default();
     for (name, text) in sources(&store) {
-        if (name.starts_with("upgrade") && !options.upgrade)
-            || (name == "rollback" && !options.rollback)
-        {
+        if (is_upgrade(&name) && !options.upgrade) || (name == "rollback" && !options.rollback) {
             continue;
         }
         let context = || format!("failed to prepare the gate's plan `{name}`");
         let template: Template = toml::from_str(&text).with_context(context)?;
         let kms = options.kms.as_ref().filter(|_| template.needs_kms);
-        if template.needs_kms
-            && kms.is_none_or(|kms| name.starts_with("upgrade") && !kms.is_in_previous)
-        {
+        if template.needs_kms && kms.is_none_or(|kms| is_upgrade(&name) && !kms.is_in_previous) {
             continue;
         }
         let Some(plan) = adapt::plan(&template, &store, options).with_context(context)? else {
@@ -94,6 +96,7 @@ pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
             None => suite.plans.push(SuitePlan {
                 name,
                 question: template.question,
+                has_race: template.has_race,
                 plan,
             }),
         }

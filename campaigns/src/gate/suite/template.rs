@@ -96,6 +96,9 @@ pub(super) struct Template {
     /// Whether to extend the last fault and the run by the store's recovery bound.
     #[serde(default)]
     pub adds_recovery_bound: bool,
+    /// Whether the outcome depends on a race between requests or with a fault. Only such plans are repeated by default.
+    #[serde(default)]
+    pub has_race: bool,
     pub time: String,
     pub probe: Option<bool>,
     /// The required invariants, in addition to those that check the workloads.

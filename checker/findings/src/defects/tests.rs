@@ -5,7 +5,7 @@ mod merging;
 mod naming;
 
 use elle_rs::history::{Event, FaultEvent, FaultStep};
-use keyquake_judge::{Location, Stats, Verdict};
+use keyquake_judge::{InvariantVerdict, Location, Stats, Verdict};
 use keyquake_record::{Facts, RecordedRun, Timeline};
 use keyquake_workloads::{Protocol, Workload, WorkloadOptions};
 
@@ -53,6 +53,26 @@ fn judgement(found: &[(&str, Finding)]) -> Judgement {
         causes: Vec::new(),
         stats: Stats::default(),
     }
+}
+
+#[test]
+fn an_outage_has_its_duration_and_a_lasting_one_is_another_symptom() {
+    let [ended, lasting] = [true, false].map(|has_ended| {
+        let outage = Some(keyquake_judge::OutageLength {
+            duration_ns: 7 * SECOND,
+            has_ended,
+        });
+        let found = Finding {
+            outage,
+            ..finding("unavailable", None, Some(1))
+        };
+        occurrences(&[("AVAIL", found)])
+            .remove(0)
+            .violations
+            .remove(0)
+    });
+    assert_eq!(ended.extent, 7);
+    assert!(lasting.covers(&ended) && !ended.covers(&lasting));
 }
 
 const SECOND: u64 = 1_000_000_000;

@@ -9,6 +9,7 @@ use super::disks::{PLAINTEXT_ENTRIES, WITHOUT_KEYS};
 use super::steps::missed_guard;
 use super::{Defect, Kind};
 use crate::context::FindingContext;
+use crate::severity::Severity;
 use crate::violation::{Circumstance, Circumstances, Violation};
 
 /// Returns the conditions that may explain a defect, such as a node without keys or an active fault.
@@ -58,28 +59,48 @@ pub fn violations<'a>(
 ) -> Vec<Violation> {
     let mut all: Vec<Violation> = Vec::new();
     for defect in defects {
-        let (kind, circumstances) = (kind(defect, context), defect.circumstances.clone());
         let extent = match defect.finding.places {
             _ if defect.is_symptom => 1,
             Some(locations) => locations,
             None if defect.finding.anomaly == Anomaly::LostWrite => {
                 defect.finding.ops.len().max(1) as u64
             }
-            None => 1,
+            None => defect
+                .finding
+                .outage
+                .map_or(1, |outage| outage.duration_ns.div_ceil(1_000_000_000)),
         };
-        match all
-            .iter_mut()
-            .find(|one| one.kind == kind && one.circumstances == circumstances)
-        {
+        let violation = Violation {
+            kind: kind(defect, context),
+            circumstances: defect.circumstances.clone(),
+            extent,
+            is_fatal: is_fatal(defect),
+        };
+        match all.iter_mut().find(|one| one.is_same_symptom(&violation)) {
             Some(known) => known.extent += extent,
-            None => all.push(Violation {
-                kind,
-                circumstances,
-                extent,
-            }),
+            None => all.push(violation),
         }
     }
     all
+}
+
+fn is_fatal(
+    Defect {
+        name,
+        finding,
+        is_symptom,
+        ..
+    }: &Defect<'_>,
+) -> bool {
+    match name.kind {
+        Kind::Process => true,
+        Kind::Step => name.severity == Severity::Availability,
+        _ if *is_symptom => false,
+        _ => {
+            finding.anomaly == Anomaly::MemberUnserved
+                || finding.outage.is_some_and(|outage| !outage.has_ended)
+        }
+    }
 }
 
 /// Returns the value of `Violation::kind` for a defect. Unlike a signature, it omits details that vary between runs of

@@ -1,0 +1,159 @@
+//! What identifies a build. The cache, the shards, waivers and the test for identical builds all use this.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use keyquake_docker::{Engine, ImageSource};
+use keyquake_findings::stable_hash;
+use keyquake_plan::Programs;
+use keyquake_results::digest_file;
+use keyquake_runner::is_script;
+use keyquake_trials::binaries::digests;
+
+/// The C and C++ runtime belongs to the host. Including it would give a build another identity on every CI runner.
+const HOST_LIBRARIES: [&str; 9] = [
+    "libc",
+    "libm",
+    "libdl",
+    "librt",
+    "libutil",
+    "libpthread",
+    "libresolv",
+    "libgcc_s",
+    "libstdc++",
+];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BuildIdentity {
+    /// The [`digests`] of the build, followed by `NAME=DIGEST` for each image tag, shared library and adapter file.
+    pub parts: Vec<String>,
+    /// Whether equal parts imply an equal build. A script, or a binary from the `PATH`, can start different builds.
+    pub is_fixed: bool,
+}
+
+impl BuildIdentity {
+    /// Fails if a binary is missing or unreadable. Paths in `adapter` that are not files are ignored.
+    pub fn of(programs: &Programs, adapter: &[PathBuf]) -> anyhow::Result<BuildIdentity> {
+        let mut parts = digests(programs)?;
+        if parts.is_empty() {
+            return Ok(BuildIdentity::default());
+        }
+        let mut is_fixed = true;
+        for (_, source) in programs.all() {
+            let more = match source {
+                ImageSource::Named(name) if name.contains("sha256:") => continue,
+                ImageSource::Named(name) => image_id(name).map(|id| vec![format!("image={id}")]),
+                ImageSource::Program(path) if is_script(path) => None,
+                ImageSource::Program(path) => libraries(path),
+            };
+            is_fixed &= more.is_some();
+            parts.extend(more.unwrap_or_default());
+        }
+        for path in adapter.iter().filter(|path| path.is_file()) {
+            parts.push(format!("adapter={}", digest_file(path)?));
+        }
+        Ok(BuildIdentity { parts, is_fixed })
+    }
+
+    /// Returns the key under which the build's results can be reused, if they can.
+    pub fn key(&self) -> Option<String> {
+        self.is_fixed.then(|| joined(&self.parts))
+    }
+}
+
+fn joined(parts: &[String]) -> String {
+    let mut parts = parts.to_vec();
+    parts.sort();
+    parts.join("\n")
+}
+
+/// Returns the name of a build in a waiver. For a single binary, it is the start of the file's digest.
+pub fn short_name(parts: &[String]) -> String {
+    match parts {
+        [only] if only.starts_with("=sha256:") => format!("{:.19}", &only[1..]),
+        _ => format!("build:{:016x}", stable_hash(joined(parts).as_bytes())),
+    }
+}
+
+fn image_id(name: &str) -> Option<String> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .ok()?;
+    runtime.block_on(async { Engine::find().await.ok()?.image_id(name).await.ok()? })
+}
+
+/// Returns `NAME=DIGEST` for the shared libraries that a binary loads when it starts, or `None` if they are unknown.
+fn libraries(binary: &Path) -> Option<Vec<String>> {
+    let mut magic = [0; 4];
+    File::open(binary).ok()?.read_exact(&mut magic).ok()?;
+    if magic != *b"\x7fELF" {
+        return Some(Vec::new());
+    }
+    // For a static binary, `ldd` fails and lists nothing.
+    let output = Command::new("ldd")
+        .arg(binary.canonicalize().ok()?)
+        .output()
+        .ok()?;
+    let listing = String::from_utf8_lossy(&output.stdout);
+    listing
+        .lines()
+        .filter_map(|line| line.trim().split_once(" => "))
+        .filter(|(name, _)| !HOST_LIBRARIES.contains(&name.split('.').next().unwrap_or_default()))
+        .map(|(name, place)| {
+            let (path, _address) = place.rsplit_once(" (")?;
+            Some(format!("{name}={}", digest_file(Path::new(path)).ok()?))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use keyquake_trials::binaries::parse;
+
+    use super::*;
+
+    fn key(binary: &Path, adapter: &[PathBuf]) -> Option<String> {
+        let programs = parse(&[binary.display().to_string()], &[]).unwrap();
+        BuildIdentity::of(&programs, adapter).unwrap().key()
+    }
+
+    #[test]
+    fn a_script_has_no_key_and_an_adapter_is_part_of_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (binary, adapter) = (dir.path().join("store"), [dir.path().join("adapter.py")]);
+        fs::write(&binary, "#!/bin/sh").unwrap();
+        assert_eq!(key(&binary, &adapter), None);
+        fs::write(&binary, "\x7fELF").unwrap();
+        let [first, second] = ["1", "2"].map(|text| {
+            fs::write(&adapter[0], text).unwrap();
+            key(&binary, &adapter).unwrap()
+        });
+        assert_ne!(first, second);
+    }
+
+    #[test]
+    fn equal_executables_with_different_libraries_are_different_builds() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = "for n in 1 2; do mkdir $n; echo \"int f() { return $n; }\" | cc -xc - -shared -o $n/libstore.so; done
+            echo 'int f(); int main() { return f(); }' | cc -xc - -L1 -lstore '-Wl,-rpath,$ORIGIN' -o 1/store
+            cp 1/store 2; cp -r 1 copy";
+        assert!(
+            Command::new("sh")
+                .args(["-ec", script])
+                .current_dir(&dir)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let [first, second, copy] =
+            ["1", "2", "copy"].map(|name| key(&dir.path().join(name).join("store"), &[]).unwrap());
+        assert_ne!(first, second);
+        assert_eq!(first, copy);
+        assert!(!first.contains("libc."), "{first}");
+    }
+}
