@@ -1,7 +1,10 @@
 # Fails if keyquake finds a regression, or cannot decide. Save this as .github/workflows/keyquake.yml.
 #
-# Below, set KEYQUAKE to the URL of keyquake's Git repository and KEYQUAKE_REV to one of its commit hashes, and check
-# the name of the default branch.
+# If a build supports a KMS (`kekUri`), the job also needs `vault` or `moto_server` in its PATH. Without one, the
+# gate exits with code 3.
+#
+# Below, set KEYQUAKE to the URL of keyquake's Git repository and KEYQUAKE_REV to one of its commit hashes. Also set
+# PREVIOUS_RELEASE, and check the name of the default branch.
 name: keyquake
 on:
   pull_request:
@@ -17,8 +20,9 @@ env:
   # Set these here rather than as repository variables, because those are empty for pull requests from forks.
   KEYQUAKE: ""
   KEYQUAKE_REV: ""
-  # The previous release if no earlier commit has a tag. Set it to the commit that you last deployed.
-  FALLBACK_COMMIT: "HEAD^"
+  # The tag, commit or origin/BRANCH of the last version that passed the gate or was deployed. The nearest tag
+  # may have failed the gate, and its regressions would then count as old bugs.
+  PREVIOUS_RELEASE: ""
 
 jobs:
   gate:
@@ -54,18 +58,10 @@ jobs:
       # The flags make the builds reproducible. The gate reuses trials only for an identical binary.
       - name: Build the candidate
         run: go build -trimpath -buildvcs=false -o new .
-      # For a pull request, HEAD is a merge commit whose first parent is the base.
       - name: Build the previous release
         run: |
-          if [ "$GITHUB_EVENT_NAME" = pull_request ]; then
-            previous=HEAD^
-            echo "Comparing with the base of the pull request"
-          elif previous=$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null); then
-            echo "Comparing with the tag $previous"
-          else
-            previous=$FALLBACK_COMMIT
-            echo "::warning::No earlier commit has a tag. Comparing with FALLBACK_COMMIT ($previous)"
-          fi
+          previous=${PREVIOUS_RELEASE:?set it to the last version that passed the gate or was deployed}
+          echo "Comparing with $previous"
           checkout=$(mktemp -d)
           git worktree add --detach "$checkout" "$previous"
           go build -C "$checkout" -trimpath -buildvcs=false -o "$PWD/old" .
@@ -88,18 +84,22 @@ jobs:
           path: results/runs/.gate-cache
           key: ${{ steps.trials.outputs.cache-primary-key }}
       # Artifacts do not preserve file permissions, so wrap the runs in a tar archive.
-      - name: Archive the failed runs
+      - name: Archive one run for each blocking finding
         if: failure() || cancelled()
         run: |
-          for run in results/runs/[0-9]*; do
-            grep -qs '^  "verdict": "valid"' "$run/verdict.json" || echo "$run"
-          done | tar -czf failed-runs.tar.gz --sparse --ignore-failed-read --files-from -
+          test ! -s results/runs/gate/blocking-runs.txt ||
+            tar -czf failed-runs.tar.gz --sparse --files-from results/runs/gate/blocking-runs.txt
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: keyquake-${{ github.run_attempt }}
           path: |
-            failed-runs.tar.gz
             results/runs/gate
             results/runs/*/report.html
             results/runs/*/plan.toml
+      - uses: actions/upload-artifact@v7
+        if: failure() || cancelled()
+        with:
+          name: keyquake-runs-${{ github.run_attempt }}
+          path: failed-runs.tar.gz
+          if-no-files-found: ignore

@@ -1,5 +1,8 @@
 # Fails if keyquake finds a regression, or cannot decide. Add this to .gitlab-ci.yml.
 #
+# If a build supports a KMS (`kekUri`), the job also needs `vault` or `moto_server` in its PATH. Without one, the
+# gate exits with code 3.
+#
 # Partitions and power losses need namespaces and /dev/fuse, so the `keyquake` job needs a privileged runner. Without
 # them, the gate exits with code 3. See "Gate a release in CI" in keyquake's manual for how to skip those plans.
 #
@@ -25,22 +28,15 @@ store:
     CGO_ENABLED: "0"
     # Fetch the history and tags, to find the previous release.
     GIT_DEPTH: "0"
-    # The previous release if no earlier commit has a tag. Set it to the commit that you last deployed.
-    FALLBACK_COMMIT: "HEAD^"
+    # The tag, commit or origin/BRANCH of the last version that passed the gate or was deployed. The nearest tag
+    # may have failed the gate, and its regressions would then count as old bugs.
+    PREVIOUS_RELEASE: ""
   script:
     # The flags make the builds reproducible. The gate reuses trials only for an identical binary.
     - go build -trimpath -buildvcs=false -o new .
-    # GitLab sets the target branch's commit only if the pipeline tests the merged result.
     - |
-      if [ "$CI_PIPELINE_SOURCE" = merge_request_event ]; then
-        previous=${CI_MERGE_REQUEST_TARGET_BRANCH_SHA:-$CI_MERGE_REQUEST_DIFF_BASE_SHA}
-        echo "Comparing with the base of the merge request"
-      elif previous=$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null); then
-        echo "Comparing with the tag $previous"
-      else
-        previous=$FALLBACK_COMMIT
-        echo "warning: No earlier commit has a tag. Comparing with FALLBACK_COMMIT ($previous)"
-      fi
+      previous=${PREVIOUS_RELEASE:?set it to the last version that passed the gate or was deployed}
+      echo "Comparing with $previous"
       checkout=$(mktemp -d)
       git worktree add --detach "$checkout" "$previous"
       go build -C "$checkout" -trimpath -buildvcs=false -o "$PWD/old" .
@@ -73,12 +69,15 @@ keyquake:
           --rev "${KEYQUAKE_REV:?set it to a commit hash of keyquake}"
     - export PATH="$PWD/.keyquake/bin:$PATH"
     - keyquake gate --system elastickv --binary ./new --previous-binary ./old
+  # A job has only one archive. If that exceeded GitLab's default limit of 100 MB, the report would be lost too.
   after_script:
     - |
-      if [ "$CI_JOB_STATUS" != success ]; then
-        for run in results/runs/[0-9]*; do
-          grep -qs '^  "verdict": "valid"' "$run/verdict.json" || echo "$run"
-        done | tar -czf failed-runs.tar.gz --sparse --ignore-failed-read --files-from -
+      if [ -s results/runs/gate/blocking-runs.txt ]; then
+        tar -czf failed-runs.tar.gz --sparse --files-from results/runs/gate/blocking-runs.txt
+        if [ "$(wc -c <failed-runs.tar.gz)" -gt 80000000 ]; then
+          echo "warning: The failed runs are too large, and are archived without their disks"
+          tar -czf failed-runs.tar.gz --exclude nodes --exclude evidence --files-from results/runs/gate/blocking-runs.txt
+        fi
       fi
   artifacts:
     when: always

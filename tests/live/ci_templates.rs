@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use keyquake_test_support::{CommandOutput, Scene, binary, recorded, root};
+use keyquake_test_support::{CommandOutput, Scene, binary, root};
 use serde_json::Value;
 
 const BROKEN_STORE: &str = "exit 1";
@@ -100,14 +100,13 @@ struct Job {
 }
 
 impl Job {
-    /// Creates a repository with three commits and no tags. `keyquake` is the script that runs under that name.
+    /// Creates a repository with three commits and a release, `v1`.
+    /// `keyquake` is the script that runs under that name.
     fn new(service: Service, keyquake: &str) -> Job {
-        let fallback = values(&service.template(), "FALLBACK_COMMIT").remove(0);
-        let fallback = fallback.trim_matches([':', '=', ' ', '"', '\'']);
         let job = Job {
             service,
             scene: Scene::new(),
-            env: vec![("FALLBACK_COMMIT", fallback.to_owned())],
+            env: vec![("PREVIOUS_RELEASE", "v1".to_owned())],
         };
         fs::create_dir(job.path("")).expect("the checkout");
         fs::create_dir(job.path("../bin")).expect("a directory for the stand-ins");
@@ -125,6 +124,7 @@ impl Job {
         for name in ["first", "second", "third"] {
             job.commit(name, WORKING_STORE);
         }
+        job.sh("git tag v1 HEAD~2");
         job
     }
 
@@ -145,43 +145,6 @@ impl Job {
     fn commit(&self, name: &str, store: &str) {
         self.write_script("store", &format!("{store}\n# {name}"));
         self.sh(&format!("git add store; git commit -qm {name}"));
-    }
-
-    /// Checks out a pull request as the service does. It has two commits, and its target has moved from the commit
-    /// `third` to `target` since it branched off.
-    fn open_pull_request(&mut self, store: &str) {
-        self.commit("target", WORKING_STORE);
-        self.sh("git update-ref refs/remotes/origin/main main; git checkout -qb change main^");
-        self.commit("draft", store);
-        self.commit("candidate", store);
-        let into_target = "git checkout -q --detach main; git merge -q --no-edit -X theirs change";
-        let (merge, env) = match self.service {
-            Service::GitHub => (
-                into_target,
-                vec![("GITHUB_EVENT_NAME", "pull_request".into())],
-            ),
-            Service::GitLab => (
-                into_target,
-                vec![
-                    ("CI_PIPELINE_SOURCE", "merge_request_event".into()),
-                    (
-                        "CI_MERGE_REQUEST_DIFF_BASE_SHA",
-                        self.sh("git rev-parse main^"),
-                    ),
-                    (
-                        "CI_MERGE_REQUEST_TARGET_BRANCH_SHA",
-                        self.sh("git rev-parse main"),
-                    ),
-                ],
-            ),
-            // Jenkins merges in the opposite direction, so the base is the second parent.
-            Service::Jenkins => (
-                "git merge -q --no-edit -X ours main",
-                vec![("CHANGE_TARGET", "main".into())],
-            ),
-        };
-        self.sh(merge);
-        self.env.extend(env);
     }
 
     fn execute(&self, script: &str) -> CommandOutput {
@@ -219,21 +182,19 @@ impl Job {
         output.stdout.trim().to_owned()
     }
 
-    /// Runs the template, and returns the job's exit code and standard output.
-    fn run(&self) -> (i32, String) {
+    /// Runs the template, and returns the job's exit code.
+    fn run(&self) -> i32 {
         let (steps, after_failure) = self.service.steps();
-        let mut log = String::new();
         for step in steps {
             let output = self.execute(&step);
-            log += &output.stdout;
             if output.code != 0 {
                 for step in after_failure {
                     self.sh(&step);
                 }
-                return (output.code, log);
+                return output.code;
             }
         }
-        (0, log)
+        0
     }
 
     #[track_caller]
@@ -263,12 +224,12 @@ fn blocks_a_candidate_that_exits(service: Service) {
         time = "1s"
         cluster = { system = "elastickv", nodes = 1 }
         workloads = [{ name = "register" }]"#;
-    let mut job = Job::new(service, keyquake);
+    let job = Job::new(service, keyquake);
     job.scene.file("gate.toml", gate);
     job.scene.file("plan.toml", plan);
-    job.open_pull_request(BROKEN_STORE);
-    assert_eq!(job.run().0, 1);
-    job.assert_built("candidate", "target");
+    job.commit("candidate", BROKEN_STORE);
+    assert_eq!(job.run(), 1);
+    job.assert_built("candidate", "first");
 
     let report: Value = serde_json::from_str(&job.read("report.json")).expect("the gate's report");
     assert_eq!(report["tested"]["candidate"], "./new (script)");
@@ -278,10 +239,16 @@ fn blocks_a_candidate_that_exits(service: Service) {
     assert_eq!(plan["candidate"]["valid"], 0, "{report}");
     assert!(plan["previous"]["valid"].as_u64() > Some(0), "{report}");
     assert!(job.read("results/runs/gate/junit.xml").contains("<failure"));
-    let run = plan["run"].as_str().expect("a run of the candidate");
+    let run = report["problems"][0]["run"]
+        .as_str()
+        .expect("a run of the candidate");
     job.sh(&format!(
         "tar -tf failed-runs.tar.gz results/runs/{run}/logs/n1.log"
     ));
+    assert_eq!(
+        job.sh("tar -tf failed-runs.tar.gz | grep -c /plan.toml"),
+        "1"
+    );
 }
 
 #[test]
@@ -306,12 +273,12 @@ fn a_job_succeeds_only_if_the_gate_does() {
             service,
             r#"echo "$@" >>results/runs/.gate-cache/calls; exit "$CODE""#,
         );
-        job.open_pull_request(WORKING_STORE);
-        job.sh("git tag v1 main~2; mkdir -p results/runs/.gate-cache");
+        job.commit("candidate", WORKING_STORE);
+        job.sh("mkdir -p results/runs/.gate-cache");
         for code in 0..4 {
             job.env.push(("CODE", code.to_string()));
-            assert_eq!(job.run().0, code);
-            job.assert_built("candidate", "target");
+            assert_eq!(job.run(), code);
+            job.assert_built("candidate", "first");
         }
         // All four calls are listed only if reruns preserve the cache.
         assert_eq!(
@@ -322,59 +289,24 @@ fn a_job_succeeds_only_if_the_gate_does() {
 }
 
 #[test]
-fn an_unmerged_merge_request_is_compared_with_its_branch_point() {
-    let mut job = Job::new(Service::GitLab, "");
-    job.open_pull_request(WORKING_STORE);
-    job.sh("git checkout -q change");
-    job.env
-        .push(("CI_MERGE_REQUEST_TARGET_BRANCH_SHA", String::new()));
-    assert_eq!(job.run().0, 0);
-    job.assert_built("candidate", "third");
-}
-
-#[test]
-fn a_tag_is_compared_with_the_previous_tag() {
-    for service in SERVICES {
-        let job = Job::new(service, "");
-        job.sh("git tag v1 HEAD~2; git tag v2");
-        assert_eq!(job.run().0, 0);
-        job.assert_built("third", "first");
-    }
-}
-
-#[test]
-fn without_tags_the_fallback_commit_is_used_and_reported() {
+fn only_the_named_release_is_compared_with() {
     for service in SERVICES {
         let mut job = Job::new(service, "");
-        let (code, log) = job.run();
-        assert_eq!(code, 0);
-        assert!(log.contains("FALLBACK_COMMIT (HEAD^)"));
-        job.assert_built("third", "second");
-
-        job.env
-            .push(("FALLBACK_COMMIT", job.sh("git rev-parse HEAD~2")));
-        assert_eq!(job.run().0, 0);
+        job.sh("git tag v2-rc1 HEAD^; git tag v2");
+        assert_eq!(job.run(), 0);
         job.assert_built("third", "first");
 
         // The binary from the last run must not stand in for a commit that doesn't exist.
         for missing in ["no-such-commit", ""] {
-            job.env.push(("FALLBACK_COMMIT", missing.to_owned()));
-            assert_ne!(job.run().0, 0);
+            job.env.push(("PREVIOUS_RELEASE", missing.to_owned()));
+            assert_ne!(job.run(), 0);
         }
     }
 }
 
 #[test]
-fn a_failed_job_archives_every_run_that_is_not_valid() {
+fn each_template_lists_the_kms_server() {
     for service in SERVICES {
-        let job = Job::new(service, "mkdir results; mv ../runs results; exit 1");
-        let runs = ["valid", "inconclusive", "stale-read", "node-exits"]
-            .map(|name| recorded::unpack(name, &job.path("../runs")));
-        fs::remove_file(runs[3].join("verdict.json")).expect("the run has a verdict");
-        assert_eq!(job.run().0, 1);
-        let archived = job.sh("tar -tf failed-runs.tar.gz");
-        let has_history =
-            |run: PathBuf| archived.contains(&format!("{}/history.kqh", recorded::run_id(&run)));
-        assert_eq!(runs.map(has_history), [false, true, true, true]);
+        assert!(service.template().contains("`vault`"), "{service:?}");
     }
 }
