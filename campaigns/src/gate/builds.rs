@@ -121,7 +121,11 @@ impl GateBuilds {
             let is_unchanged = match BuildIdentity::of(programs, &identities.adapter) {
                 Ok(now) if now.is_fixed == initial.is_fixed => now == *initial,
                 // A busy container engine may have failed to respond.
-                _ => digests(programs).is_ok_and(|now| initial.parts.starts_with(&now)),
+                _ => digests(programs).is_ok_and(|now| {
+                    now.iter()
+                        .filter(|part| part.contains("sha256:"))
+                        .all(|part| initial.parts.contains(part))
+                }),
             };
             ensure!(
                 is_unchanged,

@@ -115,8 +115,14 @@ impl ComparedFinding {
             })
         });
         // Prefer the first run of this process. Cached runs may be gone, and later ones may have lost their data.
-        let (is_accepted, sample, occurrence) = occurrences
-            .min_by_key(|(is_accepted, sample, _)| (*is_accepted, sample.is_restored))?;
+        let (is_accepted, sample, occurrence) =
+            occurrences.min_by_key(|(is_accepted, sample, found)| {
+                (
+                    plan.waiver(found).is_some(),
+                    *is_accepted,
+                    sample.is_restored,
+                )
+            })?;
         Some(ComparedFinding {
             id: occurrence.signature.id(),
             title: occurrence.title(),

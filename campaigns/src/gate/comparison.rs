@@ -145,16 +145,21 @@ fn of_violation(
     let is_harmful = violation.is_fatal || findings().any(|found| found.severity().is_critical());
     // The host may have been more or less busy during an earlier gate, but harm is never forgotten.
     let compared = compare(plan, is_harmful || !occurrence.is_timing_related(), extent)?;
-    let is_preempted = compared.previous.trials == 0 && plan.previous.len() >= BLIND_TRIALS;
-    let preemption = plan
+    let mut preempted = plan
         .previous
         .iter()
-        .find_map(|one| step.preemption(one))
-        .filter(|_| is_preempted);
+        .filter(|one| !one.is_restored)
+        .filter_map(|one| step.preemption(one));
+    let preemption = preempted
+        .nth(BLIND_TRIALS - 1)
+        .filter(|_| compared.previous.trials == 0);
     Some(SymptomComparison {
         violation: Some(violation.clone()),
         is_harmful,
-        waiver: findings().find_map(|found| plan.waiver(found)).cloned(),
+        waiver: plan
+            .waiver(occurrence)
+            .filter(|_| findings().all(|found| plan.waiver(found).is_some()))
+            .cloned(),
         may_be_load: occurrence.is_timing_related() && !plan.has_run_alone(),
         failure: preemption
             .map(|one| one.to_string())

@@ -201,8 +201,7 @@ fn decide(one: &mut SymptomComparison, plan: &PlanSamples, pooled: Pooled, thres
                 && (candidate.trials < 2 || one.suspicion > SUSPECT_IF_ALWAYS));
     // The extents of an infrequent violation would take too long to compare.
     let seems_wider = one.wider.is_some() && 2 * candidate.shown > candidate.trials;
-    let is_unexplained =
-        is_new && !one.is_harmful && one.depth() < TRIALS_FOR_RARE * candidate.shown;
+    let is_unexplained = is_new && one.depth() < TRIALS_FOR_RARE * candidate.shown;
     let needs_pairs = is_unrefuted && !previous.is_always()
         || seems_wider
         || is_unexplained

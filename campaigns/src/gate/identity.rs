@@ -27,7 +27,8 @@ const HOST_LIBRARIES: [&str; 9] = [
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuildIdentity {
-    /// The [`digests`] of the build, followed by `NAME=DIGEST` for each image tag, shared library and adapter file.
+    /// The [`digests`] of the build, with image IDs in place of tags, and `NAME=DIGEST` for each shared library and
+    /// adapter file.
     pub parts: Vec<String>,
     /// Whether equal parts imply an equal build. A script, or a binary from the `PATH`, can start different builds.
     pub is_fixed: bool,
@@ -41,10 +42,13 @@ impl BuildIdentity {
             return Ok(BuildIdentity::default());
         }
         let mut is_fixed = true;
-        for (_, source) in programs.all() {
+        for (at, (release, source)) in programs.all().enumerate() {
             let more = match source {
                 ImageSource::Named(name) if name.contains("sha256:") => continue,
-                ImageSource::Named(name) => image_id(name).map(|id| vec![format!("image={id}")]),
+                ImageSource::Named(name) => image_id(name).map(|id| {
+                    parts[at] = format!("{}={id}", release.unwrap_or_default());
+                    Vec::new()
+                }),
                 ImageSource::Program(path) if is_script(path) => None,
                 ImageSource::Program(path) => libraries(path),
             };
@@ -69,7 +73,7 @@ fn joined(parts: &[String]) -> String {
     parts.join("\n")
 }
 
-/// Returns the name of a build in a waiver. For a single binary, it is the start of the file's digest.
+/// Returns the name of a build in a waiver. For a single binary or image, it is the start of its digest.
 pub fn short_name(parts: &[String]) -> String {
     match parts {
         [only] if only.starts_with("=sha256:") => format!("{:.19}", &only[1..]),

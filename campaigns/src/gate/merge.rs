@@ -10,6 +10,7 @@ use keyquake_trials::work_dir::WorkDir;
 use super::decision::{GateScope, decide};
 use super::report::{GateReport, Problem, ProblemKind, TestedBuilds};
 use super::result::{GateResult, RANDOM};
+use super::samples::is_harm;
 use super::session::{GateSession, GateWork};
 use crate::campaign::named::Untried;
 use crate::findings::known::KnownFindings;
@@ -69,7 +70,14 @@ fn merged_report(
         result.trial.verdict == Some(Verdict::Violated) || !result.trial.occurrences.is_empty()
     };
     let all = job.sessions.iter().flat_map(|one| &one.work.done);
-    for result in all.filter(is_violated) {
+    // Harm also outlasts a change of the gate's settings.
+    let of_candidate = sessions
+        .iter()
+        .filter(|one| one.work.outline.programs == outline.programs);
+    let harmful = of_candidate
+        .flat_map(|one| &one.work.done)
+        .filter(|result| result.trial.occurrences.iter().any(is_harm));
+    for result in all.filter(is_violated).chain(harmful) {
         if !done.iter().any(|one| one.trial.id == result.trial.id) {
             done.push(result.clone());
         }
@@ -93,6 +101,7 @@ fn merged_report(
         done,
         ..GateWork::default()
     };
+    add_earlier_controls(&mut work, sessions);
     let mut plans = Vec::new();
     if unfinished.is_empty() {
         plans.extend(outline.plans.iter().map(|(name, _)| name.clone()));
@@ -134,6 +143,27 @@ fn merged_report(
     GateReport {
         ended: job.seen(),
         ..decide(&work, scope, known)
+    }
+}
+
+/// Adds the previous release's trials from earlier processes, because the candidate's violations from those count too.
+fn add_earlier_controls(work: &mut GateWork, sessions: &[GateSession]) {
+    let of_previous = sessions
+        .iter()
+        .filter(|one| one.work.outline.previous == work.outline.previous);
+    for earlier in of_previous.flat_map(|one| &one.work.compared) {
+        let Some(plan) = work
+            .compared
+            .iter_mut()
+            .find(|plan| plan.name == earlier.name && plan.plan == earlier.plan)
+        else {
+            continue;
+        };
+        for sample in &earlier.previous {
+            if !sample.is_blank() && plan.previous.iter().all(|one| one.run != sample.run) {
+                plan.previous.push(sample.clone());
+            }
+        }
     }
 }
 
@@ -238,9 +268,15 @@ mod tests {
         let first = session("1/2", 0, &[a, b]);
         let broken = session("2/2", 1, &[result("c", "old", Violated)]);
         let second = session("2/2", 2, &[c]);
-        let (verdict, why) = merged_verdict(&[first.clone(), broken, second.clone()]);
+        let (verdict, why) = merged_verdict(&[first.clone(), broken.clone(), second.clone()]);
         assert_eq!(verdict, Violated);
         assert!(why.contains("lost"), "{why}");
+        let mut reconfigured = broken;
+        reconfigured.work.outline.slower = 3.0;
+        assert_eq!(
+            merged_verdict(&[first.clone(), reconfigured, second.clone()]).0,
+            Violated
+        );
         let mut of_before = first;
         of_before.work.outline.seed = 2;
         let (verdict, why) = merged_verdict(&[of_before, second]);

@@ -17,7 +17,7 @@ use keyquake_trials::progress::print_timestamped;
 use keyquake_trials::work_dir::{discard, keep};
 use keyquake_trials::{JobShard, StartupExit, TrialNote, TrialRecord, clock, may_be_load_induced};
 
-use super::builds::{GateBuilds, GateIdentities};
+use super::builds::{GateBuilds, GateIdentities, is_previous};
 use super::cache::GateCache;
 use super::compared::compared;
 use super::comparison::ComparisonResult;
@@ -26,7 +26,7 @@ use super::kms;
 use super::plans::GatePlan;
 use super::result::{GateResult, RANDOM, digest};
 use super::retention::Retention;
-use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
+use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, is_harm};
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
 };
@@ -138,9 +138,15 @@ impl<'a> GateQueue<'a> {
             ..PlanSlot::default()
         });
         self.plans.push(QueuedPlan { plan, first: None });
-        self.restore_candidate(position);
+        let was_replaced = self.restore_candidate(position);
         if self.builds.previous.is_some() {
             self.restore_previous(position);
+        }
+        // Continue with the spare, so that its findings still count.
+        let spares = &mut self.plans[position].plan.spares;
+        if was_replaced && let Some(spare) = spares.pop() {
+            let rest = std::mem::take(spares);
+            self.add(GatePlan::random(spare, rest))?;
         }
         Ok(())
     }
@@ -231,7 +237,6 @@ impl<'a> GateQueue<'a> {
         if let Some(first) = first.take().and_then(|first| first.speed) {
             result.speed = result.speed.map(|speed| speed.best(first));
         }
-        self.cache.add(side, &plan.plan, &result);
         self.evidence
             .add_trial(position, side, BuildSample::of(&result.trial));
         let is_unproven = self.evidence.plans()[position].samples.conclusive() == 0;
@@ -248,6 +253,8 @@ impl<'a> GateQueue<'a> {
             let replacement = GatePlan::random(spare, std::mem::take(&mut plan.spares));
             self.add(replacement)?;
         }
+        self.cache
+            .add(side, &self.plans[position].plan.plan, &result);
         self.count(position, result, true);
         Ok(())
     }
@@ -297,19 +304,23 @@ impl<'a> GateQueue<'a> {
     }
 }
 
+/// Returns the findings of a trial that are not accepted.
+fn open_findings<'a>(trial: &'a TrialRecord, known: &mut KnownFile) -> Vec<&'a FindingOccurrence> {
+    let (today, known) = (clock::local().date(), known.read());
+    trial
+        .occurrences
+        .iter()
+        .filter(|one| !known.accepts(one, &trial.occurrences, today))
+        .collect()
+}
+
 /// Returns whether host load could explain why a trial is not valid, apart from its accepted findings.
 fn has_only_load_symptoms(trial: &TrialRecord, known: &mut KnownFile) -> bool {
-    let (today, known) = (clock::local().date(), known.read());
-    let is_open = |one: &&FindingOccurrence| !known.accepts(one, &trial.occurrences, today);
-    let open = Vec::from_iter(
-        trial
-            .occurrences
-            .iter()
-            .filter(is_open)
-            .map(|one| one.anomaly.as_str()),
-    );
+    let open = open_findings(trial, known);
     let is_accepted = open.is_empty() && !trial.occurrences.is_empty();
-    !is_accepted && may_be_load_induced(trial.verdict, open.into_iter())
+    !is_accepted
+        && !open.iter().copied().any(is_harm)
+        && may_be_load_induced(trial.verdict, open.iter().map(|one| one.anomaly.as_str()))
 }
 
 fn outcome(trial: &TrialRecord) -> String {
@@ -386,7 +397,12 @@ impl TrialQueue for GateQueue<'_> {
         Some(&trial.about.programs)
     }
 
-    fn examine(trial: &Trial<GateTrial>, finished: FinishedTrial) -> Self::Result {
+    fn examine(trial: &Trial<GateTrial>, mut finished: FinishedTrial) -> Self::Result {
+        // A signal must not erase a violation that the trial had already caused.
+        finished.was_stopped &= !finished
+            .run
+            .as_ref()
+            .is_ok_and(|run| run.judgement.verdict == Verdict::Violated);
         let failure = finished
             .run
             .as_ref()
@@ -394,7 +410,10 @@ impl TrialQueue for GateQueue<'_> {
             .and_then(|error| error.cause.downcast_ref::<StartFailure>())
             .cloned();
         let mut note = trial.about.note.clone();
-        if let Some(StartFailure::Exit { log_line, .. }) = &failure {
+        // An upgrade starts on the previous release, whose exit is no finding of the candidate.
+        if let Some(StartFailure::Exit { log_line, .. }) = &failure
+            && !is_previous(&trial.plan.cluster.release)
+        {
             note.startup_exit = Some(StartupExit {
                 log_line: log_line.clone(),
             });
@@ -501,5 +520,8 @@ mod tests {
             "DUR lost-write"
         ]));
         assert!(is_repeated(&["unavailable"]));
+        let mut lasting = trial("1", &["unavailable"]);
+        lasting.occurrences[0].violations[0].is_fatal = true;
+        assert!(!has_only_load_symptoms(&lasting, &mut known));
     }
 }

@@ -27,6 +27,13 @@ impl fmt::Display for BuildSide {
     }
 }
 
+/// Returns whether a finding or one of its consequences is data loss, exposure, a crash or a lasting outage.
+pub fn is_harm(finding: &FindingOccurrence) -> bool {
+    finding.with_consequences().any(|one| {
+        one.severity().is_critical() || one.violations.iter().any(|violation| violation.is_fatal)
+    })
+}
+
 /// The result of one trial.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BuildSample {

@@ -2,9 +2,9 @@
 
 use keyquake_trials::progress::print_timestamped;
 
-use super::GateQueue;
+use super::{GateQueue, open_findings};
 use crate::gate::result::GateResult;
-use crate::gate::samples::{BuildSample, BuildSide, PlanSamples};
+use crate::gate::samples::{BuildSample, BuildSide, PlanSamples, is_harm};
 
 impl GateQueue<'_> {
     fn cached(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
@@ -12,7 +12,9 @@ impl GateQueue<'_> {
         self.cache.results(side, &plan.name, &plan.plan)
     }
 
-    pub(super) fn restore_candidate(&mut self, position: usize) {
+    /// Returns whether an earlier process replaced the plan with a spare.
+    pub(super) fn restore_candidate(&mut self, position: usize) -> bool {
+        let mut was_replaced = false;
         let PlanSamples {
             name, plan, role, ..
         } = self.samples(position).clone();
@@ -29,10 +31,17 @@ impl GateQueue<'_> {
             let is_of_this_gate = result.trial.started >= self.cache.began
                 || shared.iter().any(|one| one.trial.id == sample.run);
             let needs_repeat = self.is_slow(&result)
-                || sample.gap.is_some() && sample.occurrences.is_empty() && !role.must_complete();
+                || sample.gap.is_some() && !role.must_complete() && !result.is_replaced;
             let is_current = is_of_this_gate && !needs_repeat;
             sample.is_earlier = !is_current;
-            if self.restore(position, BuildSide::Candidate, sample) && is_current {
+            was_replaced |= result.is_replaced && is_current;
+            // Without comparisons, nothing else would remember the harm.
+            let has_open_harm = !self.evidence.has_previous()
+                && open_findings(&result.trial, self.known)
+                    .into_iter()
+                    .any(is_harm);
+            if self.restore(position, BuildSide::Candidate, sample) && (is_current || has_open_harm)
+            {
                 self.count(position, result, false);
             }
         }
@@ -46,6 +55,7 @@ impl GateQueue<'_> {
                 sample.run
             ));
         }
+        was_replaced
     }
 
     pub(super) fn restore_previous(&mut self, position: usize) {

@@ -111,7 +111,10 @@ fn a_reworded_or_newly_reached_crash_is_undecided_until_it_is_waived() {
 
 #[test]
 fn a_waiver_hides_no_other_finding() {
-    let work = suite_with(1, &with(&HARM[..2]), &with(&[]));
+    let mut both = with(&HARM[..2]);
+    // The gate compares them as one symptom.
+    both.occurrences[1].violations = both.occurrences[0].violations.clone();
+    let work = suite_with(1, &both, &with(&[]));
     let report = decide(&work, scope(&work), &waiving(&work, HARM[0]));
     assert_eq!(
         Vec::from_iter(report.problems.into_iter().map(|one| one.name)),
