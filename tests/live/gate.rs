@@ -84,7 +84,7 @@ fn a_bug_that_shows_only_in_an_upgrade_blocks() {
 #[test]
 fn a_single_panic_at_startup_blocks() {
     let scene = Scene::new();
-    let plan = scene.file("plan.toml", "format = 1\nseed = 1\ntime = '1s'\ncluster = { nodes = 1 }\nworkloads = [{ name = 'register' }]");
+    let plan = scene.file("plan.toml", "format = 1\nseed = 1\ntime = '1s'\ncluster = { system = 'reference', nodes = 1 }\nworkloads = [{ name = 'register' }]");
     let panics = format!("mkdir '{plan}.once' 2>&- && {{ echo 'panic: nil map' >&2; exit 2; }}");
     let output = run_gate(
         &scene,
