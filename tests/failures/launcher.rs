@@ -62,6 +62,11 @@ pub fn run(dir: &str, args: &[String]) -> anyhow::Result<Infallible> {
         }
         None => store.args(moved.lines()),
     };
+    if setup.store == Store::Etcd {
+        // This is the default from 3.5 on. Without it, a partition can cause an outage in the control too; see
+        // docs/track-record.md.
+        store.arg("--pre-vote");
+    }
     Command::new(std::env::current_exe()?)
         .args([PROXY, dir, &serde_json::to_string(&node)?])
         .spawn()?;
