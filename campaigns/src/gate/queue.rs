@@ -260,6 +260,9 @@ impl<'a> GateQueue<'a> {
     }
 
     fn announce_regressions(&mut self) {
+        if self.evidence.regressions().next().is_none() {
+            return;
+        }
         let is_confirmed = |result| result == ComparisonResult::Regression;
         let findings = compared(&self.evidence, self.known.read());
         let mut all = Vec::from_iter(
