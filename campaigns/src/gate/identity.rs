@@ -27,7 +27,7 @@ const HOST_LIBRARIES: [&str; 9] = [
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuildIdentity {
-    /// The [`digests`] of the build, with image IDs in place of tags, and `NAME=DIGEST` for each shared library and
+    /// The [`digests`] of the build, with image IDs instead of tags, and `NAME=DIGEST` for each shared library and
     /// adapter file.
     pub parts: Vec<String>,
     /// Whether equal parts imply an equal build. A script, or a binary from the `PATH`, can start different builds.
