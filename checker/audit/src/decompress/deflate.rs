@@ -114,7 +114,62 @@ fn is_dynamic_header(bytes: &[u8]) -> bool {
     let sum: u16 = (0..5)
         .map(|four| KRAFT_SUMS[(lengths >> (12 * four)) as usize % 4096])
         .sum();
-    sum == COMPLETE && word[0] & 6 == 4 && word[0] >> 3 < 30 && word[1] & 31 < 30
+    sum == COMPLETE
+        && word[0] & 6 == 4
+        && word[0] >> 3 < 30
+        && word[1] & 31 < 30
+        && has_literal_code(bytes) != Some(false)
+}
+
+/// Checks that a dynamic header defines a complete code for literals, including the end of the block. The decoder does not
+/// require that symbol, so a false start could consume the rest of the file and hide its streams.
+///
+/// Returns `None` if the header is truncated.
+#[inline(never)]
+fn has_literal_code(bytes: &[u8]) -> Option<bool> {
+    const ORDER: [usize; 19] = [
+        16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15,
+    ];
+    const END_OF_BLOCK: usize = 256;
+    const LITERALS_COMPLETE: usize = 1 << 15;
+    let bits = |at: usize, count: usize| {
+        let word = u16::from_le_bytes(*bytes.get(at / 8..)?.first_chunk()?);
+        Some(usize::from(word >> (at % 8)) % (1 << count))
+    };
+    let (literals, mut at, mut lengths) = (257 + bits(3, 5)?, 17, [0; ORDER.len()]);
+    for symbol in &ORDER[..4 + bits(13, 4)?] {
+        lengths[*symbol] = bits(at, 3)?;
+        at += 3;
+    }
+    // The symbol for each value of the next seven bits, in canonical order.
+    let (mut table, mut filled) = ([0; COMPLETE as usize], 0);
+    for length in 1..8 {
+        for symbol in (0..lengths.len()).filter(|symbol| lengths[*symbol] == length) {
+            let codes = table.len() >> length;
+            table[filled..filled + codes].fill(symbol as u8);
+            filled += codes;
+        }
+    }
+    let (mut literal, mut length, mut sum) = (0, 0, 0);
+    while literal < literals && sum <= LITERALS_COMPLETE {
+        let symbol = table[usize::from((bits(at, 7)? as u8).reverse_bits() >> 1)];
+        at += lengths[usize::from(symbol)];
+        let (least, extra_bits);
+        (length, least, extra_bits) = match symbol {
+            16 => (length, 3, 2),
+            17 => (0, 3, 3),
+            18 => (0, 11, 7),
+            _ => (symbol, 1, 0),
+        };
+        let run = literal..literals.min(literal + least + bits(at, extra_bits)?);
+        if length > 0 {
+            sum += run.len() * (LITERALS_COMPLETE >> length);
+        } else if run.contains(&END_OF_BLOCK) {
+            return Some(false);
+        }
+        (literal, at) = (run.end, at + extra_bits);
+    }
+    Some(sum == LITERALS_COMPLETE)
 }
 
 /// Calls `on_text` with the offset and the content of every run of 32 or more characters in the fixed Huffman code,
@@ -149,5 +204,22 @@ pub(crate) fn each_fixed_text(bytes: &[u8], mut on_text: impl FnMut(usize, &[u8]
             *end = start + text.len();
             on_text(start, &text);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_that_cannot_end_is_no_start() {
+        let header = b"\xec\x0a\x85\xb1\xff\x30\x0b\xdf\x5e\x44\xcb\x05\x3d\x7a\xc3\xc3\x6f\x4b\x5e\xe3\x7b\x64\x86\x34";
+        assert!(!is_dynamic_header(&[&header[..], &[0; 400]].concat()));
+        let text = Vec::from_iter(
+            (0..500_u32).flat_map(|number| (number * number).to_string().into_bytes()),
+        );
+        assert!(is_dynamic_header(&miniz_oxide::deflate::compress_to_vec(
+            &text, 6
+        )));
     }
 }
