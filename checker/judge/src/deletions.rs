@@ -204,10 +204,7 @@ impl DeletedKey {
             let mut thin_air = found.iter().filter(|one| !added.contains(one));
             never_added.extend(thin_air.clone());
             if let Some(element) = thin_air.next() {
-                let text = format!(
-                    "the operation in line {} read element {element}, which was never added",
-                    at + 1
-                );
+                let text = format!("a read returned element {element}, which was never added");
                 wrong.push((Anomaly::ThinAir, vec![at], text));
             }
         }
@@ -239,14 +236,13 @@ impl DeletedKey {
             let possibly = doubtful + others()
                 .filter(|(_, one, _)| one.may_be_there(span))
                 .count() as u64;
-            let line = span.start + 1;
             let text = match operation.observation {
                 _ if surely <= most && least <= possibly => return None,
                 KeyObservation::Size(size) => format!(
-                    "the operation in line {line} counted {}, but the correct count is between {surely} and {possibly}",
+                    "a request counted {}, but the correct count is between {surely} and {possibly}",
                     counted(size, "element")
                 ),
-                _ => format!("the operation in line {line} reported that the key exists, but it had no elements"),
+                _ => "a request reported that the key exists, but it had no elements".to_owned(),
             };
             Some((Anomaly::WrongSize, vec![span.start], text))
         })
@@ -277,11 +273,7 @@ fn overlapping_values(
     let [(_, last, one, _), (_, _, other, added)] = pair else {
         return None;
     };
-    let text = format!(
-        "the operation in line {} read element {one}, which had been overwritten by element {other} in line {}",
-        last + 1,
-        added + 1
-    );
+    let text = format!("a read returned element {one}, which element {other} had overwritten");
     Some((Anomaly::StaleRead, vec![*last, *added], text))
 }
 
@@ -291,33 +283,22 @@ fn explain(
     contradiction: Contradiction,
 ) -> (Anomaly, Vec<u64>, String) {
     let added = lifetime.added.start;
-    let added_at = added + 1;
     match contradiction {
         Contradiction::TooEarly(read) => (
             Anomaly::ThinAir,
             vec![read.start, added],
-            format!(
-                "the operation in line {} read element {element} before it was added in line {added_at}",
-                read.start + 1
-            ),
+            format!("a read returned element {element} before it was added"),
         ),
         Contradiction::Lost(read) => (
             Anomaly::Lost,
             vec![added, read.start],
-            format!(
-                "the operation in line {} did not find element {element}, which was added in line {added_at} and not \
-                 deleted",
-                read.start + 1
-            ),
+            format!("a read did not find element {element}, which was added and not deleted"),
         ),
         Contradiction::Returned(absence, read) => (
             Anomaly::DeletedValue,
             vec![added, absence.start, read.start],
             format!(
-                "the operation in line {} read element {element} (added in line {added_at}), although the operation \
-                 in line {} showed that the element was already gone",
-                read.start + 1,
-                absence.start + 1
+                "a read returned element {element}, although an earlier request showed that it was gone"
             ),
         ),
     }

@@ -63,6 +63,7 @@ mod stale_read;
 mod stats;
 mod step_subjects;
 mod survey;
+mod transcript;
 mod unreadable;
 mod wellformed;
 

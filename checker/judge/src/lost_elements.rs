@@ -89,11 +89,9 @@ fn finding(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Finding> {
         key: Some(*key),
         ops: vec![added.started, read.started],
         explanation: format!(
-            "{node} lost {}, starting with element {element} of set {key}. It was added (line {}) before the last \
-             read on {node} (line {})",
+            "{node} lost {}, starting with element {element} of set {key}. It was added before the last \
+             read on {node}",
             counted(lost.len(), "element"),
-            added.started + 1,
-            read.started + 1,
         ),
         places: Some(lost.len() as u64),
         ..Finding::default()

@@ -30,6 +30,7 @@ use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::inconclusive;
 use crate::stats::Counting;
+use crate::transcript::add_requests;
 use crate::{
     by_model, commands, deletions, late_reads, nonempty, phantoms, queues, register_steps,
     unreadable,
@@ -266,6 +267,7 @@ impl ObjectHistory {
             };
             verdict.findings.splice(..0, wrong);
         }
+        add_requests(&self.path, &mut verdict.findings);
         Ok(verdict)
     }
 
