@@ -337,6 +337,11 @@ impl Cluster {
         self.runtime.status(self.id(node))
     }
 
+    /// Like [`Cluster::status`], but reports a paused node as running. It makes no system call, so it suits polling.
+    pub fn liveness(&self, node: u16) -> NodeStatus {
+        self.runtime.liveness(self.id(node))
+    }
+
     /// Waits for a node's next start, even if that process exits immediately. Returns immediately if the node is up.
     pub async fn wait_start(&self, node: u16) {
         let started = self.started[usize::from(node)].notified();

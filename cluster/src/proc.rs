@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
+use nix::unistd::{Pid, getpgid};
 use serde::{Deserialize, Serialize};
 
 /// The fields of `/proc/<pid>/stat` that keyquake needs.
@@ -56,11 +57,11 @@ pub(crate) fn stat(path: &str) -> io::Result<Stat> {
 /// Parses `/proc/<pid>/stat`. The command name can contain any character, so fields are counted from the last `)`.
 fn parse_stat(text: &str) -> Option<Stat> {
     let (_, rest) = text.rsplit_once(')')?;
-    let fields = rest.split_whitespace().collect::<Vec<_>>();
+    let mut fields = rest.split_ascii_whitespace();
     Some(Stat {
-        state: fields.first()?.chars().next()?,
-        group: fields.get(2)?.parse().ok()?,
-        started: fields.get(19)?.parse().ok()?,
+        state: fields.next()?.chars().next()?,
+        group: fields.nth(1)?.parse().ok()?,
+        started: fields.nth(16)?.parse().ok()?,
     })
 }
 
@@ -85,7 +86,7 @@ pub fn threads(pid: u32) -> impl Iterator<Item = (i32, PathBuf)> {
 }
 
 pub(crate) fn is_in_group(pid: u32, group: i32) -> bool {
-    stat(&format!("/proc/{pid}/stat")).is_ok_and(|stat| stat.group == group)
+    getpgid(Some(Pid::from_raw(pid as i32))).is_ok_and(|own| own.as_raw() == group)
 }
 
 /// Counts the threads of all processes in a process group, skipping processes that exit during the scan.
@@ -124,8 +125,10 @@ fn census_of(counts: impl Fn(u32) -> bool) -> io::Result<ThreadCensus> {
 fn switches(status: &str) -> u64 {
     status
         .lines()
+        .rev()
         .filter_map(|line| line.split_once(':'))
         .filter(|(name, _)| name.ends_with("voluntary_ctxt_switches"))
+        .take(2)
         .filter_map(|(_, value)| value.trim().parse::<u64>().ok())
         .sum()
 }

@@ -129,7 +129,7 @@ async fn progress(
         .unwrap_or_default();
     let members: Vec<u16> = nodes.iter().map(|node| node.index).collect();
     let voters = running.rollout.voters(&members);
-    let is_up = |node: u16| running.cluster.status(node).is_up();
+    let is_up = |node: u16| running.cluster.liveness(node).is_up();
     let excused = |node: &Replica| match &running.operator {
         None => Some("this store does not report the progress of its nodes".to_owned()),
         Some(_) => node.excuse(&voters, is_up),

@@ -369,7 +369,7 @@ fn report_starvation(running: &RunningCluster, host_load: &CpuLoad) {
 async fn report_progress(running: Arc<RunningCluster>) {
     let started = tokio::time::Instant::now();
     let name = |node: u16| running.cluster.id(node).to_owned();
-    loop {
+    while running.observer.shows_progress() {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
         let faults = running.active.now();
         let faults = faults.iter().map(|fault| {

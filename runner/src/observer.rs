@@ -19,6 +19,11 @@ pub trait Observer: Send + Sync {
     /// Receives the state of the run several times per second, and `None` when the workloads have finished.
     fn progress(&self, _state: Option<&RunState>) {}
 
+    /// Returns whether to compute the states for [`Observer::progress`].
+    fn shows_progress(&self) -> bool {
+        true
+    }
+
     /// Called when a fault or step of the plan changes state.
     fn step(&self, _event: &StepEvent) {}
 

@@ -11,7 +11,6 @@ use elle_rs::history::{Action, Key};
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use keyquake_cluster::NodeStatus;
 use keyquake_record::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 use keyquake_systems::{Canary, SLOTS};
 use keyquake_workloads::{Client, Completion, Connect, Protocol};
@@ -137,10 +136,7 @@ async fn probe_node(
                 if std::mem::take(&mut is_hurried) {
                     ticks.reset_immediately();
                 }
-                let pid = match running.cluster.status(node) {
-                    NodeStatus::Running { pid } | NodeStatus::Paused { pid } => Some(pid),
-                    NodeStatus::NeverStarted | NodeStatus::Exited(_) => None,
-                };
+                let pid = running.cluster.liveness(node).pid();
                 probe.trackers()[index].observe_process(pid, running.now_ns());
                 if pid.is_some() && let Some(sequence) = pacer.tick() {
                     let client = idle.pop().unwrap_or_else(|| connect.connect(Protocol::Resp, node));

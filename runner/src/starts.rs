@@ -46,7 +46,7 @@ impl StartWatch {
     /// Records a node's start or exit. Returns the position of its running process in the list.
     pub fn observe(&self, node: u16) -> Option<usize> {
         let mut starts = self.all();
-        let status = self.cluster.status(node);
+        let status = self.cluster.liveness(node);
         let now_ns = self.recorder.elapsed().as_nanos() as u64;
         let latest = starts.iter().rposition(|start| start.node == node);
         if let Some(position) = latest.filter(|position| starts[*position].until_ns.is_none()) {

@@ -46,6 +46,10 @@ pub struct RunningTrial {
 }
 
 impl Observer for RunningTrial {
+    fn shows_progress(&self) -> bool {
+        false
+    }
+
     fn judging(&self) {
         self.checking_since.get_or_init(Instant::now);
     }

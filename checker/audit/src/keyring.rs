@@ -7,7 +7,6 @@ use aes_gcm::{Aes256Gcm, Nonce as AesNonce};
 use keyquake_formats::Purpose;
 use keyquake_formats::keys::{Dek, Kek};
 use keyquake_formats::sidecar::Sidecar;
-use zeroize::Zeroizing;
 
 use crate::envelope::Envelope;
 use crate::nonces::KeyFingerprint;
@@ -102,7 +101,7 @@ impl Keyring {
         envelope: &Envelope,
         purpose: Purpose,
         aad: &[u8],
-    ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+    ) -> Result<Vec<u8>, OpenError> {
         // A raft envelope's flag is not authenticated, so it is checked first.
         if !envelope.has_known_form(purpose) {
             return Err(OpenError::Form);
@@ -118,21 +117,18 @@ impl Keyring {
         if !envelope.is_compressed() {
             return Ok(plain);
         }
-        snappy::expand(&plain)
-            .map(Zeroizing::new)
-            .ok_or(OpenError::Compression)
+        snappy::expand(&plain).ok_or(OpenError::Compression)
     }
 }
 
 impl UnwrappedKey {
     /// Decrypts an envelope. Returns `None` unless it was encrypted with this key and associated data.
-    pub(crate) fn open(&self, envelope: &Envelope, aad: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    pub(crate) fn open(&self, envelope: &Envelope, aad: &[u8]) -> Option<Vec<u8>> {
         let payload = Payload {
             msg: &envelope.sealed,
             aad,
         };
         let nonce = AesNonce::from(envelope.nonce.0);
-        let opened = self.cipher.decrypt(&nonce, payload);
-        opened.ok().map(Zeroizing::new)
+        self.cipher.decrypt(&nonce, payload).ok()
     }
 }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::fcntl::{AT_FDCWD, AtFlags, readlinkat};
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::stat::{UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 use nix::unistd::linkat;
@@ -164,6 +165,8 @@ impl Node {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => File::open(&path)?,
             other => other?,
         };
+        // Readahead would cache preallocated blocks, which then count as data and are saved before a truncation.
+        let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
         Ok(self.file.get_or_init(|| file))
     }
 }

@@ -111,7 +111,18 @@ pub trait Runtime: Send + Sync {
     /// not from the node.
     async fn running(&self, node: &str) -> Result<Running, RuntimeError>;
 
-    fn status(&self, node: &str) -> NodeStatus;
+    /// Returns a node's status, but reports a paused node as running.
+    fn liveness(&self, node: &str) -> NodeStatus;
+
+    /// Returns whether a node's process is stopped by a signal.
+    fn is_paused(&self, node: &str, pid: u32) -> bool;
+
+    fn status(&self, node: &str) -> NodeStatus {
+        match self.liveness(node) {
+            NodeStatus::Running { pid } if self.is_paused(node, pid) => NodeStatus::Paused { pid },
+            status => status,
+        }
+    }
 
     /// Waits for the node to exit. Returns immediately if it already has.
     async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError>;

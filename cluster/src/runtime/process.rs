@@ -125,7 +125,7 @@ impl ProcessRuntime {
     fn up(&self, node: &str, done: &'static str) -> Result<Arc<NodeProcess>, RuntimeError> {
         let process = self.process(node);
         process
-            .filter(|process| process.status().is_up())
+            .filter(|process| process.liveness().is_up())
             .ok_or_else(|| RuntimeError::NotUp {
                 node: node.to_owned(),
                 done,
@@ -259,7 +259,7 @@ impl Runtime for ProcessRuntime {
                 Err(RuntimeError::NotUp {
                     node: node.to_owned(),
                     done,
-                    status: process.status(),
+                    status: process.liveness(),
                 })
             }
             Err(error) => Err(RuntimeError::Io {
@@ -294,9 +294,13 @@ impl Runtime for ProcessRuntime {
         }))
     }
 
-    fn status(&self, node: &str) -> NodeStatus {
+    fn liveness(&self, node: &str) -> NodeStatus {
         self.process(node)
-            .map_or(NodeStatus::NeverStarted, |process| process.status())
+            .map_or(NodeStatus::NeverStarted, |process| process.liveness())
+    }
+
+    fn is_paused(&self, _node: &str, pid: u32) -> bool {
+        proc::stat(&format!("/proc/{pid}/stat")).is_ok_and(|stat| matches!(stat.state, 'T' | 't'))
     }
 
     async fn control_clocks(
@@ -422,15 +426,11 @@ impl NodeProcess {
             .is_some_and(|(now, before)| now > before)
     }
 
-    fn status(&self) -> NodeStatus {
-        if let Some(exit_status) = *self.exited.borrow() {
-            return NodeStatus::Exited(exit_status);
-        }
+    fn liveness(&self) -> NodeStatus {
         let pid = self.group.as_raw() as u32;
-        match proc::stat(&format!("/proc/{pid}/stat")) {
-            Ok(stat) if matches!(stat.state, 'T' | 't') => NodeStatus::Paused { pid },
-            _ => NodeStatus::Running { pid },
-        }
+        self.exited
+            .borrow()
+            .map_or(NodeStatus::Running { pid }, NodeStatus::Exited)
     }
 
     async fn end(&self) -> Option<Ending> {

@@ -273,19 +273,19 @@ impl Runtime for ContainerRuntime {
         Ok(Running::Image(state.image))
     }
 
-    fn status(&self, node: &str) -> NodeStatus {
+    fn liveness(&self, node: &str) -> NodeStatus {
         let Some(container) = self.container(node) else {
             return NodeStatus::NeverStarted;
         };
         if let Some(exit_status) = container.exit_status() {
             return NodeStatus::Exited(exit_status);
         }
-        let pid = container.pid;
+        NodeStatus::Running { pid: container.pid }
+    }
+
+    fn is_paused(&self, node: &str, _pid: u32) -> bool {
         let census = self.sandbox(node).map(|sandbox| sandbox.agent.census());
-        match census {
-            Some(Ok(census)) if census.is_all_stopped() => NodeStatus::Paused { pid },
-            _ => NodeStatus::Running { pid },
-        }
+        matches!(census, Some(Ok(census)) if census.is_all_stopped())
     }
 
     async fn control_clocks(

@@ -71,7 +71,7 @@ async fn poll(
 ) -> Option<Versions> {
     let mut queries = Vec::new();
     for spec in &shared.specs {
-        if let Some(pid) = shared.cluster.status(spec.index).pid() {
+        if let Some(pid) = shared.cluster.liveness(spec.index).pid() {
             queries.push(async move {
                 let version = query(shared, inspector, spec, pid).await?;
                 let (node, now_ns) = (spec.id.clone(), shared.now_ns());
@@ -102,7 +102,7 @@ async fn query(
 ) -> Option<u32> {
     match inspector.active_key(spec).await {
         // If the node has restarted in the meantime, it is unknown which process responded.
-        Ok(version) => (shared.cluster.status(spec.index).pid() == Some(pid)).then_some(version),
+        Ok(version) => (shared.cluster.liveness(spec.index).pid() == Some(pid)).then_some(version),
         Err(error) => {
             shared.store_keys(|keys| keys.version_error = Some(format!("{}: {error}", spec.id)));
             None

@@ -57,7 +57,7 @@ pub async fn watch(shared: Shared, requests: Requests) {
 }
 
 async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut WatchedNode) {
-    let status = shared.cluster.status(position);
+    let status = shared.cluster.liveness(position);
     let pid = status.pid();
     if pid == node.pid {
         return;
@@ -158,7 +158,7 @@ fn sidecar(shared: &Shared, operator: &dyn Operator, position: u16, node: &mut W
     let mode = about.as_ref().map(|about| about.mode() & 0o7777);
     let version = about.map(|about| (about.ino(), about.mtime(), about.mtime_nsec(), about.len()));
     // While a node is down, its disk may be unavailable because of a simulated power loss.
-    let is_up = || shared.cluster.status(position).is_up();
+    let is_up = || shared.cluster.liveness(position).is_up();
     if version.is_none() && !is_up() {
         return;
     }

@@ -59,7 +59,7 @@ pub(super) fn suspects(running: &RunningCluster, probe: &Probe, planned_ns: u64)
     // Nothing restarts a node before the workloads end, and its exit is checked separately.
     all.retain(|one| {
         one.node.is_none_or(|node| {
-            running.cluster.status(node).is_up()
+            running.cluster.liveness(node).is_up()
                 && !(one.what == WRITES && running.system.facts().changes_at_leader_only)
         })
     });

@@ -31,11 +31,13 @@ mod operator;
 mod process_log;
 mod ready;
 mod setup;
+mod status_client;
 
 pub use encryption::files::key_files;
 pub use encryption::raft_id;
 
 use operator::StoreOperator;
+use status_client::StatusClient;
 
 /// elastickv or the reference store. They differ in their command lines and their speed.
 struct Elastickv {
@@ -43,6 +45,7 @@ struct Elastickv {
     /// Empty for the reference store, which is built into the keyquake binary.
     binaries: Programs,
     facts: StoreFacts,
+    status: StatusClient,
 }
 
 pub(crate) fn system(name: SystemName, binaries: Programs) -> Arc<dyn System> {
@@ -51,6 +54,7 @@ pub(crate) fn system(name: SystemName, binaries: Programs) -> Arc<dyn System> {
         name,
         binaries,
         facts,
+        status: StatusClient::default(),
     })
 }
 
@@ -75,11 +79,11 @@ impl System for Elastickv {
     }
 
     async fn serving(&self, nodes: &[NodeSpec], deadline: Instant) -> Result<u16, SystemError> {
-        ready::serving(nodes, deadline).await
+        ready::serving(&self.status, nodes, deadline).await
     }
 
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
-        ready::leader(nodes).await
+        ready::leader(&self.status, nodes).await
     }
 
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect> {

@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::fcntl::{FallocateFlags, fallocate};
+use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise};
 use nix::unistd::{Whence, lseek};
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -151,12 +151,15 @@ fn dig(file: &File) -> io::Result<()> {
 
 /// Calls `take` with the offset and bytes of each chunk of data in a file.
 fn each_chunk(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
-    let mut buffer = vec![0; CHUNK_BYTES];
+    // Readahead would cache preallocated blocks, which then count as data in the next copy.
+    let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+    let mut buffer = Vec::new();
     for range in data(file)? {
         let mut at = range.start;
         while at < range.end {
             let wanted = (range.end - at).min(CHUNK_BYTES as u64) as usize;
-            let read = file.read_at(&mut buffer[..wanted], at)?;
+            buffer.resize(wanted, 0);
+            let read = file.read_at(&mut buffer, at)?;
             if read == 0 {
                 break;
             }
@@ -176,7 +179,7 @@ fn runs(at: u64, bytes: &[u8]) -> Vec<(bool, Range<u64>)> {
         let in_block = ((at + from as u64) % BLOCK_BYTES as u64) as usize;
         let until = (from + BLOCK_BYTES - in_block).min(bytes.len());
         let block = &bytes[from..until];
-        let is_zero = block.len() == BLOCK_BYTES && block.iter().all(|byte| *byte == 0);
+        let is_zero = *block == [0; BLOCK_BYTES];
         let range = at + from as u64..at + until as u64;
         match runs.last_mut() {
             Some((was_zero, run)) if *was_zero == is_zero => run.end = range.end,

@@ -83,6 +83,8 @@ pub(crate) struct Clock {
     locks: FxHashMap<u64, u64>,
     /// The indexes of the entries in unknown formats, which may have written rows at any time.
     unreadable: BTreeSet<u64>,
+    /// The indexes and digests of the entries that were decrypted. Each appears on every replica and in many disk copies.
+    decrypted: BTreeSet<(u64, u64)>,
     around: Option<CutoverTimes>,
     /// The number of plaintext values for which it is unknown whether they were written before or after storage
     /// encryption was enabled ([`WrittenAt::Unknown`]).
@@ -100,10 +102,15 @@ impl Clock {
                 }
                 continue;
             };
+            let identity = (entry.index, xxhash_rust::xxh3::xxh3_64(payload));
+            if self.decrypted.contains(&identity) {
+                continue;
+            }
             let opened = Envelope::of(payload).and_then(|envelope| {
                 let aad = envelope.raft_aad();
                 ring.open(&envelope, Purpose::Raft, &aad).ok()
             });
+            self.decrypted.extend(opened.is_some().then_some(identity));
             let payload = opened.as_ref().map_or(&payload[..], |plain| &plain[..]);
             if unknown_opcode(payload).is_some() {
                 self.unreadable.insert(entry.index);

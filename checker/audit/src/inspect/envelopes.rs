@@ -6,7 +6,6 @@ use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
 use keyquake_record::counted;
 use rustc_hash::FxBuildHasher;
-use zeroize::Zeroizing;
 
 use super::diagnose::{self, Binding, Diagnosis};
 use super::unknown_formats::UnknownFormat;
@@ -102,7 +101,7 @@ impl Reader<'_> {
             digest: FxBuildHasher.hash_one(&plain[..]),
             plain: match place {
                 Place::Log => plain,
-                _ => Zeroizing::default(),
+                _ => Vec::new(),
             },
             reuse: reuse.map(Box::new),
         });

@@ -28,7 +28,6 @@ use std::path::Path;
 
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_judge::{Location, Place};
-use zeroize::Zeroizing;
 
 use crate::disk::{DEFAULT_GROUP, Data, DiskContents, Entry, Row};
 use crate::envelope::Nonce;
@@ -151,7 +150,7 @@ pub(crate) enum Content {
 pub(crate) struct Opened {
     pub(crate) nonce: Nonce,
     /// The plaintext of a log entry. Empty for rows.
-    pub(crate) plain: Zeroizing<Vec<u8>>,
+    pub(crate) plain: Vec<u8>,
     /// A hash of the plaintext.
     pub(crate) digest: u64,
     /// Another envelope that uses the same key and nonce, if any.

@@ -9,7 +9,7 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::{Answer, GroupView, RaftGroups};
 
 use super::encryption::Membership;
-use super::ready;
+use super::status_client::StatusClient;
 use crate::addresses::GRPC;
 use crate::slots::GROUPS_MAX;
 
@@ -27,6 +27,7 @@ pub(super) fn count(node: &NodeSpec) -> usize {
 
 pub(super) struct StoreGroups {
     pub(super) nodes: Vec<NodeSpec>,
+    pub(super) status: StatusClient,
 }
 
 fn port(group: u16) -> &'static str {
@@ -37,7 +38,7 @@ fn port(group: u16) -> &'static str {
 impl RaftGroups for StoreGroups {
     async fn views(&self, group: u16) -> Vec<Option<GroupView>> {
         let view = async |node| {
-            let status = ready::status(node, port(group)).await.ok()?;
+            let status = self.status.status(node, port(group)).await.ok()?;
             Some(GroupView {
                 leads: status.leads(),
                 term: status.term,

@@ -48,7 +48,9 @@ async fn try_split(
     key: &str,
     was_sent: &mut bool,
 ) -> Result<Option<String>, String> {
-    let leader = ready::leader(nodes).await.ok_or("there is no leader")?;
+    let leader = ready::leader(&Default::default(), nodes)
+        .await
+        .ok_or("there is no leader")?;
     let leader = &nodes[usize::from(leader)];
     let channel = channel::open(addresses::of(leader, GRPC)).await;
     let mut client = DistributionClient::new(channel.map_err(|error| error.text)?);

@@ -55,6 +55,7 @@ impl StoreOperator {
             changes: MembershipChanges::default(),
             groups: StoreGroups {
                 nodes: nodes.to_vec(),
+                status: Default::default(),
             },
         }
     }

@@ -1,0 +1,60 @@
+//! Polls the Raft status of nodes.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use elastickv_wire::raft_admin_client::RaftAdminClient;
+use elastickv_wire::{RaftAdminStatusRequest, RaftAdminStatusResponse};
+use keyquake_cluster::NodeSpec;
+use keyquake_workloads::ClientError;
+use tonic::transport::Channel;
+
+use crate::{addresses, channel, errors};
+
+/// The timeout for a query. Nodes respond in a millisecond or two, and a paused or partitioned node must not delay
+/// the caller.
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Keeps a connection only after a successful query, because one that a fault has cut would stay unresponsive for a
+/// while after the fault ends.
+#[derive(Default)]
+pub(super) struct StatusClient {
+    idle: Mutex<HashMap<SocketAddr, Channel>>,
+}
+
+impl StatusClient {
+    /// Returns a node's view of the Raft group on this port.
+    pub async fn status(
+        &self,
+        node: &NodeSpec,
+        port: &str,
+    ) -> Result<RaftAdminStatusResponse, ClientError> {
+        let address = addresses::of(node, port);
+        let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let reused = idle().remove(&address);
+        let (channel, status) = errors::within(QUERY_TIMEOUT, async {
+            // The connection may belong to an earlier process of the node.
+            if let Some(channel) = reused
+                && let Ok(result) = query(channel).await
+            {
+                return Ok(result);
+            }
+            query(channel::open(address).await?).await
+        })
+        .await?;
+        idle().insert(address, channel);
+        Ok(status)
+    }
+}
+
+async fn query(channel: Channel) -> Result<(Channel, RaftAdminStatusResponse), ClientError> {
+    match RaftAdminClient::new(channel.clone())
+        .status(RaftAdminStatusRequest {})
+        .await
+    {
+        Ok(response) => Ok((channel, response.into_inner())),
+        Err(status) => Err(errors::status_kind(&status, None).with(errors::chain(&status))),
+    }
+}
