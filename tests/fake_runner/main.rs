@@ -61,6 +61,7 @@ fn main() -> ExitCode {
         previous_release::a_previous_release_that_cannot_run_decides_nothing,
         previous_release::shards_compare_their_own_plans,
         previous_release::an_incomplete_random_trial_is_replaced,
+        previous_release::a_continued_gate_keeps_the_findings_of_a_replacement,
         previous_release::all_findings_can_be_accepted_twice,
         previous_release::a_worse_candidate_never_passes_wherever_the_gate_stops,
         previous_release::an_interrupted_gate_saves_no_baseline_and_continues,

@@ -136,6 +136,17 @@ pub fn an_incomplete_random_trial_is_replaced(cli: &FakeCli) {
     assert_eq!(cli.run_scripted(line, &[Outcome::Inconclusive; 4]).code, 3);
 }
 
+pub fn a_continued_gate_keeps_the_findings_of_a_replacement(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "valid", "");
+    cli.write(
+        "gate.toml",
+        "format = 1\nbinary = ['new']\n[gate]\nrandom = 1\n",
+    );
+    let line = "gate gate.toml --json --parallel 1";
+    assert_eq!(cli.run_scripted(line, &[Outcome::Inconclusive]).code, 1);
+    assert_eq!(cli.run_scripted(line, &[Outcome::Valid; 4]).code, 1);
+}
+
 pub fn all_findings_can_be_accepted_twice(cli: &FakeCli) {
     write_gate(cli, "epoch-not-synced", "valid", "");
     assert_eq!(cli.run("gate gate.toml").code, 1);
@@ -307,7 +318,10 @@ pub fn only_the_runs_of_findings_keep_their_data(cli: &FakeCli) {
 pub fn only_plans_with_a_race_are_repeated_by_default(cli: &FakeCli) {
     write_gate(cli, "valid", "valid", "");
     for (rounds, expected) in [
-        ("", &["data-types", "concurrency", "concurrency"][..]),
+        (
+            "",
+            &["data-types", "concurrency", "concurrency", "concurrency"][..],
+        ),
         (
             "rounds = 2",
             &["data-types", "concurrency", "data-types", "concurrency"],

@@ -109,6 +109,9 @@ impl SuiteSelection {
     }
 }
 
+/// The default of `rounds` in a gate with the suite. Fewer would miss too many intermittent data losses.
+pub(crate) const SUITE_ROUNDS: usize = 3;
+
 impl GateRules {
     /// Returns whether `rounds` is set. It then also applies to the built-in plans that have no race.
     pub fn has_rounds(&self) -> bool {
@@ -117,8 +120,10 @@ impl GateRules {
 
     /// Returns how often a plan that is repeated runs on the candidate if there is time.
     pub fn rounds(&self) -> usize {
-        self.rounds
-            .map_or(if self.suite.is_on() { 2 } else { 1 }, NonZeroUsize::get)
+        self.rounds.map_or(
+            if self.suite.is_on() { SUITE_ROUNDS } else { 1 },
+            NonZeroUsize::get,
+        )
     }
 }
 

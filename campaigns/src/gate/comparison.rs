@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::odds::{PairEvidence, rank_odds, suspicion};
 use super::preemption::ViolationStep;
-use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanSamples};
+use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanSamples, is_harm};
 use crate::findings::waiver::Waiver;
 
 /// A comparison is abandoned after this many consecutive trials of one build that could not have shown the symptom.
@@ -142,7 +142,7 @@ fn of_violation(
         all.filter(|(_, other)| other.is_same_symptom(violation))
             .map(|(found, _)| found)
     };
-    let is_harmful = violation.is_fatal || findings().any(|found| found.severity().is_critical());
+    let is_harmful = findings().any(|found| is_harm(found, violation));
     // The host may have been more or less busy during an earlier gate, but harm is never forgotten.
     let compared = compare(plan, is_harmful || !occurrence.is_timing_related(), extent)?;
     let mut preempted = plan

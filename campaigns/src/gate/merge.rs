@@ -10,7 +10,7 @@ use keyquake_trials::work_dir::WorkDir;
 use super::decision::{GateScope, decide};
 use super::report::{GateReport, Problem, ProblemKind, TestedBuilds};
 use super::result::{GateResult, RANDOM};
-use super::samples::is_harm;
+use super::samples::has_harm;
 use super::session::{GateSession, GateWork};
 use crate::campaign::named::Untried;
 use crate::findings::known::KnownFindings;
@@ -76,7 +76,7 @@ fn merged_report(
         .filter(|one| one.work.outline.programs == outline.programs);
     let harmful = of_candidate
         .flat_map(|one| &one.work.done)
-        .filter(|result| result.trial.occurrences.iter().any(is_harm));
+        .filter(|result| result.trial.occurrences.iter().any(has_harm));
     for result in all.filter(is_violated).chain(harmful) {
         if !done.iter().any(|one| one.trial.id == result.trial.id) {
             done.push(result.clone());

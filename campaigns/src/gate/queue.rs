@@ -26,7 +26,7 @@ use super::kms;
 use super::plans::GatePlan;
 use super::result::{GateResult, RANDOM, digest};
 use super::retention::Retention;
-use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, is_harm};
+use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, has_harm};
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
 };
@@ -322,7 +322,7 @@ fn has_only_load_symptoms(trial: &TrialRecord, known: &mut KnownFile) -> bool {
     let open = open_findings(trial, known);
     let is_accepted = open.is_empty() && !trial.occurrences.is_empty();
     !is_accepted
-        && !open.iter().copied().any(is_harm)
+        && !open.iter().copied().any(has_harm)
         && may_be_load_induced(trial.verdict, open.iter().map(|one| one.anomaly.as_str()))
 }
 

@@ -27,10 +27,17 @@ impl fmt::Display for BuildSide {
     }
 }
 
-/// Returns whether a finding or one of its consequences is data loss, exposure, a crash or a lasting outage.
-pub fn is_harm(finding: &FindingOccurrence) -> bool {
+/// Returns whether a violation of a finding is data loss, exposure, a crash or a lasting outage.
+pub fn is_harm(finding: &FindingOccurrence, violation: &Violation) -> bool {
+    finding.severity().is_critical() || violation.is_fatal
+}
+
+/// Returns whether a finding or one of its consequences has a violation that [is harm](is_harm).
+pub fn has_harm(finding: &FindingOccurrence) -> bool {
     finding.with_consequences().any(|one| {
-        one.severity().is_critical() || one.violations.iter().any(|violation| violation.is_fatal)
+        one.violations
+            .iter()
+            .any(|violation| is_harm(one, violation))
     })
 }
 

@@ -16,6 +16,7 @@ use super::report::{Problem, ProblemKind};
 use super::samples::{BuildSample, PlanRole, PlanSamples};
 use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE};
 use super::session::GateWork;
+use crate::campaign::file::SUITE_ROUNDS;
 use crate::findings::known::KnownFindings;
 use crate::findings::tracked::tests::trial;
 
@@ -25,6 +26,7 @@ struct Shape {
     plans: usize,
     /// The number of plans that are repeated.
     races: usize,
+    rounds: usize,
     limit: usize,
     optional_share: f64,
 }
@@ -33,6 +35,7 @@ struct Shape {
 const LISTED: Shape = Shape {
     plans: 19,
     races: 19,
+    rounds: 2,
     limit: 169,
     optional_share: OPTIONAL_SHARE,
 };
@@ -40,6 +43,7 @@ const LISTED: Shape = Shape {
 const SUITE: Shape = Shape {
     plans: 44,
     races: 11,
+    rounds: SUITE_ROUNDS,
     limit: 300,
     optional_share: SUITE_OPTIONAL_SHARE,
 };
@@ -105,6 +109,7 @@ impl Store {
         let Shape {
             plans,
             races,
+            rounds,
             optional_share,
             ..
         } = self.shape;
@@ -118,7 +123,7 @@ impl Store {
             });
         }
         let slot = |plan| PlanSlot {
-            rounds: if plan < races { 2 } else { 1 },
+            rounds: if plan < races { rounds } else { 1 },
             time: seconds(1),
             ..PlanSlot::default()
         };

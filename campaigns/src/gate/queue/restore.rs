@@ -4,7 +4,7 @@ use keyquake_trials::progress::print_timestamped;
 
 use super::{GateQueue, open_findings};
 use crate::gate::result::GateResult;
-use crate::gate::samples::{BuildSample, BuildSide, PlanSamples, is_harm};
+use crate::gate::samples::{BuildSample, BuildSide, PlanSamples, has_harm};
 
 impl GateQueue<'_> {
     fn cached(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
@@ -39,7 +39,7 @@ impl GateQueue<'_> {
             let has_open_harm = !self.evidence.has_previous()
                 && open_findings(&result.trial, self.known)
                     .into_iter()
-                    .any(is_harm);
+                    .any(has_harm);
             if self.restore(position, BuildSide::Candidate, sample) && (is_current || has_open_harm)
             {
                 self.count(position, result, false);
