@@ -14,7 +14,7 @@ const REQUESTS_MAX: usize = 4;
 /// A longer list is shown by its length.
 const ELEMENTS_MAX: usize = 8;
 
-/// Extends the findings of the object history at `path`. Only operations that record their command are shown.
+/// Extends the findings of the object history at `path`.
 pub(crate) fn add_requests(path: &Path, findings: &mut [Finding]) {
     let wanted = BTreeSet::from_iter(findings.iter().flat_map(|one| one.ops.iter().copied()));
     if wanted.is_empty() {
@@ -52,7 +52,10 @@ pub(crate) fn add_requests(path: &Path, findings: &mut [Finding]) {
 }
 
 fn describe(invocation: &ObjectEntry, completion: Option<&ObjectEntry>) -> Option<String> {
-    let (command, node) = (invocation.command.as_ref()?, invocation.node.as_ref()?);
+    let (command, node) = (
+        invocation.command.as_ref().unwrap_or(&invocation.function),
+        invocation.node.as_ref()?,
+    );
     let sent = invocation.value();
     let argument = if sent.is_null() {
         String::new()

@@ -93,10 +93,14 @@ async fn init_counter(
     }
 }
 
-/// Returns the command name for an operation that consists of a single command.
+/// Returns the name of an operation's command, unless the operation has a varying number of them.
 pub(super) fn command_name(canary: &Canary, action: &ObjectAction) -> Option<String> {
-    let command = Commands { canary }.single(action);
-    command.name().map(str::to_owned)
+    let commands = Commands { canary };
+    if let ObjectAction::Renew { of, element } = action {
+        let (first, second) = (delete(*of, 0), commands.add_first(*of, *element));
+        return Some(format!("MULTI({}, {})", first.name()?, second.name()?));
+    }
+    commands.single(action).name().map(str::to_owned)
 }
 
 fn get(name: String) -> Command {
