@@ -79,7 +79,9 @@ impl ScheduleBuilder<'_> {
         {
             return self.call_follower(&step);
         }
-        let plain = !one && send == Send::Once && end == PredictedResult::Done;
+        // In a sweep, a lost response would leave the later rules unchecked.
+        let plain =
+            !one && self.sweep.is_none() && send == Send::Once && end == PredictedResult::Done;
         let changes = matches!(kind, Kind::Progress | Kind::Rotation);
         if plain && changes && self.rng.once_in(2) && self.hit(&step) {
             return true;
@@ -134,6 +136,7 @@ impl ScheduleBuilder<'_> {
         let Some((next, entry)) = next.zip(entry::call(self.at, step, target, deadline)) else {
             return false;
         };
+        self.note_step(step);
         self.put(entry, CALL);
         self.model = next;
         true

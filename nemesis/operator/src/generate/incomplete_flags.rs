@@ -10,13 +10,9 @@ use super::{ScheduleBuilder, leader_call};
 use crate::expected::outcomes;
 
 impl ScheduleBuilder<'_> {
-    /// Tests the least tested incomplete setup, and then those that the campaign has never tested. Does nothing outside
-    /// of trials, or if the cluster may have keys.
+    /// Tests the least tested incomplete setup, and then those that the campaign has never tested.
     pub(super) fn bootstrap_with_incomplete_flags(&mut self) {
-        if self.is_trial()
-            && !self.model.may_be_bootstrapped()
-            && self.incomplete_bootstrap(u32::MAX)
-        {
+        if self.incomplete_bootstrap(u32::MAX) {
             while self.incomplete_bootstrap(0) {}
         }
     }

@@ -21,6 +21,7 @@ mod premature_calls;
 mod rolls;
 mod sequences;
 mod step_kind;
+mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub use lifecycle::generate_lifecycle;
 use predict::{after, after_down, all_up, all_would_serve, predict};
 use sequences::Sequence;
 use step_kind::{DURING_FAULT, Kind, WEIGHTS, kind};
+use sweep::{SPEEDUP, Sweep};
 
 /// The range of start times of the first step. All times in this module are in milliseconds.
 const FIRST_AT: (u64, u64) = (1_200, 1_800);
@@ -134,6 +136,7 @@ pub fn generate(
         end,
         schedule: Vec::new(),
         tried: beginning.tried.clone(),
+        sweep: None,
     };
     drawing.into_schedule()
 }
@@ -182,20 +185,23 @@ struct ScheduleBuilder<'a> {
     schedule: Vec<PlannedFault>,
     /// How often each outcome has been tried, including in this schedule.
     tried: BTreeMap<String, u32>,
+    sweep: Option<Sweep>,
 }
 
 impl ScheduleBuilder<'_> {
     fn into_schedule(mut self) -> Vec<PlannedFault> {
         if self.beginning.tests_guards && self.model.is_bootstrapped() {
-            self.if_allowed(Self::test_guards);
+            self.test_guards();
+        }
+        if self.is_trial() && !self.model.may_be_bootstrapped() {
+            self.sweep(Self::bootstrap_with_incomplete_flags);
+            self.premature_calls();
         }
         let end = self.end;
-        let has_last_calls = self.rng.once_in(2);
+        let has_last_calls = self.rng.once_in(2) || self.beginning.tests_guards;
         if has_last_calls {
             self.end = end.saturating_sub(self.time_for_last_calls());
         }
-        self.if_allowed(Self::bootstrap_with_incomplete_flags);
-        self.if_allowed(Self::premature_calls);
         let mut steps = self.steps();
         // Reserve time at the end to restart the nodes that are down.
         while self.at + START + repair_time(&self.model) <= self.end {
@@ -443,6 +449,7 @@ impl ScheduleBuilder<'_> {
         {
             self.joined.insert(*node);
         }
+        self.note_step(step);
         self.put(entry, duration_ms);
         self.model = next;
         true
@@ -461,7 +468,10 @@ impl ScheduleBuilder<'_> {
 
     fn put(&mut self, entry: PlannedFault, duration_ms: u64) {
         self.schedule.push(entry);
-        self.at += duration_ms + self.rng.between(GAP);
+        self.at += match self.sweep {
+            Some(_) => duration_ms / SPEEDUP / 100 * 100,
+            None => duration_ms + self.rng.between(GAP),
+        };
     }
 }
 

@@ -177,7 +177,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Adds a step that starts a node, provided that the model predicts the result `end` with certainty.
-    fn starts(
+    pub(super) fn starts(
         &mut self,
         node: u16,
         setup: Setup,

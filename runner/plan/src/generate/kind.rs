@@ -170,3 +170,10 @@ impl PartialEq for TrialKind {
 pub fn is_release_9(release: &str) -> bool {
     split_build(release).0 == Release::R9.as_str()
 }
+
+/// Returns the stages of one release, or of a list of `NODE=RELEASE`.
+pub(super) fn stages(releases: &str) -> impl Iterator<Item = Release> {
+    releases
+        .split([',', '='])
+        .filter_map(|name| split_build(name).0.parse().ok())
+}

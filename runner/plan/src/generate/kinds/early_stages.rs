@@ -1,9 +1,9 @@
 //! Trials that start the encryption rollout on releases that don't support keys yet.
 
-use keyquake_operator::{Release, split_build};
+use keyquake_operator::Release;
 
 use crate::Encryption;
-use crate::generate::kind::{Preferences, TrialKind};
+use crate::generate::kind::{Preferences, TrialKind, stages};
 
 pub static EARLY_STAGES: TrialKind = TrialKind {
     name: "early-stages",
@@ -12,17 +12,9 @@ pub static EARLY_STAGES: TrialKind = TrialKind {
     is_in_gates: false,
     prefers: Preferences {
         levels: &[Encryption::Off],
-        release: has_early_node,
+        release: |releases| stages(releases).any(|stage| stage < Release::FIRST_WITH_KEYS),
         ..Preferences::NONE
     },
     has_steps: |_| true,
     ..TrialKind::BASE
 };
-
-/// `releases` is one release, or a list of `NODE=RELEASE`.
-fn has_early_node(releases: &str) -> bool {
-    let mut stages = releases
-        .split([',', '='])
-        .filter_map(|name| split_build(name).0.parse::<Release>().ok());
-    stages.any(|stage| stage < Release::FIRST_WITH_KEYS)
-}

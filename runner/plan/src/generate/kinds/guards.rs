@@ -4,12 +4,13 @@ use keyquake_operator::{Release, split_build};
 
 use crate::Encryption;
 use crate::generate::draft::Draft;
+use crate::generate::events::writes_per_second;
 use crate::generate::kind::{ClusterSize, Preferences, Snapshots, TrialKind};
 use crate::generate::rollout::RolloutSteps;
 
 pub static GUARDS: TrialKind = TrialKind {
     name: "guards",
-    about: "One [startup guard](encryption.md#startup-guards) after another",
+    about: "Every [startup guard](encryption.md#startup-guards), a rollback, and invalid requests",
     share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,
@@ -24,7 +25,17 @@ pub static GUARDS: TrialKind = TrialKind {
     ..TrialKind::BASE
 };
 
+/// The seconds between two snapshots. One guard needs a snapshot, and another a rotation that is still in the log.
+const SNAPSHOT_PERIOD: f64 = 3.0;
+
 fn rollout(draft: &mut Draft<'_>) -> anyhow::Result<()> {
+    let plan = &mut draft.plan;
+    if let (Some(entries), None) = (plan.cluster.snapshot_every, draft.request.options.rate) {
+        let share = (entries as f64 / SNAPSHOT_PERIOD / writes_per_second(plan)).clamp(0.25, 1.0);
+        for workload in &mut plan.workloads {
+            workload.rate = (workload.rate * share).ceil();
+        }
+    }
     let mut steps = RolloutSteps::prepare(draft, false)?;
     if let RolloutSteps::Walk(initial) = &mut steps {
         initial.tests_guards = true;

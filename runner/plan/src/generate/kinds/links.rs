@@ -67,6 +67,14 @@ fn generate(
         faults.push(PlannedFault::generated(&mut rng, 0, 0, kind, target));
     }
     let others = faults.len();
+    // Only some of the impairments fit into a trial, and only this one loses the response to a request that took effect.
+    faults.push(PlannedFault {
+        details: toml::toml! {
+            reset = "1%"
+            way = "out"
+        },
+        ..PlannedFault::held(0, 0, &NETWORK_DEGRADED, Target::Leader)
+    });
     let mut schedule = Vec::new();
     let mut at = FAULT_GAP.0;
     while at + BRIEF.1 + FAULT_GAP.0 <= throttle_at {

@@ -1,7 +1,9 @@
 //! Trials that start the encryption rollout from plaintext.
 
+use keyquake_operator::{Call, Release};
+
 use crate::Encryption;
-use crate::generate::kind::{Preferences, TrialKind};
+use crate::generate::kind::{ClusterSize, Preferences, TrialKind, stages};
 
 pub static MIGRATION: TrialKind = TrialKind {
     name: "migration",
@@ -9,8 +11,14 @@ pub static MIGRATION: TrialKind = TrialKind {
     share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         levels: &[Encryption::Off],
-        ..Preferences::ROLLOUT
+        size: ClusterSize::Several,
+        release: has_both_cutovers,
+        ..Preferences::NONE
     },
     has_steps: |_| true,
     ..TrialKind::BASE
 };
+
+fn has_both_cutovers(releases: &str) -> bool {
+    stages(releases).all(|stage| (Call::EnableRaftEnvelope.needs()..Release::R9).contains(&stage))
+}
