@@ -1,6 +1,7 @@
 //! Creates a run's encryption keys through the store's operator, and describes them for `run.json`.
 
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use keyquake_cluster::node_name;
 use keyquake_operator::{Call, CallRequest, InFlight, Operator, Outcome};
@@ -31,6 +32,7 @@ pub fn make(
 /// Performs a key change before the workloads start, and returns its entry for `run.json`.
 pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeyStep> {
     let request = CallRequest::once(change);
+    let sent = Instant::now();
     let result = operator.call(&request, None, &InFlight::default()).await;
     let message = format!(
         "the cluster could not be prepared: {change} failed; see the node logs: {}",
@@ -41,13 +43,20 @@ pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeySt
             change: change.to_string(),
             applied_index,
         }),
-        (Outcome::Refused(_), _) => Err(StartFailure::Rejected {
+        (outcome, _) if is_rejection(&outcome, sent.elapsed()) => Err(StartFailure::Rejected {
             message,
             call: change,
         }
         .into()),
         _ => anyhow::bail!(message),
     }
+}
+
+/// Returns whether a store without faults has rejected a call. An error with an unknown text counts as indeterminate,
+/// but unlike a timeout or an election, it arrives promptly.
+fn is_rejection(outcome: &Outcome, took: Duration) -> bool {
+    const PROMPT: Duration = Duration::from_secs(1);
+    matches!(outcome, Outcome::Refused(_)) || *outcome == Outcome::Indeterminate && took < PROMPT
 }
 
 /// Waits until each of the first `nodes` nodes has applied a key change.
@@ -105,5 +114,19 @@ mod tests {
             "keys bootstrapped at index 5, storage encryption enabled at 6, log encryption enabled at 9"
         );
         assert_eq!(summary(&steps[..1]), "keys bootstrapped at index 5");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_error_is_a_rejection_but_a_timeout_is_not() {
+        let (prompt, late) = (Duration::from_millis(20), Duration::from_secs(5));
+        assert!(is_rejection(&Outcome::Indeterminate, prompt));
+        assert!(is_rejection(&Outcome::Refused(None), late));
+        assert!(!is_rejection(&Outcome::Indeterminate, late));
+        assert!(!is_rejection(&Outcome::Failed, prompt));
     }
 }
