@@ -501,7 +501,7 @@ pub struct GateArgs {
     /// The seed of the built-in and random plans; the same seed generates the same trials
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
-    /// The number of concurrent trials (default: 2, or up to 2 per CPU with the built-in suite)
+    /// The number of concurrent trials (default: 2, or 1 to 3 per CPU with the built-in suite)
     #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub parallel: Option<u32>,

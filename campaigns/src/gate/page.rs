@@ -142,7 +142,7 @@ fn summary(report: &GateReport) -> Vec<String> {
         };
     }
     let starved = report.trials.iter().filter(|line| line.was_starved).count();
-    if 4 * starved > report.trials.len() {
+    if 10 * starved > report.trials.len() {
         reason += &format!(
             " The host was overloaded in {starved} of {}, which can make plans inconclusive.",
             counted(report.trials.len(), "trial")

@@ -72,12 +72,12 @@ impl Width {
         }
     }
 
-    /// Returns a concurrency limit that starts at `most`, and falls to half of that while the host is overloaded.
-    pub fn at_most(most: u32) -> Width {
-        let most = most as usize;
-        let limits = most.div_ceil(2)..=most;
+    /// Returns a concurrency limit that starts at `start`, and follows the host's load by up to half of that.
+    pub fn around(start: u32) -> Width {
+        let start = start as usize;
+        let limits = start - start / 2..=start + start / 2;
         Width {
-            now: most,
+            now: start,
             load: Width::measured().load.map(|load| Load { limits, ..load }),
         }
     }
@@ -219,14 +219,14 @@ mod tests {
 
     #[test]
     fn width_stays_within_its_limits() {
-        let limits = Width::at_most(4).load.unwrap().limits;
+        let limits = Width::around(4).load.unwrap().limits;
         assert_eq!(
             [2, 3, 4].map(|now| next(now, now, 1.0, 0.9, &limits)),
             [2, 2, 3]
         );
         assert_eq!(
-            [2, 3, 4].map(|now| next(now, now, 0.1, 0.9, &limits)),
-            [3, 4, 4]
+            [2, 5, 6].map(|now| next(now, now, 0.1, 0.9, &limits)),
+            [3, 6, 6]
         );
     }
 

@@ -83,7 +83,7 @@ impl<'a> GateInput<'a> {
         self.args.file.as_deref().unwrap_or(Path::new("gate"))
     }
 
-    /// Returns the most trials that run concurrently. The built-in plans send few requests, so more of them fit on a host.
+    /// Returns the initial number of concurrent trials. The built-in plans send few requests, so more of them fit on a host.
     pub fn parallel(&self) -> u32 {
         self.args.parallel.unwrap_or_else(|| {
             if self.file.gate.suite.is_on() {
@@ -98,7 +98,7 @@ impl<'a> GateInput<'a> {
     /// adapts to it.
     pub fn width(&self) -> Width {
         if self.args.parallel.is_none() && self.file.gate.suite.is_on() {
-            Width::at_most(self.parallel())
+            Width::around(self.parallel())
         } else {
             Width::fixed(Some(self.parallel()))
         }
