@@ -115,11 +115,6 @@ mod tests {
         );
         assert_eq!(summary(&steps[..1]), "keys bootstrapped at index 5");
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
 
     #[test]
     fn an_unknown_error_is_a_rejection_but_a_timeout_is_not() {
