@@ -331,6 +331,14 @@ impl AdminStep<'_> {
             after = keys(context).await;
         }
         let (outcome, evidence) = match (changed(&before, &after, is_old), silent(&after)) {
+            // A new leader may rotate the keys at any time. The disk audit checks how often it does.
+            (Some((_, is)), _)
+                if is_rotated(&before, is)
+                    && !is_old(&is)
+                    && may_rotate_on_startup(context).await =>
+            {
+                return "the keys were rotated, which rotate-on-startup allows".to_owned();
+            }
             (Some((node, is)), _) => {
                 let was = before
                     .get(&node)
@@ -378,6 +386,28 @@ fn changed(
     };
     let new = after.iter().find(|(node, keys)| !known(node, keys))?;
     Some((*new.0, *new.1))
+}
+
+/// Returns whether `after` differs from an earlier state with keys only in its active keys.
+fn is_rotated(before: &BTreeMap<u16, KeyState>, after: KeyState) -> bool {
+    let cutovers = |keys: &KeyState| (keys.storage_cutover, keys.raft_cutover);
+    before
+        .values()
+        .any(|was| was.storage_key != 0 && cutovers(was) == cutovers(&after))
+}
+
+async fn may_rotate_on_startup(context: &StepContext<'_>) -> bool {
+    for node in 0..context.run.cluster.node_count() {
+        if let Ok(spec) = context.run.cluster.spec(node).await
+            && context
+                .operator
+                .setup(&spec)
+                .is_ok_and(|setup| setup.rotate_on_startup)
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns the number of KMS requests that faults have affected so far.
@@ -552,5 +582,17 @@ mod tests {
         assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
         assert_eq!(node(&[], &[(2, 7)]), Some(2));
         assert_eq!(node(&[], &[]), None);
+    }
+
+    #[test]
+    fn a_rotation_explains_neither_a_cutover_nor_a_bootstrap() {
+        let keys = |storage_key, raft_cutover| KeyState {
+            storage_key,
+            raft_cutover,
+            ..KeyState::default()
+        };
+        assert!(is_rotated(&[(0, keys(1, 0))].into(), keys(2, 0)));
+        assert!(!is_rotated(&[(0, keys(1, 0))].into(), keys(2, 9)));
+        assert!(!is_rotated(&[(0, keys(0, 0))].into(), keys(2, 0)));
     }
 }
