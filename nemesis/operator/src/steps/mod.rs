@@ -7,6 +7,7 @@ mod kms_start;
 mod member;
 mod outcome;
 mod reachability;
+mod reported_keys;
 mod roll;
 mod rotation;
 mod save;

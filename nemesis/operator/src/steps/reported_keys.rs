@@ -1,0 +1,107 @@
+//! Compares the keys that the nodes report before and after a call.
+
+use std::collections::BTreeMap;
+
+use super::StepContext;
+use crate::operator::KeyState;
+
+/// Returns a node whose keys after a rejected call differ from all keys reported before the call. This ignores a
+/// lagging node that has caught up, and a previously unreachable node that still has old keys.
+pub(super) fn changed(
+    before: &BTreeMap<u16, KeyState>,
+    after: &BTreeMap<u16, KeyState>,
+    is_old: impl Fn(&KeyState) -> bool,
+) -> Option<(u16, KeyState)> {
+    let known = |node: &u16, keys: &KeyState| {
+        before.values().any(|was| was == keys) || (!before.contains_key(node) && is_old(keys))
+    };
+    let new = after.iter().find(|(node, keys)| !known(node, keys))?;
+    Some((*new.0, *new.1))
+}
+
+/// Returns whether `after` differs from an earlier state with keys only in its active keys.
+pub(super) fn is_rotated(before: &BTreeMap<u16, KeyState>, after: KeyState) -> bool {
+    let cutovers = |keys: &KeyState| (keys.storage_cutover, keys.raft_cutover);
+    before
+        .values()
+        .any(|was| was.storage_key != 0 && cutovers(was) == cutovers(&after))
+}
+
+pub(super) async fn may_rotate_on_startup(context: &StepContext<'_>) -> bool {
+    for node in 0..context.run.cluster.node_count() {
+        if let Ok(spec) = context.run.cluster.spec(node).await
+            && context
+                .operator
+                .setup(&spec)
+                .is_ok_and(|setup| setup.rotate_on_startup)
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the keys that each node reports, omitting nodes that don't respond.
+pub(super) async fn keys(context: &StepContext<'_>) -> BTreeMap<u16, KeyState> {
+    let (mut all, reachability) = (BTreeMap::new(), context.reachability());
+    for node in 0..context.run.cluster.node_count() {
+        if reachability.runs(node)
+            && let Some(keys) = context.operator.keys(node).await
+        {
+            all.insert(node, keys);
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(keys: &[(u16, u32)]) -> BTreeMap<u16, KeyState> {
+        let state = |&(node, storage_key): &(u16, u32)| {
+            let state = KeyState {
+                storage_key,
+                ..KeyState::default()
+            };
+            (node, state)
+        };
+        keys.iter().map(state).collect()
+    }
+
+    #[test]
+    fn only_previously_unseen_keys_are_a_change() {
+        let is_old = |keys: &KeyState| keys.storage_key == 3;
+        let node = |before: &[(u16, u32)], after: &[(u16, u32)]| {
+            changed(&shown(before), &shown(after), is_old).map(|(node, _)| node)
+        };
+        let before = [(0, 7), (1, 7), (2, 5)];
+        assert_eq!(
+            node(&before, &[(0, 7), (1, 7), (2, 7)]),
+            None,
+            "it has caught up"
+        );
+        assert_eq!(node(&before, &[(0, 7)]), None);
+        assert_eq!(node(&before, &[(0, 7), (1, 9)]), Some(1));
+        assert_eq!(
+            node(&[(0, 7)], &[(0, 7), (1, 3)]),
+            None,
+            "it was unreachable"
+        );
+        assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
+        assert_eq!(node(&[], &[(2, 7)]), Some(2));
+        assert_eq!(node(&[], &[]), None);
+    }
+
+    #[test]
+    fn a_rotation_explains_neither_a_cutover_nor_a_bootstrap() {
+        let keys = |storage_key, raft_cutover| KeyState {
+            storage_key,
+            raft_cutover,
+            ..KeyState::default()
+        };
+        assert!(is_rotated(&[(0, keys(1, 0))].into(), keys(2, 0)));
+        assert!(!is_rotated(&[(0, keys(1, 0))].into(), keys(2, 9)));
+        assert!(!is_rotated(&[(0, keys(0, 0))].into(), keys(2, 0)));
+    }
+}
