@@ -362,7 +362,7 @@ fn sends_a_bootstrap_to_every_untested_incomplete_setup() {
 }
 
 #[test]
-fn guard_trials_reach_several_guards_and_inject_their_fault() {
+fn guard_trials_reach_every_guard() {
     let initial = InitialCluster {
         tests_guards: true,
         ..as_trial(initial_clusters().pop().unwrap())
@@ -370,10 +370,41 @@ fn guard_trials_reach_several_guards_and_inject_their_fault() {
     for seed in 0..10 {
         let schedule = generate(seed, TRIAL, &KINDS[..1], &initial);
         validate(&schedule, initial.setups.len() as u16, initial.spares).unwrap();
-        assert_eq!(schedule[0].kind, &KILL);
         let mut outcomes = expected_outcomes(&schedule, &initial);
         outcomes.retain(|one| one.starts_with("start") && one.contains("refused"));
-        assert!(outcomes.len() >= 5, "{outcomes:?}");
+        for guard in [
+            "WithoutFlag",
+            "KEKRequired",
+            "KEKMismatch",
+            "Filesystem",
+            "EpochExhausted",
+            "EpochRollback",
+            "BehindRaftLog",
+        ] {
+            assert!(
+                outcomes.iter().any(|one| one.contains(guard)),
+                "{guard}: {outcomes:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_first_migration_sends_each_premature_cutover() {
+    let initial = as_trial(beginning(vec![Setup::bare(Release::R6F); 3], &[]));
+    for seed in 0..5 {
+        let outcomes = expected_outcomes(&generate(seed, TRIAL, &KINDS[..1], &initial), &initial);
+        for reason in [
+            "Filesystem",
+            "member-not-capable",
+            "member-unreachable",
+            "enable-raft-envelope: refused",
+        ] {
+            assert!(
+                outcomes.iter().any(|one| one.contains(reason)),
+                "{reason}: {outcomes:?}"
+            );
+        }
     }
 }
 

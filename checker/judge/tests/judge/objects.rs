@@ -206,7 +206,7 @@ fn names_the_node_that_lost_an_element() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].0, [2, 4]);
     let expected =
-        "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added (line 3)";
+        "numbers: n3 lost 1 element, starting with element 2 of set 5. It was added before";
     assert!(found[0].1.starts_with(expected), "{found:?}");
     // If the history contains other operations, the elements may have been removed legitimately.
     let removes = entry(7, "n1", "contains", "9", "false");

@@ -172,7 +172,18 @@ impl ScheduleBuilder<'_> {
     /// bootstrap.
     fn repeated(&self) -> Vec<Step> {
         let mut steps = self.candidates(&[]);
+        let mut setups = self
+            .model
+            .members()
+            .into_iter()
+            .filter_map(|node| self.model.setup(node));
+        let rotates_on_startup = setups.any(|setup| setup.rotate_on_startup);
         steps.retain(|step| match step {
+            // The audit could not tell the entries of such a call from those of a rotation on startup.
+            Step::Call {
+                call: Call::RotateStorage | Call::RotateRaft,
+                ..
+            } if rotates_on_startup && self.is_trial() => false,
             Step::Call {
                 call: Call::Bootstrap,
                 ..

@@ -143,7 +143,7 @@ impl Episodes<'_> {
         } else {
             (Call::RotateStorage, Call::RetireDek)
         };
-        let rotations = 1 + self.rng.below(2);
+        let rotations = if self.rng.once_in(8) { 1 } else { 2 };
         (0..rotations).for_each(|_| self.call(rotate));
         // Without a mistake, the request is invalid because the data has not been rewritten yet.
         for mistake in [None, Some(Mistake::ActiveKey), Some(Mistake::UnknownKey)] {

@@ -1,6 +1,6 @@
 //! Sweeps the calls that a cluster must reject because it has no keys yet, or because a member is not ready for them.
 
-use keyquake_rollout::{Call, KekFile, MemberChange, Release, Setup, Step};
+use keyquake_rollout::{Call, KekFile, MemberChange, Release, Setup, SidecarPath, Step};
 
 use super::ScheduleBuilder;
 use super::predict::PredictedResult::{Done, Refused};
@@ -26,6 +26,7 @@ impl ScheduleBuilder<'_> {
         }
         self.sweep(|builder| {
             builder.call_without_keys(newest);
+            builder.if_allowed(|builder| builder.start_without_sidecar(oldest));
             if voters.len() > 2 && builder.bootstrap_without(oldest, newest) {
                 builder.call_while_down(oldest, newest);
                 builder.if_allowed(|builder| builder.call_with_incapable_learner(newest));
@@ -63,6 +64,33 @@ impl ScheduleBuilder<'_> {
     fn call_without_keys(&mut self, node: u16) {
         if self.set_flags(node, self.full_setup(node)) && self.transfer_to(node) {
             self.refused_calls(node);
+        }
+    }
+
+    /// Once a node has keys, other guards would refuse these starts too.
+    fn start_without_sidecar(&mut self, node: u16) {
+        let full = self.full_setup(node);
+        let wrong = [
+            Setup {
+                sidecar: SidecarPath::Undurable,
+                ..full
+            },
+            Setup {
+                kek: KekFile::Absent,
+                ..full
+            },
+        ];
+        for setup in wrong.into_iter().filter(|_| full.release >= Release::R6C) {
+            self.starts(node, setup, &[], Refused);
+        }
+        if !self.model.is_up(node) {
+            self.set_flags(
+                node,
+                Setup {
+                    enabled: false,
+                    ..full
+                },
+            );
         }
     }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use keyquake_systems::StoreFacts;
 use keyquake_workloads::{
-    APPEND, COMMANDS, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, QUEUE, REGISTER, WORKLOADS,
-    WorkloadOptions,
+    APPEND, COMMANDS, DELETION, EXPIRY, INSERTS, LENGTH_MAX, Load, Protocol, QUEUE, REGISTER,
+    WORKLOADS, WorkloadOptions,
 };
 
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
@@ -46,6 +46,8 @@ pub enum WorkloadSet {
     WithSmallValues,
     /// Like `Rotating`, but always with the largest values that the store supports.
     WithLargestValues,
+    /// Like `Rotating`, but always with values that expire.
+    WithExpiry,
     /// Every workload, with small values.
     All,
     /// A light workload over each protocol, whose clients keep sending requests to a node that does not respond.
@@ -144,8 +146,10 @@ pub fn workloads(
         return chosen;
     }
     let basic_rate: f64 = chosen.iter().map(|options| options.rate).sum();
-    let is_always_there =
-        |options: &mut WorkloadOptions| [&DELETION, &INSERTS].contains(&options.name);
+    let is_always_there = |options: &mut WorkloadOptions| {
+        [&DELETION, &INSERTS].contains(&options.name)
+            || set == WorkloadSet::WithExpiry && options.name == &EXPIRY
+    };
     chosen.extend(others.extract_if(.., is_always_there));
     let first = (seed % 1_000) as usize * FURTHER;
     let further = match set {

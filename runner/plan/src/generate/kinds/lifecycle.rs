@@ -5,6 +5,7 @@ use keyquake_nemesis::{KILL, POWER_LOSS};
 use crate::generate::draft::Draft;
 use crate::generate::kind::{Preferences, TrialKind};
 use crate::generate::rollout::RolloutSteps;
+use crate::generate::variety::WorkloadSet;
 
 pub static LIFECYCLE: TrialKind = TrialKind {
     name: "lifecycle",
@@ -17,6 +18,8 @@ pub static LIFECYCLE: TrialKind = TrialKind {
     has_steps: |_| true,
     // Only a crash can interrupt the calls.
     faults: &[|kind| [&KILL, &POWER_LOSS].contains(&kind)],
+    // The rewrite job must preserve the metadata of each row.
+    workloads: WorkloadSet::WithExpiry,
     rollout,
     ..TrialKind::BASE
 };

@@ -67,18 +67,19 @@ fn generate(
         faults.push(PlannedFault::generated(&mut rng, 0, 0, kind, target));
     }
     let others = faults.len();
-    // Only some of the impairments fit into a trial, and only this one loses the response to a request that took effect.
-    faults.push(PlannedFault {
-        details: toml::toml! {
-            reset = "1%"
-            way = "out"
-        },
-        ..PlannedFault::held(0, 0, &NETWORK_DEGRADED, Target::Leader)
-    });
     let mut schedule = Vec::new();
     let mut at = FAULT_GAP.0;
     while at + BRIEF.1 + FAULT_GAP.0 <= throttle_at {
-        if faults.is_empty() {
+        if schedule.len() == others {
+            // Not all impairments fit into a trial, and only this one loses the responses to applied requests.
+            faults.push(PlannedFault {
+                details: toml::toml! {
+                    reset = "1%"
+                    way = "out"
+                },
+                ..PlannedFault::held(0, 0, &NETWORK_DEGRADED, Target::Leader)
+            });
+        } else if faults.is_empty() {
             // Target the leader, because its links carry both replication and forwarded requests.
             faults.extend(
                 impairments(&mut rng)
@@ -130,6 +131,7 @@ mod tests {
             let end = validate(&schedule, 3, 0).unwrap();
             assert!(end <= Duration::from_millis(last_heal(TIME)), "{seed}");
             assert_eq!(schedule[0].kind, &KILL);
+            assert!(schedule[1].details.contains_key("reset"));
             assert_eq!(schedule.last().unwrap().target, Target::Follower);
             let settings = schedule
                 .iter()
