@@ -372,13 +372,19 @@ fn guard_trials_reach_every_guard() {
         validate(&schedule, initial.setups.len() as u16, initial.spares).unwrap();
         let mut outcomes = expected_outcomes(&schedule, &initial);
         outcomes.retain(|one| one.starts_with("start") && one.contains("refused"));
+        // One outdated sidecar follows each of the two rotations, and one a restart.
+        let rolls = schedule.iter().filter_map(keyquake_operator::Roll::of);
+        let outdated = rolls.filter(|roll| {
+            roll.tampers
+                .contains(&keyquake_rollout::Tamper::SidecarOlder)
+        });
+        assert!(outdated.count() >= 3, "{seed}");
         for guard in [
             "WithoutFlag",
             "KEKRequired",
             "KEKMismatch",
             "Filesystem",
             "EpochExhausted",
-            "EpochRollback",
             "BehindRaftLog",
         ] {
             assert!(
