@@ -142,7 +142,7 @@ fn of_violation(
         all.filter(|(_, other)| other.is_same_symptom(violation))
             .map(|(found, _)| found)
     };
-    let is_harmful = findings().any(|found| is_harm(found, violation));
+    let is_harmful = findings().any(|found| is_harm(found, std::slice::from_ref(violation)));
     // The host may have been more or less busy during an earlier gate, but harm is never forgotten.
     let compared = compare(plan, is_harmful || !occurrence.is_timing_related(), extent)?;
     let mut preempted = plan

@@ -27,18 +27,17 @@ impl fmt::Display for BuildSide {
     }
 }
 
-/// Returns whether a violation of a finding is data loss, exposure, a crash or a lasting outage.
-pub fn is_harm(finding: &FindingOccurrence, violation: &Violation) -> bool {
-    finding.severity().is_critical() || violation.is_fatal
+/// Returns whether a finding with these violations is data loss, exposure, a crash or a lasting outage. Records of
+/// earlier versions have no violations.
+pub fn is_harm(finding: &FindingOccurrence, violations: &[Violation]) -> bool {
+    finding.severity().is_critical() || violations.iter().any(|one| one.is_fatal)
 }
 
-/// Returns whether a finding or one of its consequences has a violation that [is harm](is_harm).
+/// Returns whether a finding or one of its consequences [is harm](is_harm).
 pub fn has_harm(finding: &FindingOccurrence) -> bool {
-    finding.with_consequences().any(|one| {
-        one.violations
-            .iter()
-            .any(|violation| is_harm(one, violation))
-    })
+    finding
+        .with_consequences()
+        .any(|one| is_harm(one, &one.violations))
 }
 
 /// The result of one trial.
@@ -250,5 +249,22 @@ impl PlanSamples {
 
     pub fn has_run_alone(&self) -> bool {
         self.current().any(|sample| !sample.was_concurrent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_findings::Severity;
+
+    use super::*;
+
+    #[test]
+    fn a_record_without_violations_is_harm_by_its_severity() {
+        let of = |severity| FindingOccurrence {
+            severity: Some(severity),
+            ..FindingOccurrence::default()
+        };
+        assert!(has_harm(&of(Severity::DataLoss)));
+        assert!(!has_harm(&of(Severity::Consistency)));
     }
 }
