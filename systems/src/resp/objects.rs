@@ -59,7 +59,7 @@ pub(super) async fn invoke(
             transaction::run(connection, commands, effect).await
         }
         ObjectAction::Renew { of, element } => {
-            let commands = vec![delete(*of, 0), commands.add_first(*of, *element)];
+            let commands = commands.renew(*of, *element).into();
             transaction::run(connection, commands, effect).await
         }
         _ => match connection.command(commands.single(action)).await {
@@ -97,7 +97,7 @@ async fn init_counter(
 pub(super) fn command_name(canary: &Canary, action: &ObjectAction) -> Option<String> {
     let commands = Commands { canary };
     if let ObjectAction::Renew { of, element } = action {
-        let (first, second) = (delete(*of, 0), commands.add_first(*of, *element));
+        let [first, second] = commands.renew(*of, *element);
         return Some(format!("MULTI({}, {})", first.name()?, second.name()?));
     }
     commands.single(action).name().map(str::to_owned)
@@ -112,6 +112,10 @@ struct Commands<'a> {
 }
 
 impl Commands<'_> {
+    fn renew(&self, of: Collection, element: Element) -> [Command; 2] {
+        [delete(of, 0), self.add_first(of, element)]
+    }
+
     fn step(&self, step: &RegisterStep) -> Command {
         match *step {
             RegisterStep::Read { key, .. } if is_list(key) => {

@@ -7,7 +7,7 @@ use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
 
 use super::calls::WIDE_EPOCH;
-use super::predict::{PredictedResult, all_up, predict};
+use super::predict::{PredictedResult, all_up, has_rotator, predict};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, TRANSFER};
 use crate::expected::outcomes;
@@ -172,14 +172,9 @@ impl ScheduleBuilder<'_> {
     /// bootstrap.
     fn repeated(&self) -> Vec<Step> {
         let mut steps = self.candidates(&[]);
-        let mut setups = self
-            .model
-            .members()
-            .into_iter()
-            .filter_map(|node| self.model.setup(node));
-        let rotates_on_startup = setups.any(|setup| setup.rotate_on_startup);
+        let rotates_on_startup = has_rotator(&self.model);
         steps.retain(|step| match step {
-            // The audit could not tell the entries of such a call from those of a rotation on startup.
+            // The audit cannot distinguish the entries of such a call from those of a rotation on startup.
             Step::Call {
                 call: Call::RotateStorage | Call::RotateRaft,
                 ..

@@ -122,3 +122,12 @@ pub(super) fn would_serve(model: &Model, node: u16) -> bool {
     let again = start_step(model, node, setup);
     down.expect(&again).outcomes == [Outcome::Serves]
 }
+
+/// Checks whether any member has `rotate-on-startup`.
+pub(super) fn has_rotator(model: &Model) -> bool {
+    let mut setups = model
+        .members()
+        .into_iter()
+        .filter_map(|node| model.setup(node));
+    setups.any(|setup| setup.rotate_on_startup)
+}

@@ -135,6 +135,9 @@ impl ScheduleBuilder<'_> {
     }
 
     fn call_with_incapable_learner(&mut self, leader: u16) {
+        if !self.has_cutover_call(leader) {
+            return;
+        }
         let (spare, full) = (self.born, self.full_setup(leader));
         let mut joins = self.possible_steps(&[Kind::Join], &[]).into_iter();
         let join = joins.find_map(|(_, mut step)| {
@@ -152,9 +155,7 @@ impl ScheduleBuilder<'_> {
             };
             Some(step)
         });
-        if self.has_cutover_call(leader)
-            && join.is_some_and(|join| self.take(Kind::Join, &join, &[]))
-        {
+        if join.is_some_and(|join| self.take(Kind::Join, &join, &[])) {
             self.refused_calls(leader);
             self.set_flags(spare, full);
         }

@@ -3,7 +3,7 @@
 
 use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Setup, Step, Tamper};
 
-use super::predict::{PredictedResult, all_up};
+use super::predict::{PredictedResult, all_up, has_rotator};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -157,11 +157,7 @@ pub(super) fn kind(model: &Model, step: &Step, end: PredictedResult, born: u16) 
 
 /// Checks whether a start enables `rotate-on-startup` in a cluster that has keys, and no member with that flag.
 fn adds_first_rotator(model: &Model, setup: &Setup) -> bool {
-    let mut setups = model
-        .members()
-        .into_iter()
-        .filter_map(|node| model.setup(node));
-    setup.rotate_on_startup && model.is_bootstrapped() && !setups.any(|one| one.rotate_on_startup)
+    setup.rotate_on_startup && model.is_bootstrapped() && !has_rotator(model)
 }
 
 fn call_kind(
