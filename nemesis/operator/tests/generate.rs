@@ -362,7 +362,7 @@ fn sends_a_bootstrap_to_every_untested_incomplete_setup() {
 }
 
 #[test]
-fn guard_trials_reach_every_guard() {
+fn guard_trials_sweep_the_guards() {
     let initial = InitialCluster {
         tests_guards: true,
         ..as_trial(initial_clusters().pop().unwrap())

@@ -1,4 +1,4 @@
-//! Sweeps all startup guards on one follower.
+//! Sweeps the startup guards on one follower, except the one for colliding node IDs.
 
 use std::collections::BTreeSet;
 

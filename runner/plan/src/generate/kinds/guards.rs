@@ -10,7 +10,7 @@ use crate::generate::rollout::RolloutSteps;
 
 pub static GUARDS: TrialKind = TrialKind {
     name: "guards",
-    about: "Every [startup guard](encryption.md#startup-guards), a rollback, and invalid requests",
+    about: "Most [startup guards](encryption.md#startup-guards), a rollback, and invalid requests",
     share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,
