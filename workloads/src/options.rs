@@ -85,6 +85,11 @@ fn remedy(workload: &Workload, protocol: Protocol) -> String {
 }
 
 impl WorkloadOptions {
+    /// Returns the workload's name and protocol, as in "append over dynamo".
+    pub fn label(&self) -> String {
+        format!("{} over {}", self.name.name, self.protocol)
+    }
+
     /// Rejects options that are out of range.
     pub fn check(&self) -> Result<(), OptionsError> {
         let bad = |option, found: String, range| {

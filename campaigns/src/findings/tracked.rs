@@ -283,6 +283,7 @@ pub mod tests {
                 circumstances: Circumstances::new(),
                 extent: 1,
                 is_fatal: false,
+                workload: None,
             }],
             ..FindingOccurrence::default()
         };

@@ -75,8 +75,12 @@ pub fn violations<'a>(
             circumstances: defect.circumstances.clone(),
             extent,
             is_fatal: is_fatal(defect),
+            workload: workload(defect, context),
         };
-        match all.iter_mut().find(|one| one.is_same_symptom(&violation)) {
+        match all
+            .iter_mut()
+            .find(|one| one.is_same_symptom(&violation) && one.workload == violation.workload)
+        {
             Some(known) => known.extent += extent,
             None => all.push(violation),
         }
@@ -137,6 +141,21 @@ fn kind(defect: &Defect<'_>, context: &FindingContext) -> String {
     }
 }
 
+/// Returns the label of the workload to which a defect's [`kind`] is specific.
+fn workload(defect: &Defect<'_>, context: &FindingContext) -> Option<String> {
+    let is_specific = match defect.name.kind {
+        Kind::Responses(_)
+        | Kind::PowerLoss
+        | Kind::Objects(_)
+        | Kind::Groups
+        | Kind::Unreadable => true,
+        Kind::Service => failing_command(defect.finding, context).is_some(),
+        _ => false,
+    };
+    let workload = context.workload(defect.finding)?;
+    is_specific.then(|| workload.label())
+}
+
 /// Returns the kind of data that a finding concerns, and the protocol through which it was accessed.
 fn data(finding: &Finding, context: &FindingContext) -> Option<String> {
     let workload = context.workload(finding)?;
@@ -150,11 +169,12 @@ fn data(finding: &Finding, context: &FindingContext) -> Option<String> {
     ))
 }
 
-/// Returns the command and its protocol if an outage concerns a single command. For a wider outage, timing decides
-/// which clients notice it, and whether their reads or their writes exceed the bound.
+/// Returns the failing requests and their protocol, for rejections and for an outage of a single command. For a wider
+/// outage, timing decides which clients notice it, and whether their reads or their writes exceed the bound.
 fn failing_command(finding: &Finding, context: &FindingContext) -> Option<String> {
     let command = finding.about.as_deref().filter(|about| {
-        finding.anomaly == Anomaly::Unavailable && !matches!(*about, "reads" | "writes")
+        finding.is_any(&[Anomaly::Unavailable, Anomaly::Rejected])
+            && !matches!(*about, "reads" | "writes")
     })?;
     Some(match context.workload(finding) {
         Some(workload) => format!("{command} over {}", workload.protocol),

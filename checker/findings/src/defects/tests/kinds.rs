@@ -88,3 +88,30 @@ fn data_types_stay_apart() {
     assert_eq!(found("deleted-value").len(), 2);
     assert_eq!(found("lost-element")[0].violations.len(), 2);
 }
+
+#[test]
+fn only_the_violations_of_one_workload_name_it() {
+    let context = with_workloads(&[("register", Protocol::Resp), ("register", Protocol::Grpc)]);
+    let both = [Some("register over resp"), Some("register over grpc")];
+    for (invariant, anomaly, about, expected) in [
+        ("LIN", "stale-read", None, &both[..]),
+        ("DUR", "lost-write", None, &both[..]),
+        ("AVAIL", "rejected", Some("register writes"), &both[..]),
+        ("AVAIL", "unavailable", Some("GET"), &both[..]),
+        ("AVAIL", "unavailable", Some("writes"), &[None][..]),
+    ] {
+        let found = [0, keyquake_record::KEYS_PER_WORKLOAD].map(|key| {
+            let one = Finding {
+                key: Some(key),
+                about: about.map(str::to_owned),
+                ..finding(anomaly, None, Some(1))
+            };
+            (invariant, one)
+        });
+        let all = defects(&judgement(&found), Some(&context));
+        let violations = Vec::from_iter(all.iter().flat_map(|one| &one.violations));
+        let labels = Vec::from_iter(violations.iter().map(|one| one.workload.as_deref()));
+        assert_eq!(labels, expected, "{anomaly}");
+        assert!(!violations[1..].iter().any(|one| violations[0].covers(one)));
+    }
+}
