@@ -238,6 +238,10 @@ impl Watcher for RunningCluster {
         self.require_operator()?.query(node, query).await
     }
 
+    fn reports_progress(&self) -> bool {
+        self.require_operator().is_ok()
+    }
+
     async fn progress(&self, node: u16) -> Result<Progress, String> {
         self.require_operator()?.progress(node).await
     }

@@ -96,6 +96,19 @@ impl StoreFacts {
         self.has_rollout || self.rotates_online()
     }
 
+    /// Checks whether the store has the `transfer` step.
+    pub fn transfers_leadership(&self) -> bool {
+        self.maintenance
+            .as_ref()
+            .is_none_or(|steps| steps.has_transfer)
+    }
+
+    /// Checks whether the snapshot interval also bounds the log in every release. A store file cannot promise that,
+    /// because a release may keep thousands of entries for lagging followers.
+    pub fn has_bounded_log(&self) -> bool {
+        self.takes_snapshots && self.maintenance.is_none()
+    }
+
     pub fn changes_members(&self) -> bool {
         self.maintenance
             .as_ref()

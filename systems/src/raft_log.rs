@@ -16,6 +16,9 @@ pub struct RaftLog {
     /// The exception to `snapshot_file`, if a new cluster starts from a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub initial_snapshot_file: Option<String>,
+    /// The file that a node creates while it receives a snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incoming_snapshot_file: Option<String>,
     /// The messages with which a node reports that it has compacted its log.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compacted: Vec<String>,
@@ -38,9 +41,14 @@ impl RaftLog {
 
     /// Returns whether a pattern would match every file or line.
     pub(crate) fn has_blank_pattern(&self) -> bool {
-        let files = [&self.file, &self.snapshot_file, &self.initial_snapshot_file]
-            .into_iter()
-            .flatten();
+        let files = [
+            &self.file,
+            &self.snapshot_file,
+            &self.initial_snapshot_file,
+            &self.incoming_snapshot_file,
+        ]
+        .into_iter()
+        .flatten();
         let mut patterns = files.chain(&self.compacted).chain(&self.installed);
         patterns.any(|pattern| pattern.trim_matches(['*', ' ']).is_empty())
     }
@@ -51,6 +59,7 @@ impl RaftLog {
             file: Some(file.to_owned()),
             snapshot_file: Some("fsm-snap/*.fsm".to_owned()),
             initial_snapshot_file: Some("0000000000000001.fsm".to_owned()),
+            incoming_snapshot_file: Some("fsm-snap/*".to_owned()),
             compacted: Vec::new(),
             installed: vec!["starts to restore snapshot".to_owned()],
             index_labels: Some(["[committed=", "[index: "]),

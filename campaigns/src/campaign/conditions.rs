@@ -66,7 +66,8 @@ impl fmt::Display for Condition {
 /// Returns the conditions of each entry of a schedule for this plan, assuming that the calls to `leader` are accepted.
 pub(super) fn conditions(plan: &Plan, schedule: &[PlannedFault]) -> Vec<Conditions> {
     let cluster = &plan.cluster;
-    let has_snapshots = keyquake_systems::facts(cluster.system).takes_snapshots
+    let has_snapshots = (keyquake_systems::facts(cluster.system).has_bounded_log()
+        || cluster.snapshot_every.is_some())
         && cluster.snapshot_every < Some(NO_SNAPSHOTS);
     let mut state = those([
         (cluster.encryption != Encryption::Off, Condition::Keys),

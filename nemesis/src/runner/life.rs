@@ -53,7 +53,9 @@ impl Runner<'_> {
             ..fault.facts()
         };
         log.record_with(state, after_trigger, facts, offset + &evidence);
-        let mut isolated = planned.until.map(|_| {
+        // Without the nodes' log indexes, the fault lasts for its whole duration.
+        let until = planned.until.filter(|_| self.watcher.reports_progress());
+        let mut isolated = until.map(|_| {
             let node = log.first.unwrap_or_default();
             IsolatedNode::new(self.watcher, self.context.cluster, node, hold)
         });

@@ -114,6 +114,11 @@ pub trait Watcher: Send + Sync {
     /// query is unsupported, counts as a response.
     async fn query(&self, node: u16, query: &str) -> Result<String, String>;
 
+    /// Checks whether the store supports [`Watcher::progress`].
+    fn reports_progress(&self) -> bool {
+        true
+    }
+
     /// Returns a node's progress. Fails if the node does not respond in time.
     async fn progress(&self, node: u16) -> Result<Progress, String>;
 }

@@ -14,6 +14,13 @@ use super::text::{Names, fill};
 /// Validates a store file. `text` is its source, which is used to find the line of an unknown placeholder.
 pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> {
     check_configuration(file, text)?;
+    if let (Some(settings), Some(configured)) = (&file.snapshot_every, file.with_snapshot_every(1))
+    {
+        settings
+            .check(&file.values)
+            .and_then(|()| check_configuration(&configured, text))
+            .map_err(|error| format!("[snapshot-every]: {error}"))?;
+    }
     for (name, variant) in &file.variants {
         let in_variant = |error: String| format!("[variants.{name}]: {error}");
         if !is_identifier(name) {
@@ -93,6 +100,10 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
         )?;
     }
     check_unpromised_faults(file)?;
+    ensure(
+        file.transfer.is_none() || file.leader.is_some(),
+        "[transfer] needs [leader], which proves that the leader changed",
+    )?;
     if let Some(LeaderQuery { itself, names, .. }) = &file.leader {
         ensure(
             itself.is_some() != names.is_some(),
@@ -236,13 +247,18 @@ fn hooks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     .filter_map(|(location, task)| Some((location.to_owned(), task?)))
 }
 
-/// Returns all tasks, hooks and membership requests, each with its location in the file.
+/// Returns all tasks, hooks and requests to the leader, each with its location in the file.
 fn tasks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     let tasks = file.tasks.iter();
     let tasks = tasks.map(|(name, task)| (format!("[tasks.{name}]"), task));
     let requests = file.members.iter().flat_map(Members::requests);
     tasks
         .chain(hooks(file))
+        .chain(
+            file.transfer
+                .iter()
+                .map(|task| ("[transfer]".to_owned(), task)),
+        )
         .chain(requests.map(|(change, task)| (format!("`{change}` in [members]"), task)))
 }
 
@@ -285,6 +301,7 @@ pub(super) fn has_query_commands(file: &StoreFile) -> bool {
         .iter()
         .any(|(_, query)| query.command.is_some())
         || hooks(file).any(|(_, task)| task.command.is_some())
+        || file.transfer.iter().any(|task| task.command.is_some())
         || file.init.iter().any(|request| request.command.is_some())
 }
 
@@ -356,6 +373,9 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     with_leader.extend(nodes[0].names_as("leader"));
     for task in file.tasks.values().chain(hooks(file).map(|(_, task)| task)) {
         check_task(task, known.clone()).map_err(unknown)?;
+    }
+    if let Some(task) = &file.transfer {
+        check_task(task, with_leader.clone()).map_err(|name| unknown_in(&with_leader, name))?;
     }
     if let Some(members) = &file.members {
         let found = check_lookup(&members.find, with_leader.clone()).map_err(unknown)?;

@@ -37,7 +37,7 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         reports_leader: file.leader.is_some(),
         register_stream: matches!(file.clients.speaks, Some(Speaks::Nats)).then_some(nats::BUCKET),
         has_raft_groups: false,
-        takes_snapshots: false,
+        takes_snapshots: file.snapshot_every.is_some(),
         raft_log: file.raft_log.clone().unwrap_or_default(),
         has_encryption: file.encryption.is_some(),
         always_encrypts: file.encryption.is_some() && file.key_template().is_none(),

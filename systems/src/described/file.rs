@@ -7,6 +7,7 @@ use std::time::Duration;
 use keyquake_operator::MemberChange;
 use serde::{Deserialize, Serialize};
 
+use super::snapshots::SnapshotSettings;
 use crate::aws::Service;
 use crate::duration_text;
 use crate::raft_log::RaftLog;
@@ -73,6 +74,11 @@ pub struct StoreFile {
     /// How members are added and removed, if the store supports that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Members>,
+    /// The request that transfers leadership to a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Task>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_every: Option<SnapshotSettings>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_log: Option<RaftLog>,
     /// Other configurations of the store that a plan can select, by name.
@@ -102,6 +108,16 @@ impl StoreFile {
 
     pub(super) fn envelopes(&self) -> Option<&Vec<String>> {
         self.encryption.as_ref()?.envelopes.as_ref()
+    }
+
+    /// Returns this file with the settings for a snapshot interval, or `None` if it defines none.
+    pub(super) fn with_snapshot_every(&self, entries: u64) -> Option<StoreFile> {
+        let settings = self.snapshot_every.as_ref()?.filled(entries);
+        let mut file = self.clone();
+        file.start.command.extend(settings.args);
+        file.start.env.extend(settings.env);
+        file.values.extend(settings.values);
+        Some(file)
     }
 
     /// Returns this file with the settings and guarantees of a variant.

@@ -77,6 +77,13 @@ impl FileMaintenance {
         Ok(names)
     }
 
+    /// Returns the placeholders of `node`, plus those of `leader` with the prefix `leader.`.
+    pub fn names_about(&self, node: &NodeSpec, leader: &NodeSpec) -> Result<Names, String> {
+        let mut names = self.names(node)?;
+        names.extend(NodeText::of(leader).names_as("leader"));
+        Ok(names)
+    }
+
     /// Returns the sequence number of the encryption key that a node was started with, or `None` without encryption.
     pub fn key_of(&self, node: &NodeSpec) -> Option<u32> {
         self.file.key_template()?;
@@ -307,6 +314,20 @@ impl Maintenance for FileMaintenance {
         let known = self.file.tasks.get(task);
         let task = known.ok_or_else(|| format!("the store file has no task `{task}`"))?;
         self.run_task(task, node, self.names(node)?, flight).await
+    }
+
+    fn has_transfer(&self) -> bool {
+        self.file.transfer.is_some()
+    }
+
+    async fn transfer(&self, node: &NodeSpec, leader: &NodeSpec) -> Result<(), String> {
+        let task = self
+            .file
+            .transfer
+            .as_ref()
+            .ok_or("the store file has no [transfer] section")?;
+        let (names, flight) = (self.names_about(node, leader)?, InFlight::default());
+        self.run_task(task, node, names, &flight).await.map(drop)
     }
 
     fn membership(&self) -> Option<&dyn MemberRequests> {

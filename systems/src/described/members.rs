@@ -7,7 +7,7 @@ use keyquake_operator::{InFlight, MemberChange, MemberRequests};
 use super::file::{Members, Task};
 use super::maintenance::{FileMaintenance, unknown};
 use super::names::NodeText;
-use super::text::{Names, fill};
+use super::text::fill;
 use crate::dir;
 
 impl FileMaintenance {
@@ -20,14 +20,6 @@ impl FileMaintenance {
     fn request_for(&self, change: MemberChange) -> Option<&'static Task> {
         let mut requests = self.file.members.as_ref()?.requests();
         requests.find_map(|(known, task)| (known == change).then_some(task))
-    }
-
-    /// Returns the placeholders for a membership request: those of `node`, plus those of `leader` with the prefix
-    /// `leader.`.
-    fn names_about(&self, node: &NodeSpec, leader: &NodeSpec) -> Result<Names, String> {
-        let mut names = self.names(node)?;
-        names.extend(NodeText::of(leader).names_as("leader"));
-        Ok(names)
     }
 }
 

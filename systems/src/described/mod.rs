@@ -16,6 +16,7 @@ mod launch;
 mod maintenance;
 mod members;
 mod names;
+mod snapshots;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -62,6 +63,8 @@ const PROBED: Key = Key::MAX;
 
 pub(crate) struct DescribedSystem {
     store: Store,
+    /// The store's file, with the settings for the run's snapshot interval.
+    file: Mutex<&'static StoreFile>,
     binaries: Programs,
     facts: OnceLock<StoreFacts>,
     /// The adapter, if the clients use one.
@@ -78,6 +81,7 @@ impl DescribedSystem {
     pub(crate) fn new(store: Store, binaries: Programs) -> DescribedSystem {
         DescribedSystem {
             store,
+            file: Mutex::new(store.file()),
             binaries,
             facts: OnceLock::new(),
             adapter: OnceLock::new(),
@@ -89,7 +93,7 @@ impl DescribedSystem {
     }
 
     fn file(&self) -> &'static StoreFile {
-        self.store.file()
+        *self.file.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the port that clients use.
@@ -259,14 +263,16 @@ impl System for DescribedSystem {
         network: &NetworkKind,
         options: &SystemOptions,
     ) -> Result<Vec<NodeSpec>, SystemError> {
-        let (file, name) = (self.file(), self.store.name());
+        let name = self.store.name();
         let ids = options.node_names(nodes)?;
         if !options.bugs.is_empty() {
             return Err(SystemError::NoBugs(name));
         }
-        if options.snapshot_every.is_some() {
-            return Err(SystemError::NoSnapshots(name));
-        }
+        let configured = match options.snapshot_every {
+            Some(entries) => self.store.with_snapshot_every(entries),
+            None => Some(self.store),
+        };
+        let file = configured.ok_or(SystemError::NoSnapshots(name))?.file();
         if options.encryption && !self.facts().has_encryption {
             return Err(SystemError::NoEncryption(name));
         }
@@ -312,6 +318,7 @@ impl System for DescribedSystem {
             })
         };
         let specs: Vec<NodeSpec> = (0..).zip(ids).map(spec).collect::<Result<_, _>>()?;
+        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = file;
         self.members.store(nodes, Ordering::Relaxed);
         self.nodes
             .lock()

@@ -87,6 +87,11 @@ impl Store {
         Some(Store::keep(self.0.with_variant(variant)))
     }
 
+    /// Returns the store as it is configured for a snapshot interval, or `None` if its file cannot set one.
+    pub(super) fn with_snapshot_every(self, entries: u64) -> Option<Store> {
+        self.0.with_snapshot_every(entries).map(Store::keep)
+    }
+
     /// Returns the binary for this release. Defaults to the one in `PATH`.
     pub(super) fn program(
         self,

@@ -188,3 +188,58 @@ fn own_values_take_precedence_over_the_shared_directory() {
     );
     assert_eq!(argument(STORE.replace("sync", "shared")), "--shared=always");
 }
+
+#[test]
+fn snapshot_interval_applies_to_initial_and_joining_nodes() {
+    let etcd: SystemName = "etcd".parse().unwrap();
+    let store = system_of(
+        etcd,
+        Programs {
+            images: true,
+            ..Programs::NONE
+        },
+    );
+    let options = SystemOptions {
+        snapshot_every: Some(40),
+        ..SystemOptions::default()
+    };
+    let nodes = store
+        .prepare(2, Path::new("/run"), &NetworkKind::Namespace, &options)
+        .unwrap();
+    let maintenance = store.maintenance(&nodes).unwrap();
+    let joining = maintenance
+        .membership()
+        .unwrap()
+        .joining(&nodes[1], &[0, 1])
+        .unwrap();
+    for (node, is_set) in [
+        (&nodes[0], true),
+        (&joining, true),
+        (&specs(etcd)[0], false),
+    ] {
+        assert_eq!(
+            node.launch.args.join(" ").contains("--snapshot-count 40"),
+            is_set
+        );
+        assert_eq!(
+            node.launch.env.iter().any(|(_, value)| value == "40"),
+            is_set
+        );
+    }
+}
+
+#[test]
+fn rejects_invalid_transfers_and_snapshot_settings() {
+    for (section, expected) in [
+        ("[transfer]\ncommand = ['move']", "needs [leader]"),
+        ("[snapshot-every]\nargs = ['9']", "add {entries}"),
+        ("[snapshot-every]\nvalues.n = '{entries}'", "no default"),
+        (
+            "[snapshot-every]\nenv.N = '{entries}{x}'",
+            "placeholder {x}",
+        ),
+    ] {
+        let error = parse(&format!("{STORE}{section}")).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}

@@ -12,7 +12,7 @@ use keyquake_nemesis::{
 use keyquake_record::{FaultFacts, MembershipFacts, OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
 
-use super::exit_log;
+use super::{Maintenance, exit_log};
 use crate::membership::{MemberProtocol, change_membership};
 use crate::operator::Answer;
 use crate::request::{Member, Roll};
@@ -58,10 +58,13 @@ pub(super) fn check(step: &PlannedFault, defined: &[MemberChange]) -> Result<(),
     }
     let Member { change, roll } =
         Member::of(step).ok_or("the step does not specify a valid `change`")?;
-    if roll != Roll::default() || !Expect::of(step).is_empty() {
+    let other_settings = Roll {
+        release: None,
+        ..roll
+    };
+    if other_settings != Roll::default() || !Expect::of(step).is_empty() {
         return Err(format!(
-            "`{change}` does not take a release, flags or `expect` if the store is defined by a store file; set the \
-             node's release in [cluster.releases]"
+            "`{change}` does not take flags or `expect` if the store is defined by a store file"
         ));
     }
     let has = |needed: &[MemberChange]| needed.iter().all(|one| defined.contains(one));
@@ -85,27 +88,33 @@ pub(super) fn check(step: &PlannedFault, defined: &[MemberChange]) -> Result<(),
 const AS_LEARNER: [MemberChange; 2] = [MemberChange::AddLearner, MemberChange::Promote];
 
 struct ChangeMembers<'a> {
+    maintenance: &'a dyn Maintenance,
     members: &'a dyn MemberRequests,
     rollout: &'a Rollout,
     change: MemberChange,
     node: u16,
+    /// The release with which the node joins, if it changes.
+    release: Option<String>,
     is_accepted: bool,
 }
 
 pub(super) fn make<'a>(
-    members: Option<&'a dyn MemberRequests>,
+    maintenance: &'a dyn Maintenance,
     rollout: &'a Rollout,
     step: &PlannedFault,
     nodes: &[u16],
 ) -> Result<Box<dyn Fault + 'a>, String> {
-    let (members, member) = members
+    let (members, member) = maintenance
+        .membership()
         .zip(Member::of(step))
         .ok_or("the step does not specify a valid `change`")?;
     Ok(Box::new(ChangeMembers {
+        maintenance,
         members,
         rollout,
         change: member.change,
         node: *nodes.first().ok_or("the step has no target node")?,
+        release: member.roll.release,
         is_accepted: false,
     }))
 }
@@ -180,7 +189,10 @@ impl ChangeMembers<'_> {
     /// Adds the node to the cluster and then starts it, because stores such as etcd let a node join only after it has
     /// been added as a member.
     async fn add(&self, context: &Context<'_>, change: MemberChange) -> Result<String, String> {
-        let spec = spec(context, self.node).await?;
+        let mut spec = spec(context, self.node).await?;
+        if let Some(release) = &self.release {
+            spec = self.maintenance.with_release(&spec, release)?;
+        }
         if self.rollout.was_removed(self.node) {
             self.members.wipe(&spec)?;
         }
@@ -357,7 +369,7 @@ impl ChangeMembers<'_> {
     }
 }
 
-async fn spec(context: &Context<'_>, node: u16) -> Result<NodeSpec, String> {
+pub(super) async fn spec(context: &Context<'_>, node: u16) -> Result<NodeSpec, String> {
     let spec = context.cluster.spec(node).await;
     spec.map_err(|error| error.to_string())
 }

@@ -8,6 +8,7 @@ mod member;
 mod restart;
 mod rotate;
 mod task;
+pub(crate) mod transfer;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
@@ -69,6 +70,16 @@ pub trait Maintenance: Send + Sync {
         flight: &InFlight,
     ) -> Result<String, String>;
 
+    /// Checks whether the store can transfer leadership to a given node.
+    fn has_transfer(&self) -> bool {
+        false
+    }
+
+    /// Sends one request to transfer leadership to `node`.
+    async fn transfer(&self, _node: &NodeSpec, _leader: &NodeSpec) -> Result<(), String> {
+        Err("this store cannot transfer leadership".to_owned())
+    }
+
     /// Returns the membership requests, or `None` if the store does not support membership changes.
     fn membership(&self) -> Option<&dyn MemberRequests> {
         None
@@ -104,8 +115,9 @@ impl Supervisor for Maintained<'_> {
         check_step(planned, Some(&SupportedSteps::of(self.maintenance)))?;
         match planned.kind {
             kind if kind == &TASK => task::make(self.maintenance, planned, nodes, flight),
+            kind if kind.name == transfer::NAME => transfer::make(self.maintenance, &nodes),
             _ if Member::of(planned).is_some() => {
-                member::make(self.maintenance.membership(), self.rollout, planned, &nodes)
+                member::make(self.maintenance, self.rollout, planned, &nodes)
             }
             _ if Roll::of(planned).is_some() => {
                 let change = Change::Release(restart::rolled_release(planned)?);
@@ -132,6 +144,7 @@ pub enum KeyRotation {
 pub struct SupportedSteps {
     pub rotation: Option<KeyRotation>,
     pub tasks: Vec<String>,
+    pub has_transfer: bool,
     /// The membership changes that have their own request.
     pub member_changes: Vec<MemberChange>,
 }
@@ -151,6 +164,7 @@ impl SupportedSteps {
         SupportedSteps {
             rotation: store.has_keys().then_some(rotation),
             tasks: store.tasks().into_iter().map(str::to_owned).collect(),
+            has_transfer: store.has_transfer(),
             member_changes: MemberChange::ALL.into_iter().filter(has).collect(),
         }
     }
@@ -181,11 +195,14 @@ pub fn check_step(step: &PlannedFault, maintenance: Option<&SupportedSteps>) -> 
             step,
             &Vec::from_iter(maintenance.tasks.iter().map(String::as_str)),
         ),
+        Some(maintenance) if kind.name == transfer::NAME => {
+            transfer::check(step, maintenance.has_transfer)
+        }
         Some(maintenance) if is_maintenance => rotate::check(step, maintenance.rotation),
         Some(_) if Roll::of(step).is_some() => restart::rolled_release(step).map(drop),
         Some(_) => Err(format!(
             "this store does not support `{kind}`; a store defined by a store file supports `roll`, \
-             `{ROTATE_KEY}`, `{TASK}` and `member`"
+             `{ROTATE_KEY}`, `{TASK}`, `transfer` and `member`"
         )),
     }
 }

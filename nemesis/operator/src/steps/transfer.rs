@@ -7,10 +7,11 @@ use keyquake_rollout::{Outcome, Step};
 
 use super::outcome::OutcomeSubject;
 use super::{EXPECT, ResolvedEntry, Supervision};
+use crate::maintenance::transfer::NAME;
 use crate::rollout::Expect;
 
 pub static TRANSFER: FaultKind = FaultKind {
-    name: "transfer",
+    name: NAME,
     does: "transfers leadership to a node (`follower` or a named node); `group` selects the Raft group",
     proves: "the node reports that it is the leader",
     nodes_min: 2,

@@ -65,7 +65,7 @@ pub fn load(seed: u64) -> Load {
 
 /// Returns the number of entries between snapshots.
 pub fn snapshot_every(seed: u64, store: &StoreFacts) -> Option<u64> {
-    pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots)
+    pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.has_bounded_log())
 }
 
 /// Checks whether the plan for this seed has one long fault. Half of all seeds do, spread over all load patterns.

@@ -49,7 +49,7 @@ fn schedule(draft: &mut Draft<'_>) {
         swarm.apply(draft);
     }
     // With a short snapshot interval, the usual load is enough.
-    let needs_backlog = !draft.store.takes_snapshots;
+    let needs_backlog = !draft.store.has_bounded_log();
     if let Some(mut load) = LoadChanges::start(draft).filter(|_| needs_backlog) {
         load.saturate(is_register_or_append);
     }

@@ -97,7 +97,8 @@ fn script(mut script: TrialScript<'_, '_>) {
         allowed,
         ..
     } = &*script.draft;
-    if !store.takes_snapshots
+    if !store.has_bounded_log()
+        && plan.cluster.snapshot_every.is_none()
         && plan.cluster.variant.is_none()
         && allowed.faults.contains(&&RESTART)
     {
@@ -113,8 +114,8 @@ fn script(mut script: TrialScript<'_, '_>) {
     script.add(hold + CATCH_UP, entries);
     // As the leader, the node has to use what it has learned.
     script.add(0, transfer(0, absent));
-    // Without a snapshot interval, a store may keep thousands of entries for lagging followers.
-    if !script.draft.store.takes_snapshots
+    // The store may keep thousands of entries for lagging followers.
+    if !script.draft.store.has_bounded_log()
         && let Some(mut load) = LoadChanges::start(script.draft)
     {
         load.concentrate(true);
