@@ -380,7 +380,7 @@ impl Survey {
         expectations: &Expectations,
     ) -> Result<Survey, ObjectError> {
         let (mut survey, required) = (Survey::default(), &context.requirements);
-        let mut gaps = GapFinder::new(required, history.workload, Some(history.name.clone()));
+        let mut gaps = GapFinder::new(required, history.workload, Some(history.name.clone()), None);
         let mut rejections = Rejections::new(
             required,
             history.workload,

@@ -28,6 +28,8 @@ pub(super) enum Source {
         /// The object history, or `None` for `history.kqh`.
         history: Option<String>,
         name: &'static str,
+        /// The position in the plan, which distinguishes the workloads that share `history.kqh`.
+        position: Option<u64>,
     },
 }
 
@@ -122,10 +124,19 @@ struct OpenGap {
 }
 
 impl<'a> GapFinder<'a> {
-    pub fn new(required: &'a Requirements, name: &'static str, history: Option<String>) -> Self {
+    pub fn new(
+        required: &'a Requirements,
+        name: &'static str,
+        history: Option<String>,
+        position: Option<u64>,
+    ) -> Self {
         GapFinder {
             required,
-            source: Source::Workload { history, name },
+            source: Source::Workload {
+                history,
+                name,
+                position,
+            },
             invocations: FxHashMap::default(),
             open: BTreeMap::new(),
             found: Service::default(),

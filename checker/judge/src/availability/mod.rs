@@ -50,8 +50,9 @@ const ID: Invariant = Invariant::Avail;
 pub(crate) struct Availability<'a> {
     required: &'a Requirements,
     service: Service,
-    workloads: BTreeMap<Workload, GapFinder<'a>>,
     /// By the workload's position in the plan, so that one protocol cannot hide the failures of another.
+    workloads: BTreeMap<(Workload, Option<u64>), GapFinder<'a>>,
+    /// Also by position.
     rejections: BTreeMap<u64, Option<Rejections<'a>>>,
     expectations: Expectations,
     stalls: Stalls<'a>,
@@ -86,7 +87,8 @@ impl Checker for Availability<'_> {
         self.is_final |= matches!(event, Event::Phase(event) if event.phase != Phase::Main);
         let Event::Op(op) = event else { return };
         let workload = Workload::of(&op.action);
-        let new = || GapFinder::new(self.required, workload.name(), None);
+        let position = position(&op.action);
+        let new = || GapFinder::new(self.required, workload.name(), None, position);
         let request = RequestEvent {
             index: op.index,
             time_ns: op.time_ns,
@@ -98,14 +100,14 @@ impl Checker for Availability<'_> {
             error: op.error.as_deref(),
         };
         self.workloads
-            .entry(workload)
+            .entry((workload, position))
             .or_insert_with(new)
             .event(&request);
         if !self.is_final {
             self.stalls.operation(op);
             self.slowdowns.operation(op);
             let new = || Rejections::new(self.required, workload.name(), None, &self.expectations);
-            if let Some(position) = position(&op.action)
+            if let Some(position) = position
                 && let Some(rejections) = self.rejections.entry(position).or_insert_with(new)
             {
                 rejections.event(&request);

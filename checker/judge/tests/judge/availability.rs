@@ -485,3 +485,14 @@ fn other_protocols_and_nodes_do_not_hide_failing_writes() {
         assert_inconclusive(&result, "AVAIL", text);
     }
 }
+
+#[test]
+fn other_protocols_do_not_hide_an_outage() {
+    let other_protocol = keyquake_record::KEYS_PER_WORKLOAD;
+    let mut history = History::new();
+    for value in 20..30 {
+        history.run(write(other_protocol, value), Kind::Info);
+        history.ok(write(1, value)).wait(20);
+    }
+    assert_violated(&history.check(), "AVAIL", &["unavailable"]);
+}
