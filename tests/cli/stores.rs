@@ -64,7 +64,7 @@ fn plan_rejects_what_run_rejects() {
         ("--bug stale-read", "has no seeded bugs"),
         ("--network loopback --faults partition", "namespaces"),
     ] {
-        let command = format!("plan --system etcd {args}");
+        let command = format!("plan --system redis {args}");
         let output = scene.run(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 2, "{args}");
         assert!(output.stderr.contains(expected), "{}", output.stderr);

@@ -2,6 +2,7 @@
 
 use keyquake_test_support::{CommandOutput, Scene, require_binary, verdict_of};
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Runs `keyquake store check`. The logs that it keeps after a failure are written to the test directory.
@@ -84,6 +85,46 @@ fn a_single_etcd_keeps_its_keys_and_notifies_watchers() {
     for id in ["LIN", "OBJ", "REV", "ROL-RESTART", "ROL-MEMBER"] {
         assert_eq!(verdict_of(&result, id), "valid", "{id}: {}", output.stdout);
     }
+}
+
+const RAFT_STEPS: &str = r#"
+format = 1
+seed = 1
+time = "8s"
+cluster = { system = "etcd", nodes = 3, spares = 1, release = "old", snapshot-every = 40 }
+workloads = [{ name = "register", rate = 100.0 }]
+faults = [
+  { at = "200ms", fault = "transfer", target = "n2" },
+  { at = "500ms", fault = "transfer", target = "n1" },
+  { at = "600ms", fault = "transfer", target = "n1" },
+  { at = "1s", fault = "member", change = "add-learner", target = "n4", release = "new" },
+  { at = "3s", for = "2s", fault = "kill", target = "n3", until = "snapshot" },
+]
+"#;
+
+#[test]
+fn etcd_transfers_leadership_and_adds_another_release() {
+    let server = require_binary("etcd");
+    let scene = Scene::new();
+    scene.file("plan.toml", RAFT_STEPS);
+    let launcher = scene.dir.path().join("new");
+    let script = format!(
+        "#!/bin/sh\necho \"$@\" >> \"$0.args\"\nexec '{}' \"$@\"\n",
+        server.display()
+    );
+    fs::write(&launcher, script).expect("written");
+    fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755)).expect("executable");
+    let (old, new) = (
+        format!("--binary=old={}", server.display()),
+        format!("--binary=new={}", launcher.display()),
+    );
+    let output = scene.conclusive(&["run", "--plan", "plan.toml", &old, &new]);
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    let args = fs::read_to_string(launcher.with_extension("args")).expect("the new release ran");
+    assert!(
+        args.contains("--name n4") && args.contains("--snapshot-count 40"),
+        "{args}"
+    );
 }
 
 #[test]
