@@ -205,6 +205,8 @@ pub enum ObjectAction {
         request: String,
         /// If the request has a canary, the key from which it was derived.
         canary_key: Option<Key>,
+        /// For a wrong response, identifies the line and the response in the same way in every run.
+        deviation: Option<String>,
     },
 }
 

@@ -32,6 +32,10 @@ pub struct Script {
 
 #[derive(Debug)]
 pub struct ScriptLine {
+    /// The one-based line number in the script.
+    pub number: usize,
+    /// The value of `${i}`, if the line is repeated.
+    pub turn: Option<u32>,
     /// The first word of the request, without the wrapper.
     pub command: &'static str,
     pub request: String,
@@ -43,19 +47,19 @@ impl Script {
     pub fn lines(&self, pass: Pass) -> Vec<ScriptLine> {
         let mut lines = Vec::new();
         let mut is_due = false;
-        for line in self.text.lines() {
+        for (number, line) in (1..).zip(self.text.lines()) {
             match line {
                 "[write]" => is_due = pass == Pass::BeforeFaults,
                 "[read]" => is_due = true,
                 "[update]" => is_due = pass == Pass::AfterFaults,
                 _ if !is_due || line.is_empty() || line.starts_with('#') => {}
-                _ => lines.extend(self.requests(line)),
+                _ => lines.extend(self.requests(number, line)),
             }
         }
         lines
     }
 
-    fn requests(&self, line: &'static str) -> impl Iterator<Item = ScriptLine> {
+    fn requests(&self, number: usize, line: &'static str) -> impl Iterator<Item = ScriptLine> {
         let (line, expected) = line.split_once(" => ").unwrap_or((line, "\"?\""));
         let (count, line) = line
             .split_once(" times ")
@@ -65,6 +69,8 @@ impl Script {
             .strip_prefix("direct ")
             .map_or((self.wrapper, line), |rest| ("", rest));
         (0..count).map(move |turn| ScriptLine {
+            number,
+            turn: (count > 1).then_some(turn),
             command: line.split(' ').next().unwrap_or_default(),
             request: format!("{wrapper}{}", line.replace("${i}", &format!("{turn:07}"))),
             expected,

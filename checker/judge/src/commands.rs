@@ -15,8 +15,14 @@ use crate::run::{inconclusive, valid, violated};
 pub(crate) const MODEL: &str = "commands";
 const ID: Invariant = Invariant::Obj;
 
+/// Returns the verdict on the responses, and another one if the scripts did not finish. The second is separate, so that
+/// a wrong response cannot hide it.
+///
 /// `final_ns` is the start of the final phase, in which the second part of each script runs.
-pub(crate) fn check(path: &Path, final_ns: Option<u64>) -> io::Result<InvariantVerdict> {
+pub(crate) fn check(
+    path: &Path,
+    final_ns: Option<u64>,
+) -> io::Result<(InvariantVerdict, Option<InvariantVerdict>)> {
     let mut findings = Vec::new();
     let (mut correct, mut is_final, mut failure, mut pending) = (0_u64, false, None, None);
     for entry in object_entries(path)? {
@@ -50,19 +56,25 @@ pub(crate) fn check(path: &Path, final_ns: Option<u64>) -> io::Result<InvariantV
             ops: vec![invocation.index],
             explanation: format!("{when} the faults and steps, `{request}` returned {difference}"),
             mechanism: invocation.command,
+            deviation: entry.deviation,
             time_ns: Some(entry.time_ns),
             ..Finding::default()
         });
     }
-    Ok(if !findings.is_empty() {
+    if !is_final || pending.is_some() {
+        failure.get_or_insert_with(|| "The run ended before the scripts finished".to_owned());
+    }
+    let unfinished = failure
+        .clone()
+        .map(|reason| inconclusive(Invariant::SelfNonempty, reason));
+    let verdict = if !findings.is_empty() {
         violated(ID, counted(findings.len(), "wrong response"), findings)
     } else if let Some(reason) = failure {
         inconclusive(ID, reason)
-    } else if !is_final || pending.is_some() {
-        inconclusive(ID, "The run ended before the scripts finished".to_owned())
     } else {
         valid(ID, counted(correct, "correct response")).exercised_by(correct)
-    })
+    };
+    Ok((verdict, unfinished))
 }
 
 #[cfg(test)]
@@ -92,7 +104,9 @@ mod tests {
             let completion =
                 json!({"process": 0, "type": kind, "f": "request", "time": 5, "error": error});
             std::fs::write(&path, format!("{invocation}\n{completion}\n")).unwrap();
-            assert_eq!(check(&path, Some(final_ns)).unwrap().verdict, expected);
+            let (responses, unfinished) = check(&path, Some(final_ns)).unwrap();
+            assert_eq!(responses.verdict, expected);
+            assert_eq!(unfinished.is_none(), expected == Verdict::Valid);
         }
     }
 }

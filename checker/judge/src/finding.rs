@@ -45,6 +45,9 @@ pub struct Finding {
     /// code. It can also be part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
+    /// For a wrong response in a script, identifies the line and the response. It is not part of finding IDs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deviation: Option<String>,
     /// The finding's structured details. Verdicts written by older versions of keyquake lack this field, so access it
     /// through [`Finding::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -163,7 +163,9 @@ impl ObjectHistory {
         // Open a reader first, because its error for a missing file includes the file name.
         Reader::open(&self.path, None)?;
         if self.model == commands::MODEL {
-            return Ok(commands::check(&self.path, context.timeline.final_ns)?);
+            let (verdict, unfinished) = commands::check(&self.path, context.timeline.final_ns)?;
+            verdicts.invariants.extend(unfinished);
+            return Ok(verdict);
         }
         let survey = Survey::of(self, context, &mut verdicts.service, expectations)?;
         verdicts

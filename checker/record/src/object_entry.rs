@@ -42,6 +42,8 @@ pub struct ObjectEntry {
     pub lifetime_ms: Option<u64>,
     /// Why the operation failed, or what is wrong with the response.
     pub error: Option<String>,
+    /// Identifies a wrong response to a line of a script.
+    pub deviation: Option<String>,
     #[serde(skip)]
     line: String,
 }

@@ -1,6 +1,7 @@
 //! Expands the placeholders in a script's lines, and compares responses with patterns.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde_json::Value as Json;
 
@@ -24,6 +25,15 @@ pub(super) fn expand(text: &str, variables: &Variables) -> String {
     expanded
 }
 
+/// Checks whether a text uses a variable that has no value.
+pub(super) fn has_unbound(text: &str, variables: &Variables) -> bool {
+    let mut names = text
+        .split("${")
+        .skip(1)
+        .filter_map(|rest| rest.split_once('}'));
+    names.any(|(name, _)| !variables.contains_key(name))
+}
+
 fn repetition(text: &str) -> Option<String> {
     let (inner, rest) = text.split_once(">>")?;
     let (range, inner) = inner.split_once('|')?;
@@ -34,7 +44,7 @@ fn repetition(text: &str) -> Option<String> {
     Some(Vec::from_iter(items).join(separator) + rest)
 }
 
-fn bounds(range: &str) -> Option<(i64, i64)> {
+pub(super) fn bounds(range: &str) -> Option<(i64, i64)> {
     let (start, end) = range.split_once("..")?;
     Some((start.parse().ok()?, end.parse().ok()?))
 }
@@ -48,16 +58,55 @@ pub(super) fn excerpt(text: &str, position: usize) -> String {
     format!("{}{shown}{}", mark(start > 0), mark(rest.next().is_some()))
 }
 
-/// Describes the first difference between a response and its pattern, and sets the variables that the pattern names.
-pub(super) fn mismatch(expected: &Json, found: &Json, variables: &mut Variables) -> Option<String> {
+/// A part of a response that does not match its part of the pattern.
+pub(super) struct Mismatch<'a> {
+    /// The enclosing fields and elements, each followed by a colon and a space.
+    pub path: String,
+    pub expected: &'a Json,
+    pub found: &'a Json,
+}
+
+impl Mismatch<'_> {
+    fn inside(mut self, parent: &str) -> Self {
+        self.path = format!("{parent}: {}", self.path);
+        self
+    }
+}
+
+impl fmt::Display for Mismatch<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (path, expected, found) = (
+            &self.path,
+            self.expected.to_string(),
+            self.found.to_string(),
+        );
+        if self.expected == "?" {
+            return write!(f, "{path}{}", excerpt(&found, 0));
+        }
+        let same = expected
+            .chars()
+            .zip(found.chars())
+            .take_while(|(a, b)| a == b)
+            .count();
+        write!(
+            f,
+            "{path}{} instead of {}",
+            excerpt(&found, same),
+            excerpt(&expected, same)
+        )
+    }
+}
+
+/// Returns all differences between a response and its pattern, and sets the variables that the pattern names.
+pub(super) fn differences<'a>(
+    expected: &'a Json,
+    found: &'a Json,
+    variables: &mut Variables,
+) -> Vec<Mismatch<'a>> {
     let matches = match (expected, found) {
-        (_, Json::Object(fields)) if fields.contains_key("error") => {
-            if expected == "?" {
-                return Some(excerpt(&found.to_string(), 0));
-            }
+        _ if expected.get("error").or(found.get("error")).is_some() => {
             expected["error"] == found["error"]
         }
-        _ if expected.get("error").is_some() => false,
         (Json::String(pattern), _) if pattern.starts_with('?') => {
             matches_wildcard(&pattern[1..], found, variables)
         }
@@ -65,36 +114,30 @@ pub(super) fn mismatch(expected: &Json, found: &Json, variables: &mut Variables)
             let extra = fields
                 .keys()
                 .filter(|name| !wanted.contains_key(OPEN) && !wanted.contains_key(*name));
-            let mut names = wanted.keys().filter(|name| *name != OPEN).chain(extra);
-            return names.find_map(|name| {
-                let difference = mismatch(&expected[name], &found[name], variables)?;
-                Some(format!("{name}: {difference}"))
-            });
+            let names = wanted.keys().filter(|name| *name != OPEN).chain(extra);
+            return Vec::from_iter(names.flat_map(|name| {
+                let inner = differences(&expected[name], &found[name], variables);
+                inner.into_iter().map(move |one| one.inside(name))
+            }));
         }
         (Json::Array(wanted), Json::Array(items)) if expected[0] == "?unordered" => {
             sorted(&wanted[1..]) == sorted(items)
         }
         (Json::Array(wanted), Json::Array(items)) if wanted.len() == items.len() => {
-            return (0..items.len()).find_map(|index| {
-                let difference = mismatch(&wanted[index], &items[index], variables)?;
-                Some(format!("element {index}: {difference}"))
-            });
+            return Vec::from_iter((0..items.len()).flat_map(|index| {
+                let inner = differences(&wanted[index], &items[index], variables);
+                inner
+                    .into_iter()
+                    .map(move |one| one.inside(&format!("element {index}")))
+            }));
         }
         _ => expected == found,
     };
-    (!matches).then(|| {
-        let (expected, found) = (expected.to_string(), found.to_string());
-        let same = expected
-            .chars()
-            .zip(found.chars())
-            .take_while(|(a, b)| a == b)
-            .count();
-        format!(
-            "{} instead of {}",
-            excerpt(&found, same),
-            excerpt(&expected, same)
-        )
-    })
+    Vec::from_iter((!matches).then(|| Mismatch {
+        path: String::new(),
+        expected,
+        found,
+    }))
 }
 
 fn matches_wildcard(name: &str, found: &Json, variables: &mut Variables) -> bool {
@@ -106,7 +149,7 @@ fn matches_wildcard(name: &str, found: &Json, variables: &mut Variables) -> bool
             .parse::<i64>()
             .is_ok_and(|number| (low..=high).contains(&number));
     }
-    if !name.is_empty() {
+    if !name.is_empty() && !found.is_null() {
         variables.insert(name.to_owned(), text);
     }
     !found.is_null()
@@ -145,15 +188,18 @@ mod tests {
             ),
         ] {
             let variables = &mut Variables::new();
-            assert_eq!(mismatch(&pattern, &right, variables), None);
-            assert!(mismatch(&pattern, &wrong, variables).is_some(), "{pattern}");
+            assert!(differences(&pattern, &right, variables).is_empty());
+            assert!(
+                !differences(&pattern, &wrong, variables).is_empty(),
+                "{pattern}"
+            );
         }
     }
 
     #[test]
     fn captured_values_and_repetitions_are_expanded() {
         let variables = &mut Variables::new();
-        assert_eq!(mismatch(&json!(["?id"]), &json!(["x"]), variables), None);
+        assert!(differences(&json!(["?id"]), &json!(["x"]), variables).is_empty());
         assert_eq!(
             expand("${id} <<1..3|,|m#>>.", variables),
             "x m0000001,m0000002."

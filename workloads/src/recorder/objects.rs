@@ -63,6 +63,13 @@ impl ObjectEntry {
         if let Some(command) = &record.command {
             line["command"] = json!(command);
         }
+        if let ObjectAction::Scripted {
+            deviation: Some(deviation),
+            ..
+        } = &record.action
+        {
+            line["deviation"] = json!(deviation);
+        }
         if let Some(error) = &record.error {
             line["error"] = json!(error);
         }

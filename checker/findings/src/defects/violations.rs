@@ -135,10 +135,8 @@ fn kind(defect: &Defect<'_>, context: &FindingContext) -> String {
         }
         _ => (name.signature.clone(), None),
     };
-    match detail {
-        Some(detail) => format!("{general}: {detail}"),
-        None => general,
-    }
+    let parts = [Some(general), detail, finding.deviation.clone()];
+    Vec::from_iter(parts.into_iter().flatten()).join(": ")
 }
 
 /// Returns the label of the workload to which a defect's [`kind`] is specific.

@@ -100,7 +100,7 @@ fn only_the_violations_of_one_workload_name_it() {
         ("AVAIL", "unavailable", Some("GET"), &both[..]),
         ("AVAIL", "unavailable", Some("writes"), &[None][..]),
     ] {
-        let found = [0, keyquake_record::KEYS_PER_WORKLOAD].map(|key| {
+        let found = [0, KEYS_PER_WORKLOAD].map(|key| {
             let one = Finding {
                 key: Some(key),
                 about: about.map(str::to_owned),
@@ -114,4 +114,18 @@ fn only_the_violations_of_one_workload_name_it() {
         assert_eq!(labels, expected, "{anomaly}");
         assert!(!violations[1..].iter().any(|one| violations[0].covers(one)));
     }
+}
+
+#[test]
+fn deviations_of_one_command_share_an_id_but_not_a_kind() {
+    let found = ["line 1: 5", "line 1: 6", "line 2: 5"].map(|deviation| {
+        let one = Finding {
+            about: Some("commands".to_owned()),
+            mechanism: Some("GET in script strings".to_owned()),
+            deviation: Some(deviation.to_owned()),
+            ..finding("corrupt-value", None, Some(1))
+        };
+        ("OBJ", one)
+    });
+    assert_eq!((names(&found).len(), kinds(&found).len()), (1, 3));
 }

@@ -1,0 +1,87 @@
+//! Tests how the `commands` workload continues after wrong responses.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use elle_rs::history::Kind;
+use keyquake_record::object_entries;
+use keyquake_workloads::{
+    Backoff, COMMANDS, Capabilities, Client, ClientError, Connect, Pass, Protocol, Recorder,
+    Script, ScriptRunner, ScriptSession, Setup, WorkloadOptions, object_history,
+};
+use serde_json::Value as Json;
+
+use super::memory::Fixed;
+
+const SCRIPT: &str = r#"[write]
+{"error":"ERR"} => "?missing"
+[1,7] => [2,"?bound"]
+${missing} => 1
+${bound} => 7
+[update]
+"${k}" => 1
+"#;
+
+/// Responds with the request.
+struct EchoStore;
+
+#[async_trait]
+impl ScriptSession for EchoStore {
+    async fn send(&mut self, request: &str) -> Result<Json, ClientError> {
+        Ok(serde_json::from_str(request).expect("JSON"))
+    }
+}
+
+impl Connect for EchoStore {
+    fn connect(&self, _: Protocol, _: u16) -> Box<dyn Client> {
+        unreachable!("scripts use sessions")
+    }
+
+    fn capabilities(&self, _: Protocol) -> Capabilities {
+        Capabilities::NONE
+    }
+
+    fn scripts(&self, _: Protocol) -> Vec<Script> {
+        vec![Script {
+            name: "echo",
+            text: SCRIPT,
+            wrapper: "",
+        }]
+    }
+
+    fn session(&self, _: Protocol, _: u16) -> Option<Box<dyn ScriptSession>> {
+        Some(Box::new(EchoStore))
+    }
+}
+
+#[tokio::test]
+async fn wrong_response_skips_only_lines_with_unbound_variables() {
+    let dir = tempfile::tempdir().unwrap();
+    let setup = Setup {
+        options: vec![WorkloadOptions::of(&COMMANDS)],
+        seed: 1,
+        connect: Arc::new(EchoStore),
+        leader: Arc::new(Fixed(None)),
+        nodes: 1,
+        recorder: Recorder::create(&dir.path().join("history.kqh"), Instant::now()).unwrap(),
+        backoff: Backoff::new(Duration::from_secs(5)),
+    };
+    let mut runner = ScriptRunner::new(&setup);
+    for pass in [Pass::BeforeFaults, Pass::AfterFaults] {
+        runner.run(&setup, pass).await.unwrap();
+    }
+    setup.recorder.close().await.unwrap();
+    let path = dir.path().join(object_history(0));
+    let entries = object_entries(&path).unwrap().map(Result::unwrap);
+    let completions = entries.filter(|entry| entry.kind != Kind::Invoke);
+    assert_eq!(
+        Vec::from_iter(completions.map(|entry| entry.deviation.unwrap_or_default())),
+        [
+            r#"line 2 before the faults: {error:"ERR"}"#,
+            "line 3 before the faults: element 0: 1",
+            "",
+            r#"line 7 after the faults: "${k}""#
+        ]
+    );
+}
