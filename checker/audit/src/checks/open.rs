@@ -1,10 +1,13 @@
 //! Checks ENC-OPEN: every envelope decrypts with the key named in its header and the associated data for its location.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Place;
+use keyquake_judge::{Location, Place};
 use keyquake_record::{counted, grouped};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
+use crate::disk::key_entry::{self, KeyEntry};
 use crate::disk::{Damage, DiskContents};
 use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Item, Need};
@@ -13,14 +16,33 @@ const ID: Invariant = Invariant::EncOpen;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
     needs: &[Need::Disks, Need::Kek, Need::Sidecars],
-    new_checker: |_, _| Box::new(Open),
+    new_checker: |_, _| Box::<Open>::default(),
 };
 
-struct Open;
+/// A cause, a location and an explanation.
+type DeferredFinding = (String, Location, String);
+
+#[derive(Default)]
+struct Open {
+    /// A lagging node stores log entries before it applies the rotation that gives it their key. These are the
+    /// findings of such entries, by node and by the log index of that rotation.
+    after_rotation: BTreeMap<(String, u64), Vec<DeferredFinding>>,
+    /// The final applied index of each node.
+    applied: BTreeMap<String, u64>,
+}
 
 impl InvariantChecker for Open {
     fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
         damaged(disk, disk.found, findings);
+        if let Some(Ok(state)) = disk
+            .final_state
+            .as_ref()
+            .filter(|_| disk.node.is_default_group())
+        {
+            self.applied
+                .insert(disk.node.name.to_owned(), state.applied);
+        }
+        let rotation = rotation_to_missing_key(disk);
         for item in &disk.items {
             let Some(flaw) = &item.flaw else { continue };
             let (location, text) = (disk.location(item), flaw.text.clone());
@@ -42,11 +64,30 @@ impl InvariantChecker for Open {
                 Some(key_id) if flaw.is_of_key() => format!("key {key_id}"),
                 _ => in_file(item),
             };
-            findings.add_by_cause(ID, flaw.anomaly, cause, location, text);
+            match rotation.filter(|_| lacks_log_key(item) && item.index > rotation) {
+                Some(index) => self
+                    .after_rotation
+                    .entry((disk.node.name.to_owned(), index))
+                    .or_default()
+                    .push((cause, location, text)),
+                None => findings.add_by_cause(ID, flaw.anomaly, cause, location, text),
+            }
         }
     }
 
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis> {
+        for ((node, rotation), entries) in std::mem::take(&mut self.after_rotation) {
+            if self
+                .applied
+                .get(&node)
+                .is_none_or(|applied| *applied >= rotation)
+            {
+                for (cause, location, text) in entries {
+                    all.findings
+                        .add_by_cause(ID, Anomaly::KeyMissingHere, cause, location, text);
+                }
+            }
+        }
         for location in &all.known.unwrap_failures {
             let key_id = location.key_id.unwrap_or_default();
             let text = format!("key {key_id} cannot be unwrapped with the KEK");
@@ -95,6 +136,31 @@ impl InvariantChecker for Open {
             Basis::required(opened, "No envelope was decrypted", summary)
         })
     }
+}
+
+fn lacks_log_key(item: &Item<'_>) -> bool {
+    item.place == Place::Log
+        && item
+            .flaw
+            .as_ref()
+            .is_some_and(|flaw| flaw.anomaly == Anomaly::KeyMissingHere)
+}
+
+/// Returns the index of the first entry in a node's log that creates a key which the node needs for that log, and lacks.
+fn rotation_to_missing_key(disk: &DiskSnapshot<'_>) -> Option<u64> {
+    let missing = BTreeSet::from_iter(
+        disk.items
+            .iter()
+            .filter(|item| lacks_log_key(item))
+            .filter_map(|item| item.key_id),
+    );
+    let creates_one = |item: &&Item<'_>| matches!(item.payload().and_then(key_entry::parse), Some(KeyEntry::Rotate { key_id, .. }) if missing.contains(&key_id));
+    disk.items
+        .iter()
+        .filter(|item| item.place == Place::Log)
+        .filter(creates_one)
+        .filter_map(|item| item.index)
+        .min()
 }
 
 fn in_file(item: &Item<'_>) -> String {

@@ -12,7 +12,7 @@ use keyquake_record::StarvedTime;
 use serde_json::{Value, json};
 
 use crate::evidence::{anomalies, audited, evidence, load, registered};
-use crate::fixture::{Disks, OLD_KEY, RAFT_KEY, STORAGE_KEY, row_key};
+use crate::fixture::{Disks, OLD_KEY, RAFT_KEY, STORAGE_KEY, log_key, row_key};
 
 fn sidecar(disks: &Disks, node: &str) -> Value {
     let text = fs::read_to_string(disks.sidecar_path(node)).unwrap();
@@ -445,6 +445,30 @@ fn keys_that_the_plan_destroys_by_tampering_again_are_not_missing() {
         evidence.tampered.insert("n3".to_owned(), 0);
         evidence.index.sidecars = vec![seen(&disks, "n3", 1, received)];
         let audit = audited(&disks, evidence);
+        assert_eq!(anomalies(&audit, "ENC-OPEN"), expected, "{audit}");
+    }
+}
+
+#[test]
+fn a_log_key_is_missing_only_once_its_rotation_is_applied() {
+    for (applied, expected) in [(39_u64, &[][..]), (40, &["key-missing-here"])] {
+        let disks = registered();
+        disks.write_sidecar("n3", &without_key(&sidecar(&disks, "n3"), RAFT_KEY));
+        let rotation = [
+            &[5, 1, 1][..],
+            &RAFT_KEY.to_be_bytes(),
+            &[2, 0, 0, 0, 1, 9],
+            &[0; 14],
+        ]
+        .concat();
+        disks.edit_log("n3", |log| {
+            log.insert(log_key(40), disks.entry(40, &rotation)).unwrap()
+        });
+        disks.edit_table("n3", |rows| {
+            rows.insert("_meta_applied_index", applied.to_le_bytes())
+                .unwrap()
+        });
+        let audit = audited(&disks, evidence());
         assert_eq!(anomalies(&audit, "ENC-OPEN"), expected, "{audit}");
     }
 }
