@@ -101,7 +101,7 @@ struct Reader {
     random: ChaCha8Rng,
     start: Instant,
     planned_end: Instant,
-    /// The delay between two reads.
+    /// The shortest interval between the starts of two reads.
     pace: Duration,
 }
 
@@ -129,7 +129,8 @@ impl Reader {
                 let action = self.next_read();
                 self.client.perform(action, self.node).await?;
             }
-            rest(self.pace.min(left), &mut stop).await;
+            // The read counts toward the interval, so that a node that resumes always finds one waiting.
+            rest(self.pace.saturating_sub(now.elapsed()).min(left), &mut stop).await;
         }
     }
 
