@@ -24,7 +24,7 @@ import time
 import zlib
 
 PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
-SAMPLE_SEED = 91
+SAMPLE_SEED = 92
 SAMPLE_SIZE = 30
 
 
