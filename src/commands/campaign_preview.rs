@@ -84,6 +84,7 @@ pub fn dry_run(
         takes_s: args.time.as_secs(),
         disk: DiskUse::of(file, &args.results.root)?,
         missing,
+        inapplicable: Default::default(),
     };
     if args.json {
         println!("{}", serde_json::to_string_pretty(&dry_run)?)

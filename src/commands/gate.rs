@@ -23,7 +23,7 @@ use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
 use keyquake_cluster::NetworkMode;
 use keyquake_judge::Verdict;
-use keyquake_plan::{Plan, RuntimeName};
+use keyquake_plan::Plan;
 use keyquake_results::counted;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
@@ -194,10 +194,6 @@ fn run(
     }
     let mut report = decide(&work, scope, known.read());
     report.command = gate.command();
-    if file.gate.suite.is_on() && file.combine.runtime.first() == Some(&RuntimeName::Docker) {
-        let text = "The suite has no power losses in Docker. To test them, gate the binaries too.";
-        report.warnings.push(text.to_owned());
-    }
     report.part = part.filter(|_| !shard.is_unsharded());
     // If a failed gate started over, retrying could pass an intermittent regression.
     if report.verdict == Verdict::Valid {

@@ -2,6 +2,7 @@
 //!
 //! The tests re-execute this binary, which then acts as `keyquake` with the fake runner and clock from [`fake`].
 
+mod blind_spots;
 mod campaign;
 mod end_to_end;
 mod fake;
@@ -72,6 +73,11 @@ fn main() -> ExitCode {
         previous_release::only_plans_with_a_race_are_repeated_by_default,
         previous_release::a_gate_without_a_file_names_the_builds_and_the_regression,
         previous_release::random_trials_after_the_suite_are_optional,
+        blind_spots::a_weaker_form_is_cached_until_its_bug_is_fixed,
+        blind_spots::a_check_that_both_builds_always_violate_is_a_blind_spot,
+        blind_spots::without_a_previous_release_only_accepted_findings_weaken,
+        blind_spots::harm_under_another_form_is_not_forgotten,
+        blind_spots::a_plan_that_misses_its_situation_does_not_count,
         repeat::shrink_keeps_the_fault_that_the_bug_needs,
         repeat::shrink_stops_at_its_time_limit,
         repeat::replay_counts_the_trials_that_reproduce_the_finding,

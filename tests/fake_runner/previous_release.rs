@@ -244,7 +244,7 @@ pub fn a_gate_without_a_file_names_the_builds_and_the_regression(cli: &FakeCli) 
 pub fn random_trials_after_the_suite_are_optional(cli: &FakeCli) {
     write_gate(cli, "valid", "valid", "");
     for (limit, random) in [("2m", 0), ("1h", 2)] {
-        let rules = format!("suite = [\"upgrade\"]\nrandom = 2\nlimit = \"{limit}\"");
+        let rules = format!("suite = [\"upgrade-data-types\"]\nrandom = 2\nlimit = \"{limit}\"");
         cli.write(
             "gate.toml",
             &format!("format = 1\ntime = \"2m\"\nbinary = [\"new\"]\n[gate]\n{rules}\n"),

@@ -36,6 +36,9 @@ pub struct DryRun {
     pub takes_s: u64,
     pub disk: DiskUse,
     pub missing: Vec<MissingNeed>,
+    /// The reason for each of the gate's built-in plans that does not apply.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub inapplicable: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -134,6 +137,12 @@ impl fmt::Display for DryRun {
             match one.every {
                 Some(every) => writeln!(f, "; once every {every} trials")?,
                 None => writeln!(f)?,
+            }
+        }
+        if let Some(width) = self.inapplicable.keys().map(String::len).max() {
+            writeln!(f, "plans that don't apply")?;
+            for (name, reason) in &self.inapplicable {
+                writeln!(f, "  {name:<width$}  {reason}")?;
             }
         }
         if !self.drawn_from.is_empty() {

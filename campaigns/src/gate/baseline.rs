@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::result::GateResult;
 use super::speed::Speed;
+use super::suite::PlanForm;
 
 const FORMAT: u32 = 1;
 
@@ -25,6 +26,9 @@ pub struct Baseline {
     /// The hardware of the host on which each plan ran.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub machines: BTreeMap<String, String>,
+    /// The form of each plan that has several.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub forms: BTreeMap<String, PlanForm>,
 }
 
 impl Baseline {
@@ -38,14 +42,20 @@ impl Baseline {
             builds,
             plans,
             machines: hosts,
+            forms: BTreeMap::new(),
         }
     }
 
     /// Returns the performance of the last release under the same plan as `result`. Returns `None` if it was not
-    /// measured, or was measured on different hardware.
+    /// measured, or was measured on different hardware or under another form.
     pub fn before(&self, result: &GateResult) -> Option<&Speed> {
         let before = self.plans.get(&result.name);
-        before.filter(|_| !self.is_from_other_host(result))
+        before.filter(|_| !self.is_from_other_host(result) && !self.is_of_other_form(result))
+    }
+
+    fn is_of_other_form(&self, result: &GateResult) -> bool {
+        self.plans.contains_key(&result.name)
+            && self.forms.get(&result.name) != result.form.as_ref()
     }
 
     /// Returns whether the baseline for the plan of `result` was measured on different hardware.
@@ -57,15 +67,27 @@ impl Baseline {
         kinds.is_some_and(|(before, now)| before != now)
     }
 
-    /// Returns a warning if the baseline does not apply to some of the results.
-    pub fn warning(&self, results: &[GateResult]) -> Option<String> {
-        let skipped = BTreeSet::from_iter(
-            results
-                .iter()
-                .filter(|one| self.is_from_other_host(one))
-                .map(|one| &one.name),
-        );
-        (!skipped.is_empty()).then(|| format!("Performance was not compared under {}, because the baseline was measured on different hardware.", counted(skipped.len(), "plan")))
+    /// Returns a warning for each reason why the baseline does not apply to some of the results.
+    pub fn warnings(&self, results: &[GateResult]) -> impl Iterator<Item = String> {
+        let warning = |is_skipped: fn(&Baseline, &GateResult) -> bool, how: &str| {
+            let skipped = BTreeSet::from_iter(
+                results
+                    .iter()
+                    .filter(|one| is_skipped(self, one))
+                    .map(|one| &one.name),
+            );
+            let plans = counted(skipped.len(), "plan");
+            (!skipped.is_empty()).then(|| format!("Performance was not compared under {plans}, because the baseline was measured {how}."))
+        };
+        [
+            warning(Baseline::is_from_other_host, "on different hardware"),
+            warning(
+                Baseline::is_of_other_form,
+                "under a stronger or weaker form",
+            ),
+        ]
+        .into_iter()
+        .flatten()
     }
 
     pub fn is_slower(&self, result: &GateResult, factor: f64) -> bool {

@@ -13,7 +13,7 @@ use super::result::RANDOM;
 /// The verdict and the message of a test case that did not pass. A valid one is skipped.
 type CaseResult = Option<(Verdict, String)>;
 
-/// Returns JUnit XML with a test case for each plan, each random trial, and each finding that is not pre-existing.
+/// Returns JUnit XML with a test case for each plan, random trial and blind spot, and each finding that is not pre-existing.
 pub fn junit(report: &GateReport) -> String {
     let mut cases: BTreeMap<String, (CaseResult, Duration)> = BTreeMap::new();
     let random = Vec::from_iter(report.trials.iter().filter(|line| line.name == RANDOM));
@@ -48,6 +48,18 @@ pub fn junit(report: &GateReport) -> String {
         if let Some(reason) = &line.reason {
             skip(&line.name, format!("Not tested: {reason}"));
         }
+    }
+    // An untested plan is already skipped.
+    for one in report.blind_spots.iter().filter(|one| {
+        report
+            .plans
+            .iter()
+            .all(|line| line.name != one.plan || line.reason.is_none())
+    }) {
+        skip(
+            &format!("{}: {}", one.plan, one.subject()),
+            format!("Not tested: {}", one.reason),
+        );
     }
     for (result, label) in [
         (ComparisonResult::Rare, "Rare"),

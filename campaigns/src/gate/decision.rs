@@ -1,6 +1,7 @@
 //! Decides whether a build can be released. [`verdict`] is the only source of a passing result, for a gate on one host
 //! as well as for a merge of shards.
 
+mod blind_spots;
 mod plans;
 
 use jiff::Timestamp;
@@ -102,6 +103,8 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
     let line = |result: &GateResult| GateLine {
         name: result.name.clone(),
         run: result.trial.id.clone(),
+        form: result.form.clone(),
+        is_superseded: work.is_superseded(&result.name, &result.plan),
         verdict: result.trial.verdict,
         accepted: findings.accepted_of(&result.trial.id),
         took_s: result.trial.phases.values().sum::<u64>() as f64 / 1e3,
@@ -124,13 +127,14 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
             .flat_map(|one| one.trial.builds.iter().cloned())
             .collect(),
         problems,
+        blind_spots: blind_spots::collect(work, &evidence, &plans, known),
         plans,
         trials: done.iter().map(line).collect(),
         accepted: findings.accepted.iter().map(|one| one.id.clone()).collect(),
         warnings: findings
             .warning()
             .into_iter()
-            .chain(outline.baseline.warning(done))
+            .chain(outline.baseline.warnings(done))
             .collect(),
         accepted_because: findings.accepted,
         compared,
@@ -164,7 +168,14 @@ fn evidence(work: &GateWork, known: &KnownFindings) -> GateEvidence {
     }
     let mut evidence = work.outline.evidence();
     for mut plan in plans {
-        plan.role = work.outline.role(&plan.name);
+        plan.role = if work.is_superseded(&plan.name, &plan.plan) {
+            PlanRole::Superseded
+        } else {
+            work.outline.role(&plan.name)
+        };
+        if let Some(form) = work.forms.get(&plan.name) {
+            plan.situations.clone_from(&form.situations);
+        }
         plan.waivers = work.outline.waivers(known);
         evidence.add_plan(plan);
     }

@@ -8,7 +8,7 @@ use keyquake_findings::Violation;
 
 use super::comparison::{ComparisonResult, SymptomComparison, comparisons};
 use super::odds::PairEvidence;
-use super::samples::{BuildSample, BuildSide, PlanSamples};
+use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 
 /// The budget for false regressions in one gate. It is divided among the plans and then among each plan's symptoms, so
 /// that a shard and the merge of all shards use the same threshold.
@@ -98,6 +98,12 @@ impl GateEvidence {
             BuildSide::Previous => samples.previous.push(sample),
         }
         self.update(position);
+    }
+
+    pub fn set_role(&mut self, position: usize, role: PlanRole) {
+        if std::mem::replace(&mut self.plans[position].samples.role, role) != role {
+            self.update(position);
+        }
     }
 
     /// Recounts the symptoms of one plan, and decides all comparisons of those symptoms again.

@@ -98,6 +98,7 @@ fn merged_report(
             .iter()
             .flat_map(|one| one.work.compared.clone())
             .collect(),
+        forms: last.iter().flat_map(|one| one.work.forms.clone()).collect(),
         done,
         ..GateWork::default()
     };
@@ -189,6 +190,7 @@ mod tests {
             plan: plan.to_owned(),
             trial,
             speed: None,
+            form: None,
             is_replaced: false,
         }
     }

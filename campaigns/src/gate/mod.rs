@@ -5,10 +5,13 @@
 //! of a [`comparison`] for each violation, and the [`status`] of each plan. [`decision`] turns it into the [`report`],
 //! which [`page`] and [`ci_output`] render.
 //!
+//! A built-in plan has several forms. `strength` chooses one, and what it omits is a [`blind_spot`].
+//!
 //! A gate can be sharded across hosts. [`parts`] assigns plans to shards, each shard uploads its results as a
 //! [`session`], and [`merge`] passes all of them to the same decision.
 
 pub mod baseline;
+pub mod blind_spot;
 pub mod builds;
 pub mod cache;
 pub mod ci_output;
@@ -37,6 +40,7 @@ mod simulation;
 pub mod speed;
 pub mod stage;
 pub mod status;
+mod strength;
 pub mod suite;
 
 use crate::campaign::example::Templates;

@@ -17,7 +17,7 @@ use maud::html;
 
 use super::ci_output::junit;
 use super::comparison::ComparisonResult;
-use super::report::{GateReport, PlanResult, Problem, ProblemKind};
+use super::report::{GateReport, Problem, ProblemKind};
 use crate::campaign::section::{LinkedText, Section, page_with};
 
 /// The directory of the latest report, within the results directory.
@@ -63,6 +63,7 @@ fn headline(report: &GateReport) -> String {
     } else if report.verdict == Verdict::Valid {
         let caveats = [
             (report.untested().count(), "untested plan"),
+            (report.blind_spots.len(), "blind spot"),
             (
                 report.findings(ComparisonResult::Rare).count(),
                 "rare finding",
@@ -122,7 +123,7 @@ fn summary(report: &GateReport) -> Vec<String> {
     let stopped = report
         .plans
         .iter()
-        .filter(|line| line.result == PlanResult::NotTested)
+        .filter(|line| line.stopped_by.is_some())
         .count();
     if stopped > 0 {
         reason += &format!(" Old bugs stop {}.", counted(stopped, "plan"));

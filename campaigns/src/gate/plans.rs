@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use keyquake_cluster::{NetworkKind, can_lose_power};
 use keyquake_plan::generate::HostCapabilities;
 use keyquake_plan::names::unknown;
@@ -15,7 +16,7 @@ use keyquake_trials::{Coverage, Shard};
 use super::builds::GateBuilds;
 use super::kms;
 use super::result::RANDOM;
-use super::suite::{Suite, SuiteOptions, suite};
+use super::suite::{OmittedPlan, PlanForm, PlanForms, Suite, SuiteOptions, suite};
 use crate::campaign::available::Available;
 use crate::campaign::chooser::{Chooser, GeneratedPlan};
 use crate::campaign::file::{CampaignFile, SuiteSelection};
@@ -32,6 +33,8 @@ pub struct GatePlan {
     pub plan: Plan,
     /// What the plan tests, if it is built in.
     pub question: Option<String>,
+    /// The forms of a built-in plan.
+    pub forms: Option<Arc<PlanForms>>,
     /// See [`PlanSamples::is_repeatable`](super::samples::PlanSamples::is_repeatable).
     pub is_repeatable: bool,
     /// The faults and settings from the gate file that a random plan was generated from.
@@ -47,6 +50,7 @@ impl GatePlan {
             name,
             plan,
             question,
+            forms: None,
             is_repeatable: false,
             named,
             spares,
@@ -64,6 +68,24 @@ impl GatePlan {
         }
     }
 
+    pub(super) fn can_be_weakened(&self) -> bool {
+        self.forms
+            .as_ref()
+            .is_some_and(|forms| !forms.steps().is_empty())
+    }
+
+    pub(super) fn in_form(&self, form: &PlanForm) -> anyhow::Result<GatePlan> {
+        let forms = self
+            .forms
+            .as_ref()
+            .with_context(|| format!("the plan `{}` has no weaker form", self.name))?;
+        Ok(GatePlan {
+            forms: Some(forms.clone()),
+            is_repeatable: self.is_repeatable,
+            ..GatePlan::fixed(self.name.clone(), forms.plan(form)?, self.question.clone())
+        })
+    }
+
     pub fn with_spares(&self) -> impl Iterator<Item = &Plan> {
         std::iter::once(&self.plan).chain(self.spares.iter().map(|spare| &spare.plan))
     }
@@ -73,6 +95,8 @@ pub struct GatePlans {
     pub all: Vec<GatePlan>,
     /// The name of each built-in plan that this host can't run, and the reason.
     pub omitted: Vec<(String, String)>,
+    /// See [`Suite::inapplicable`].
+    pub inapplicable: Vec<OmittedPlan>,
 }
 
 impl GatePlans {
@@ -95,9 +119,14 @@ impl GatePlans {
                 None,
             ));
         }
-        let Suite { plans, omitted } = built_in(file, builds, network, seed)?;
+        let Suite {
+            plans,
+            omitted,
+            inapplicable,
+        } = built_in(file, builds, network, seed)?;
         all.extend(plans.into_iter().map(|one| GatePlan {
-            is_repeatable: !one.has_race && !file.gate.has_rounds(),
+            is_repeatable: !one.forms.has_race() && !file.gate.has_rounds(),
+            forms: Some(Arc::new(one.forms)),
             ..GatePlan::fixed(one.name, one.plan, Some(one.question))
         }));
         all.extend(random(file, &builds.candidate, network, seed, spares)?);
@@ -109,7 +138,11 @@ impl GatePlans {
             .into_iter()
             .map(|one| (one.name, one.reason))
             .collect();
-        Ok(GatePlans { all, omitted })
+        Ok(GatePlans {
+            all,
+            omitted,
+            inapplicable,
+        })
     }
 }
 
@@ -135,10 +168,7 @@ fn built_in(
         "`rollback` needs the suite and a previous release; set `suite = true` in [gate], and pass --previous-binary"
     );
     if !rules.suite.is_on() && !rules.startup_guards {
-        return Ok(Suite {
-            plans: Vec::new(),
-            omitted: Vec::new(),
-        });
+        return Ok(Suite::default());
     }
     let mut suite = suite(&SuiteOptions {
         system: file.system,
@@ -156,6 +186,17 @@ fn built_in(
         available: &Available::on_this_host(file.system, &builds.candidate, network),
     })?;
     if let SuiteSelection::Plans(selected) = &rules.suite {
+        if let Some(one) = suite
+            .inapplicable
+            .iter()
+            .find(|one| selected.contains(&one.name))
+        {
+            bail!(
+                "the plan `{}` does not apply ({}); remove it from `suite`",
+                one.name,
+                one.reason
+            );
+        }
         let omitted = suite.omitted.iter().map(|one| one.name.as_str());
         let names: Vec<&str> = suite
             .plans
@@ -178,6 +219,7 @@ fn built_in(
     };
     suite.plans.retain(|one| is_selected(&one.name));
     suite.omitted.retain(|one| is_selected(&one.name));
+    suite.inapplicable.retain(|one| is_selected(&one.name));
     Ok(suite)
 }
 

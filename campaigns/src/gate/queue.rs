@@ -1,5 +1,6 @@
 //! Connects a gate to the trial engine: starts the trials that the schedule chooses, and records their results.
 
+mod forms;
 mod restore;
 
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ use super::comparison::ComparisonResult;
 use super::evidence::GateEvidence;
 use super::kms;
 use super::plans::GatePlan;
-use super::result::{GateResult, RANDOM, digest};
+use super::result::{GateResult, RANDOM, form_digest};
 use super::retention::Retention;
 use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, has_harm};
 use super::schedule::{
@@ -34,6 +35,7 @@ use super::session::GateWork;
 use super::speed::Speed;
 use super::stage::{StageCheck, checks_stage};
 use super::status::{PlanStatus, status};
+use super::suite::PlanForm;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::findings::known::KnownFile;
@@ -52,6 +54,9 @@ pub struct GateTrial {
 
 struct QueuedPlan {
     plan: GatePlan,
+    form: PlanForm,
+    /// The position of the same plan's strongest form.
+    strongest: usize,
     /// A result that host load may have affected, while it waits to be repeated in isolation.
     first: Option<GateResult>,
 }
@@ -122,9 +127,27 @@ impl<'a> GateQueue<'a> {
 
     /// Adds a plan, with the results that earlier processes have for it.
     pub fn add(&mut self, plan: GatePlan) -> anyhow::Result<()> {
+        let position = self.plans.len();
+        self.add_entry(plan, position, PlanForm::new())?;
+        self.restore_forms(position)?;
+        self.choose_form(position)
+    }
+
+    fn add_entry(
+        &mut self,
+        plan: GatePlan,
+        strongest: usize,
+        form: PlanForm,
+    ) -> anyhow::Result<()> {
+        let builds_differ = self.identities.candidate.parts != self.identities.previous.parts;
         let position = self.evidence.add_plan(PlanSamples {
+            situations: plan
+                .forms
+                .iter()
+                .flat_map(|forms| forms.situations(&form, &plan.plan, builds_differ))
+                .collect(),
             name: plan.name.clone(),
-            plan: digest(&plan.plan)?,
+            plan: form_digest(&plan.plan, &form)?,
             role: self.work.outline.role(&plan.name),
             is_same_build: self.identities.are_identical(),
             is_repeatable: plan.is_repeatable,
@@ -137,7 +160,12 @@ impl<'a> GateQueue<'a> {
             checks_stage: checks_stage(&plan.plan),
             ..PlanSlot::default()
         });
-        self.plans.push(QueuedPlan { plan, first: None });
+        self.plans.push(QueuedPlan {
+            plan,
+            form,
+            strongest,
+            first: None,
+        });
         let was_replaced = self.restore_candidate(position);
         if self.builds.previous.is_some() {
             self.restore_previous(position);
@@ -156,7 +184,10 @@ impl<'a> GateQueue<'a> {
         for (plan, slot) in self.evidence.plans().iter().zip(&self.schedule.slots) {
             let samples = &plan.samples;
             let is_unrun = samples.role != PlanRole::Optional && samples.current().next().is_none();
-            if (is_unrun || slot.must_repeat) && !slot.is_closed {
+            if (is_unrun || slot.must_repeat)
+                && !slot.is_closed
+                && samples.role != PlanRole::Superseded
+            {
                 self.work
                     .missing
                     .push((samples.name.clone(), why.to_owned()));
@@ -171,6 +202,11 @@ impl<'a> GateQueue<'a> {
 
     fn samples(&self, position: usize) -> &PlanSamples {
         &self.evidence.plans()[position].samples
+    }
+
+    /// Returns the form under which the cache keeps the results of all forms.
+    fn strongest(&self, position: usize) -> &GatePlan {
+        &self.plans[self.plans[position].strongest].plan
     }
 
     /// Adds a trial of the candidate to the results of this gate.
@@ -229,7 +265,7 @@ impl<'a> GateQueue<'a> {
         self.retention
             .apply(&mut result.trial, &keep(dir, self.results)?);
         self.schedule.slots[position].must_repeat = is_repeated;
-        let QueuedPlan { plan, first } = &mut self.plans[position];
+        let QueuedPlan { plan, first, .. } = &mut self.plans[position];
         if is_repeated {
             *first = Some(result);
             return Ok(());
@@ -254,7 +290,7 @@ impl<'a> GateQueue<'a> {
             self.add(replacement)?;
         }
         self.cache
-            .add(side, &self.plans[position].plan.plan, &result);
+            .add(side, &self.strongest(position).plan, &result);
         self.count(position, result, true);
         Ok(())
     }
@@ -352,7 +388,7 @@ impl TrialQueue for GateQueue<'_> {
         else {
             return Ok(NextTrial::Nothing);
         };
-        let QueuedPlan { plan, first } = &self.plans[scheduled.position];
+        let QueuedPlan { plan, first, .. } = &self.plans[scheduled.position];
         let mut name = plan.name.clone();
         if name == RANDOM {
             let so_far = self.plans[..=scheduled.position]
@@ -436,7 +472,12 @@ impl TrialQueue for GateQueue<'_> {
     }
 
     fn results(&self) -> String {
-        let tested = (self.evidence.plans().iter()).filter(|plan| {
+        let plans = self
+            .evidence
+            .plans()
+            .iter()
+            .filter(|plan| plan.samples.role != PlanRole::Superseded);
+        let tested = plans.clone().filter(|plan| {
             matches!(
                 status(&plan.samples, self.evidence.has_previous()),
                 PlanStatus::Tested
@@ -450,7 +491,7 @@ impl TrialQueue for GateQueue<'_> {
         format!(
             "{} of {} plans tested, {open} to compare",
             tested.count(),
-            self.plans.len()
+            plans.count()
         )
     }
 
@@ -476,7 +517,9 @@ impl TrialQueue for GateQueue<'_> {
         } else if record.verdict.is_some() {
             self.stage.add_success(&plan);
         }
+        let QueuedPlan { plan, form, .. } = &self.plans[position];
         let result = GateResult {
+            form: plan.can_be_weakened().then(|| form.clone()),
             name: self.samples(position).name.clone(),
             plan: self.samples(position).plan.clone(),
             trial: record,
@@ -484,16 +527,17 @@ impl TrialQueue for GateQueue<'_> {
             is_replaced: false,
         };
         if side == BuildSide::Candidate {
-            return self.add_candidate(&trial, result, &dir);
+            self.add_candidate(&trial, result, &dir)?;
+            return self.choose_form(position);
         }
         print_timestamped(format_args!("{} {}", trial.name, outcome(&result.trial)));
         self.cache
-            .add(side, &self.plans[position].plan.plan, &result);
+            .add(side, &self.strongest(position).plan, &result);
         self.evidence
             .add_trial(position, side, BuildSample::of(&result.trial));
         // Runs of the previous release would appear among the candidate's findings.
         discard(&dir);
-        Ok(())
+        self.choose_form(position)
     }
 }
 

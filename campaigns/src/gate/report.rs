@@ -9,11 +9,13 @@ use keyquake_trials::JobShard;
 use serde::Serialize;
 
 use super::baseline::Baseline;
+use super::blind_spot::BlindSpot;
 use super::compared::ComparedFinding;
 use super::comparison::ComparisonResult;
 use super::result::RANDOM;
 use super::samples::BuildSample;
 use super::speed::Speed;
+use super::suite::PlanForm;
 use crate::findings::waiver::Waiver;
 
 #[derive(Debug, Serialize)]
@@ -34,6 +36,7 @@ pub struct GateReport {
     /// The releases and digests of the tested builds.
     pub builds: BTreeSet<String>,
     pub problems: Vec<Problem>,
+    pub blind_spots: Vec<BlindSpot>,
     pub plans: Vec<PlanLine>,
     /// The IDs of the accepted findings that occurred.
     pub accepted: Vec<String>,
@@ -64,7 +67,7 @@ pub struct PlanLine {
     /// The ID of the old finding that stops the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped_by: Option<String>,
-    /// Why the plan has no conclusive trial.
+    /// Why the plan has not tested the candidate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The number of the candidate's trials in this gate that left nothing unchecked.
@@ -78,9 +81,9 @@ pub struct PlanLine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PlanResult {
-    /// A trial ran to its end, and checked every invariant.
+    /// A trial ran to its end, and checked every invariant. The plan can still have blind spots.
     Tested,
-    /// An old bug stops the plan.
+    /// An old bug stops the plan, or it never reached one of its situations.
     NotTested,
     /// The plan is inconclusive, and is allowed to be.
     Tolerated,
@@ -230,6 +233,12 @@ impl ProblemKind {
 pub struct GateLine {
     pub name: String,
     pub run: String,
+    /// The steps that weakened the plan, if it has any to choose from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub form: Option<PlanForm>,
+    /// Whether the gate then chose another form.
+    #[serde(skip)]
+    pub is_superseded: bool,
     pub verdict: Option<Verdict>,
     /// The IDs of the trial's findings, if all of them are accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -272,13 +281,17 @@ impl GateReport {
     /// Returns the baseline for the next release.
     pub fn baseline(&self) -> Baseline {
         // If a plan ran several times, its first valid or violated trial counts.
-        let is_measured = |line: &&GateLine| line.name != RANDOM;
+        let is_measured = |line: &&GateLine| line.name != RANDOM && !line.is_superseded;
         let mut lines: Vec<&GateLine> = self.trials.iter().rev().filter(is_measured).collect();
         lines.sort_by_key(|line| line.verdict != Some(Verdict::Inconclusive));
         let plans = || lines.iter();
         let speeds = plans().filter_map(|line| Some((line.name.clone(), line.speed?)));
         let hosts = plans().filter_map(|line| Some((line.name.clone(), line.machine.clone()?)));
         let builds = self.builds.iter().cloned().collect();
-        Baseline::new(builds, speeds.collect(), hosts.collect())
+        let mut baseline = Baseline::new(builds, speeds.collect(), hosts.collect());
+        baseline.forms = plans()
+            .filter_map(|line| Some((line.name.clone(), line.form.clone()?)))
+            .collect();
+        baseline
     }
 }

@@ -6,6 +6,7 @@ use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
 use super::speed::Speed;
+use super::suite::PlanForm;
 
 /// The name shared by all random trials.
 pub const RANDOM: &str = "random";
@@ -17,6 +18,9 @@ pub struct GateResult {
     pub name: String,
     /// The digest of the plan, which distinguishes random trials.
     pub plan: String,
+    /// The form of the plan, if it has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub form: Option<PlanForm>,
     pub trial: TrialRecord,
     pub speed: Option<Speed>,
     /// Whether this random trial was incomplete, and was therefore replaced by another.
@@ -28,4 +32,13 @@ pub struct GateResult {
 pub fn digest(plan: &Plan) -> anyhow::Result<String> {
     let digest = stable_hash(plan.to_toml()?.as_bytes());
     Ok(format!("{digest:016x}"))
+}
+
+/// Like [`digest`], but distinguishes two forms that result in the same plan, because each has its own trials.
+pub fn form_digest(plan: &Plan, form: &PlanForm) -> anyhow::Result<String> {
+    let mut digest = digest(plan)?;
+    if !form.is_empty() {
+        digest += &format!("-{:016x}", stable_hash(&serde_json::to_vec(form)?));
+    }
+    Ok(digest)
 }

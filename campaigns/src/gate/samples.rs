@@ -8,6 +8,7 @@ use keyquake_findings::{Circumstances, FindingOccurrence, Violation};
 use keyquake_invariants::{Invariant, label};
 use keyquake_judge::Verdict;
 use keyquake_trials::TrialRecord;
+use keyquake_trials::situations::SituationCount;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::waiver::Waiver;
@@ -54,6 +55,8 @@ pub struct BuildSample {
     /// See [`TrialRecord::disruptions`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disruptions: BTreeMap<String, u32>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub situations: BTreeMap<String, SituationCount>,
     /// Whether the trial belongs to an earlier gate. It then counts in comparisons, but the plan must run again.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub is_earlier: bool,
@@ -128,6 +131,7 @@ impl BuildSample {
                 circumstances: Circumstances::new(),
                 extent: 1,
                 is_fatal: false,
+                workload: None,
             });
         }
         BuildSample {
@@ -136,6 +140,7 @@ impl BuildSample {
             occurrences,
             gap: EvidenceGap::of(trial),
             disruptions: trial.disruptions.clone(),
+            situations: trial.situations.clone(),
             ..BuildSample::default()
         }
     }
@@ -188,6 +193,8 @@ pub enum PlanRole {
     Random,
     /// A random trial that runs only if time is left.
     Optional,
+    /// A form of a built-in plan that was not chosen. The candidate's findings under it still count.
+    Superseded,
 }
 
 impl PlanRole {
@@ -215,6 +222,9 @@ pub struct PlanSamples {
     pub is_repeatable: bool,
     #[serde(skip)]
     pub waivers: Vec<Waiver>,
+    /// The IDs of the situations that the plan must reach.
+    #[serde(skip)]
+    pub situations: Vec<String>,
 }
 
 impl PlanSamples {
@@ -233,6 +243,18 @@ impl PlanSamples {
     /// Returns the number of the candidate's trials in this gate that left nothing unchecked.
     pub fn conclusive(&self) -> usize {
         self.current().filter(|sample| sample.gap.is_none()).count()
+    }
+
+    /// Returns how often a situation occurred in those trials.
+    pub fn tally(&self, situation: &str) -> SituationCount {
+        let counts = self
+            .current()
+            .filter(|sample| sample.gap.is_none())
+            .filter_map(|sample| sample.situations.get(situation));
+        counts.fold(SituationCount::default(), |sum, one| SituationCount {
+            reached: sum.reached + one.reached,
+            unrecovered: sum.unrecovered + one.unrecovered,
+        })
     }
 
     /// Returns a trial of the candidate in this gate that wrote a format that the audit can't read.

@@ -22,6 +22,8 @@ pub struct PlanSlot {
     pub time: Duration,
     /// The number of conclusive trials that the plan should get on the candidate.
     pub rounds: usize,
+    /// The number of trials that must confirm the choice of this form.
+    pub trials_for_choice: usize,
     /// Whether the plan shows if the previous release has the [stage](super::stage) that the suite assumes.
     pub checks_stage: bool,
     /// The number of running trials, indexed by [`BuildSide`].
@@ -51,6 +53,8 @@ pub struct GateSchedule {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Stage,
+    /// The form of a plan is not settled. That can take several trials in sequence, so they start early.
+    Choice,
     /// A plan has not run yet.
     First,
     /// A comparison of harm blocks the release.
@@ -145,11 +149,23 @@ impl GateSchedule {
         slot: &PlanSlot,
         has_previous: bool,
     ) -> Option<Wish> {
-        if slot.running != [0, 0] {
+        if slot.running != [0, 0] || samples.role == PlanRole::Superseded {
             return None;
         }
         if slot.must_repeat {
             return Some(Wish::alone());
+        }
+        let side = if has_previous {
+            BuildSide::Previous
+        } else {
+            BuildSide::Candidate
+        };
+        if samples.of(side).len() < slot.trials_for_choice {
+            return Some(Wish {
+                side,
+                priority: slot.time.as_secs_f64(),
+                ..Wish::candidate(Need::Choice)
+            });
         }
         let trials = samples.current().count();
         match status(samples, has_previous) {
@@ -188,6 +204,10 @@ impl GateSchedule {
                     Wish::alone()
                 })
             }
+            PlanStatus::Unreached {
+                has_attempts_left: true,
+                ..
+            } => Some(Wish::candidate(Need::Retry)),
             PlanStatus::Tested if samples.role.must_complete() => {
                 let rounds = samples.conclusive();
                 (rounds < slot.rounds && trials / 2 < slot.rounds).then(|| Wish {

@@ -1,10 +1,12 @@
 //! The status and results that each shard of a gate uploads to the shared results location.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
+use super::blind_spot::BlindSpot;
 use super::evidence::GateEvidence;
 use super::identity::short_name;
 use super::result::{GateResult, RANDOM};
@@ -39,6 +41,26 @@ pub struct GateWork {
     /// The results of this shard's plans on both builds, if there is a previous release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<PlanSamples>,
+    /// The form of each of this shard's built-in plans, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub forms: BTreeMap<String, ChosenForm>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ChosenForm {
+    /// The digest of the form.
+    pub plan: String,
+    /// The IDs of the situations that it must reach.
+    pub situations: Vec<String>,
+    /// What it omits.
+    pub blind_spots: Vec<BlindSpot>,
+}
+
+impl GateWork {
+    /// Returns whether the gate has chosen another form of a plan than the one with this digest.
+    pub fn is_superseded(&self, name: &str, digest: &str) -> bool {
+        self.forms.get(name).is_some_and(|form| form.plan != digest)
+    }
 }
 
 /// The definition of the entire gate, which all shards must agree on.
@@ -70,6 +92,9 @@ pub struct GateOutline {
     pub suite: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_random_optional: bool,
+    /// The blind spots that the store or the runtime causes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blind_spots: Vec<BlindSpot>,
 }
 
 impl GateOutline {

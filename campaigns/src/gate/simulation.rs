@@ -39,10 +39,12 @@ const LISTED: Shape = Shape {
     limit: 169,
     optional_share: OPTIONAL_SHARE,
 };
+/// The number of the suite's plans for the staged rollout, and of those that have a race.
+pub const SUITE_SIZE: (usize, usize) = (57, 25);
 /// The default gate on two cores.
 const SUITE: Shape = Shape {
-    plans: 44,
-    races: 11,
+    plans: SUITE_SIZE.0,
+    races: SUITE_SIZE.1,
     rounds: SUITE_ROUNDS,
     limit: 300,
     optional_share: SUITE_OPTIONAL_SHARE,

@@ -1,6 +1,7 @@
 //! Determines whether a plan has tested the candidate.
 
 use keyquake_findings::{FindingOccurrence, Severity};
+use keyquake_trials::situations::SituationCount;
 
 use super::samples::{BuildSample, PlanRole, PlanSamples};
 
@@ -10,8 +11,13 @@ const ATTEMPTS: usize = 6;
 #[derive(Debug)]
 pub enum PlanStatus<'a> {
     NotRun,
-    /// A trial ran to its end, and checked every invariant.
+    /// A trial ran to its end, and checked every invariant. Such trials have reached all of the plan's situations.
     Tested,
+    /// The conclusive trials have missed the situation with this ID.
+    Unreached {
+        situation: &'a str,
+        has_attempts_left: bool,
+    },
     /// This bug stops the plan. It is waived, or also stops the previous release if there is one.
     StoppedBy(&'a FindingOccurrence),
     /// Every trial left something unchecked, or one wrote an unknown format.
@@ -33,7 +39,14 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
         };
     }
     if plan.conclusive() > 0 {
-        return PlanStatus::Tested;
+        let missed = plan
+            .situations
+            .iter()
+            .find(|id| plan.tally(id) == SituationCount::default());
+        return missed.map_or(PlanStatus::Tested, |situation| PlanStatus::Unreached {
+            situation,
+            has_attempts_left: plan.current().count() < ATTEMPTS,
+        });
     }
     if let Some(bug) = stopping_bug(plan, has_previous) {
         return PlanStatus::StoppedBy(bug);
@@ -45,7 +58,7 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
         PlanRole::Listed => attempts.all(|sample| sample.was_concurrent),
         // An incomplete random trial is replaced instead.
         PlanRole::Random => !last.is_stopped() && !plan.has_run_alone(),
-        PlanRole::Tolerated | PlanRole::Optional => false,
+        PlanRole::Tolerated | PlanRole::Optional | PlanRole::Superseded => false,
     };
     PlanStatus::Unproven {
         last,

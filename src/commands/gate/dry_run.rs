@@ -54,6 +54,11 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
         takes_s: takes.as_secs(),
         disk: DiskUse::of(file, &gate.args.results.root)?,
         missing,
+        inapplicable: plans
+            .inapplicable
+            .into_iter()
+            .map(|one| (one.name, one.reason))
+            .collect(),
     };
     if gate.args.json {
         println!("{}", serde_json::to_string_pretty(&dry_run)?);
@@ -81,7 +86,7 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
         gate.builds
             .previous
             .as_ref()
-            .map(|_| "trials that compare each violated plan".to_owned()),
+            .map(|_| "trials of the previous release".to_owned()),
     ];
     let more = Vec::from_iter(more.into_iter().flatten());
     if takes > file.gate.limit {

@@ -9,6 +9,7 @@ use keyquake_campaigns::campaign::kms::check_servers;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::releases::drop_missing_releases;
 use keyquake_campaigns::gate::baseline::Baseline;
+use keyquake_campaigns::gate::blind_spot::BlindSpot;
 use keyquake_campaigns::gate::builds::{GateBuilds, GateIdentities, describe};
 use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
 use keyquake_campaigns::gate::report::TestedBuilds;
@@ -152,6 +153,15 @@ impl<'a> GateInput<'a> {
                 .chain(omitted)
                 .collect(),
             is_random_optional: rules.suite.is_on(),
+            blind_spots: plans
+                .inapplicable
+                .iter()
+                .flat_map(|one| {
+                    one.untested
+                        .iter()
+                        .map(|what| BlindSpot::new(&one.name, what, &one.reason))
+                })
+                .collect(),
         })
     }
 

@@ -26,7 +26,11 @@ pub fn assess(
             unseen.remove(at);
         }
     };
-    for plan in evidence.plans() {
+    for plan in evidence
+        .plans()
+        .iter()
+        .filter(|plan| plan.samples.role != PlanRole::Superseded)
+    {
         let samples = &plan.samples;
         let is_replacement = |one: &GateResult| one.is_replaced && one.plan == samples.plan;
         let is_replaced = work.done.iter().any(is_replacement);
@@ -95,7 +99,7 @@ pub fn assess(
     let all = work.outline.suite.len();
     if 3 * untested > all && !has_violation {
         let text = format!(
-            "old bugs stop {untested} of the {all} built-in plans, which is more than a third; fix them first"
+            "{untested} of the {all} built-in plans are not tested, which is more than a third; fix the causes of their blind spots first"
         );
         problems.push(Problem::new(ProblemKind::Inconclusive, "suite", text, None));
     }
@@ -112,7 +116,7 @@ pub fn assess(
             .any(|line| line.name == **name && line.result == PlanResult::NotTested)
     };
     if !upgrades.is_empty() && upgrades.iter().all(is_stopped) && !has_violation {
-        let text = "old bugs stop every upgrade plan; fix one of them, or list the plans in `inconclusive`";
+        let text = "no upgrade plan is tested; fix the cause of one of their blind spots, or list the plans in `inconclusive`";
         problems.push(Problem::new(
             ProblemKind::Inconclusive,
             "upgrades",
@@ -142,11 +146,29 @@ fn of_plan(
     let problem = |text: String, run: &str| {
         Problem::new(ProblemKind::Inconclusive, &samples.name, text, Some(run))
     };
-    let mut stopped_by = None;
+    let (mut stopped_by, mut unreached) = (None, None);
     let (mut result, problem) = match status(samples, has_previous) {
         PlanStatus::NotRun => return None,
         PlanStatus::Tested => (PlanResult::Tested, None),
         _ if is_tolerated => (PlanResult::Tolerated, None),
+        PlanStatus::Unreached {
+            situation,
+            has_attempts_left,
+        } => {
+            let text = format!("no trial reached the situation `{situation}`");
+            unreached = Some(text.clone());
+            if has_attempts_left {
+                (
+                    PlanResult::Inconclusive,
+                    Some(Problem {
+                        needs_time: true,
+                        ..problem(text, run)
+                    }),
+                )
+            } else {
+                (PlanResult::NotTested, None)
+            }
+        }
         PlanStatus::StoppedBy(bug) if samples.role == PlanRole::Suite => {
             stopped_by = Some(bug.signature.id());
             (PlanResult::NotTested, None)
@@ -182,7 +204,8 @@ fn of_plan(
         Some(bug) => Some(format!("{bug} stops the plan")),
         None => gap
             .filter(|_| samples.conclusive() == 0)
-            .map(|gap| gap.reason.clone()),
+            .map(|gap| gap.reason.clone())
+            .or(unreached),
     };
     let line = PlanLine {
         reason,

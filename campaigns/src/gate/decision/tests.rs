@@ -26,6 +26,7 @@ pub fn result(name: &str, verdict: Verdict, found: &[&str]) -> GateResult {
             p99_ms: 100.0,
             recovery_s: 1.0,
         }),
+        form: None,
         is_replaced: false,
     }
 }
@@ -314,7 +315,9 @@ fn the_headline_and_junit_count_untested_plans_and_rare_findings() {
     let report = decided(&work);
     let page = markdown(&report);
     assert!(
-        page.starts_with("# valid: this build may be released (1 untested plan, 1 rare finding)"),
+        page.starts_with(
+            "# valid: this build may be released (1 untested plan, 1 blind spot, 1 rare finding)"
+        ),
         "{page}"
     );
     assert!(page.find("## Findings that may be new").unwrap() < page.find("## Plans").unwrap());

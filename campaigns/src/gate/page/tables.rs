@@ -32,7 +32,7 @@ pub fn section_label(problem: &Problem) -> Option<&'static str> {
 }
 
 /// Returns the tables that follow those sections.
-pub fn overview(report: &GateReport) -> [Section; 8] {
+pub fn overview(report: &GateReport) -> [Section; 9] {
     // The summary reports once that time ran out, and the other tables show what is left to do.
     let problems = (report.problems.iter())
         .filter(|one| section_label(one).is_none() && !one.needs_time)
@@ -95,6 +95,17 @@ pub fn overview(report: &GateReport) -> [Section; 8] {
                 )
             }),
         ),
+        Section::new(
+            "Blind spots",
+            &["plan", "not tested", "because"],
+            report.blind_spots.iter().map(|one| {
+                vec![
+                    one.plan.clone(),
+                    one.subject(),
+                    shortened(&one.reason, SHOWN),
+                ]
+            }),
+        ),
         compared("Pre-existing findings", |one| {
             one.result == ComparisonResult::PreExisting
                 || one.result == ComparisonResult::Undecided && one.previous.shown > 0
@@ -105,12 +116,12 @@ pub fn overview(report: &GateReport) -> [Section; 8] {
             report.accepted_because.iter().map(accepted),
         ),
         Section::new(
-            "Plans without a conclusive trial",
+            "Inconclusive plans",
             &["plan", "reason"],
             report
                 .plans
                 .iter()
-                .filter(|line| !matches!(line.result, PlanResult::Regression | PlanResult::NotRun))
+                .filter(|line| line.result == PlanResult::Inconclusive)
                 .filter_map(|line| {
                     Some(vec![
                         line.name.clone(),
@@ -121,15 +132,18 @@ pub fn overview(report: &GateReport) -> [Section; 8] {
         Section::new(
             "Plans",
             &["plan", "result", "candidate", "previous"],
-            report.plans.iter().map(plan_row),
+            report.plans.iter().map(|line| plan_row(line, report)),
         ),
     ]
 }
 
-fn plan_row(line: &PlanLine) -> Vec<String> {
+fn plan_row(line: &PlanLine, report: &GateReport) -> Vec<String> {
     let result = match (line.result, &line.stopped_by) {
         (PlanResult::NotTested, Some(bug)) => &format!("not tested: {bug}"),
         (PlanResult::NotTested, None) => "not tested",
+        (PlanResult::Tested, _) if report.blind_spots.iter().any(|one| one.plan == line.name) => {
+            "has blind spots"
+        }
         (PlanResult::Tested, _) => "tested",
         (PlanResult::Tolerated, _) => "inconclusive (allowed)",
         (PlanResult::Regression, _) => "regression",

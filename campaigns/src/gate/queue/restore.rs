@@ -7,9 +7,16 @@ use crate::gate::result::GateResult;
 use crate::gate::samples::{BuildSample, BuildSide, PlanSamples, has_harm};
 
 impl GateQueue<'_> {
-    fn cached(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
-        let plan = &self.plans[position].plan;
+    /// Returns the cached results of every form of a plan.
+    pub(super) fn cached_forms(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
+        let plan = self.strongest(position);
         self.cache.results(side, &plan.name, &plan.plan)
+    }
+
+    fn cached(&self, position: usize, side: BuildSide) -> Vec<GateResult> {
+        let mut results = self.cached_forms(position, side);
+        results.retain(|one| one.plan == self.samples(position).plan);
+        results
     }
 
     /// Returns whether an earlier process replaced the plan with a spare.

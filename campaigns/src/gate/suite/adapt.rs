@@ -1,65 +1,160 @@
 //! Turns a template into a plan for one store, by removing what the store or its release does not support.
 
+use std::fmt;
 use std::time::Duration;
 
+use anyhow::bail;
 use keyquake_invariants::Invariant;
-use keyquake_nemesis::{PlannedFault, Target};
+use keyquake_nemesis::{POWER_LOSS, PlannedFault, Target};
 use keyquake_operator::{
     CATALOGUE, Call, CallRequest, MEMBER, Member, MemberChange, Release, TRANSFER, UNNAMED_RELEASE,
     check_step,
 };
 use keyquake_plan::{ClusterPlan, Encryption, FORMAT, Plan};
 use keyquake_systems::StoreFacts;
+use keyquake_trials::situations::{Need, SITUATIONS};
 use serde::de::DeserializeSeed;
 use toml::{Table, Value};
 
-use super::template::Template;
+use super::form::{PlanForm, select};
+use super::requirement::StoreRequirement;
+use super::template::{Template, WeakerStep};
 use super::{PREVIOUS_BUILD, SuiteOptions, workloads};
 use crate::campaign::available::unpromised;
 
-/// Returns the plan, or `None` if the template does not apply to the store.
-pub(super) fn plan(
-    template: &Template,
-    store: &StoreFacts,
-    options: &SuiteOptions<'_>,
-) -> anyhow::Result<Option<Plan>> {
-    let release = options.release.unwrap_or(if store.has_rollout {
-        Release::DEFAULT.as_str()
-    } else {
-        UNNAMED_RELEASE
-    });
+/// The reason why a template does not apply to a store.
+#[derive(Debug)]
+pub(super) struct Inapplicable(pub String);
+
+impl fmt::Display for Inapplicable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// Builds each form of one template for one store.
+#[derive(Clone, Debug)]
+pub struct PlanForms {
+    pub(super) template: Template,
+    store: StoreFacts,
+    /// The settings that the template does not override.
+    cluster: ClusterPlan,
+    seed: u64,
+}
+
+impl PlanForms {
+    pub(super) fn new(
+        template: Template,
+        store: &StoreFacts,
+        options: &SuiteOptions<'_>,
+    ) -> PlanForms {
+        let release = options.release.unwrap_or(if store.has_rollout {
+            Release::DEFAULT.as_str()
+        } else {
+            UNNAMED_RELEASE
+        });
+        let cluster = ClusterPlan {
+            runtime: options.runtime,
+            kms: options
+                .kms
+                .as_ref()
+                .filter(|_| template.needs_kms)
+                .map(|kms| kms.kind),
+            release: release.to_owned(),
+            ..ClusterPlan::new(options.system, 3)
+        };
+        PlanForms {
+            template,
+            store: store.clone(),
+            cluster,
+            seed: options.seed,
+        }
+    }
+
+    pub fn steps(&self) -> &[WeakerStep] {
+        &self.template.weaker
+    }
+
+    pub fn has_race(&self) -> bool {
+        self.template.has_race
+    }
+
+    /// Fails if the form is not a valid plan, for example because it has no workload left.
+    pub fn plan(&self, form: &PlanForm) -> anyhow::Result<Plan> {
+        plan(self, form)
+    }
+
+    /// Returns the IDs of the situations that a form's plan must reach.
+    pub fn situations(&self, form: &PlanForm, plan: &Plan, builds_differ: bool) -> Vec<String> {
+        let is_omitted = |id| {
+            let mut applied = self
+                .steps()
+                .iter()
+                .filter(|step| form.iter().any(|one| one.step == step.name));
+            applied.any(|step| step.situations.contains(id))
+        };
+        let is_planned = |need: &Need| match *need {
+            Need::Protocol(protocol) => plan.workloads.iter().any(|one| one.protocol == protocol),
+            Need::Encrypted => plan.cluster.encryption != Encryption::Off,
+            Need::KeyChange(Call::RotateRaft) => plan.cluster.encryption == Encryption::Raft,
+            Need::MixedBuilds => builds_differ,
+            _ => true,
+        };
+        SITUATIONS
+            .iter()
+            .filter(|one| self.template.situations.contains(&one.id) && !is_omitted(&one.id))
+            .filter(|one| one.applies_to(&self.store) && one.needs.iter().all(is_planned))
+            .map(|one| one.id.clone())
+            .collect()
+    }
+}
+
+fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
+    let PlanForms {
+        template, store, ..
+    } = forms;
+    let (system, release) = (forms.cluster.system, forms.cluster.release.as_str());
     let stage = store
         .has_rollout
         .then(|| release.to_ascii_lowercase().parse::<Release>())
         .transpose()?;
     let since: Option<Release> = template.since.as_deref().map(str::parse).transpose()?;
     // `None` is less than every stage.
-    if stage < since || (template.store_file && stage.is_some()) {
-        return Ok(None);
+    if let Some(since) = since.filter(|_| stage < since) {
+        bail!(Inapplicable(format!(
+            "needs stage {since} of the encryption rollout"
+        )));
+    }
+    let unmet = Vec::from_iter(
+        template
+            .needs
+            .iter()
+            .filter(|fact| !fact.is_met(store))
+            .map(ToString::to_string),
+    );
+    if !unmet.is_empty() {
+        bail!(Inapplicable(format!("needs {}", unmet.join(", "))));
     }
 
-    let mut cluster = Table::try_from(ClusterPlan {
-        runtime: options.runtime,
-        kms: options
-            .kms
-            .as_ref()
-            .filter(|_| template.needs_kms)
-            .map(|kms| kms.kind),
-        release: release.to_owned(),
-        ..ClusterPlan::new(options.system, 3)
-    })?;
+    let mut cluster = Table::try_from(&forms.cluster)?;
     cluster.extend(with_release(&template.cluster, release));
+    cluster.extend(
+        template
+            .steps_of(form, None)
+            .iter()
+            .flat_map(|step| step.cluster.clone()),
+    );
     let mut cluster: ClusterPlan = cluster.try_into()?;
     let is_encryption_missing = cluster.encryption > highest_encryption(store, stage);
     cluster.encryption = cluster
         .encryption
         .min(highest_encryption(store, stage))
-        .for_store(options.system);
+        .for_store(system);
 
-    let entries = template
-        .faults
-        .iter()
-        .map(|entry| with_release(entry, release));
+    let entries = select(&template.faults, form, store)?
+        .into_iter()
+        .map(|entry| with_release(&entry, release))
+        .map(with_file_system);
     let entries = CATALOGUE.deserialize(Value::from(Vec::from_iter(entries)))?;
     let mut faults = without_optional_steps(entries, store, stage);
     if !store.reports_leader {
@@ -70,21 +165,34 @@ pub(super) fn plan(
         last.hold += store.recovery_bound;
         time += store.recovery_bound;
     }
-    let unpromised = unpromised(options.system, None);
-    let maintenance = store.maintenance.as_ref();
-    let is_supported = faults.iter().all(|fault| {
-        !unpromised.contains_key(fault.kind.name) && check_step(fault, maintenance).is_ok()
-    });
-    let lacks_members = cluster.spares > 0 && faults.iter().all(|fault| fault.kind != &MEMBER);
-    let workloads = workloads::of(template, store, time)?;
-    if !is_supported || lacks_members || workloads.is_empty() {
-        return Ok(None);
+    let unpromised = unpromised(system, None);
+    for fault in &faults {
+        if let Some(reason) = unpromised.get(fault.kind.name) {
+            bail!(Inapplicable(format!(
+                "the store does not promise to survive `{}`: {reason}",
+                fault.kind
+            )));
+        }
+        if let Err(reason) = check_step(fault, store.maintenance.as_ref()) {
+            bail!(Inapplicable(reason));
+        }
+    }
+    if faults.iter().all(|fault| fault.kind != &MEMBER) {
+        cluster.spares = 0;
+    }
+    let workloads = workloads::of(template, form, store, time)?;
+    if workloads.is_empty() {
+        bail!(Inapplicable(
+            "the store supports none of its workloads".to_owned()
+        ));
     }
 
+    let audits_rotation =
+        store.lists_envelopes && template.needs.contains(&StoreRequirement::OnlineRotation);
     let is_checked = |id: &&str| match stage {
         Some(_) => !(is_encryption_missing && id.starts_with("ENC-")),
         None if *id == Invariant::EncPlain.as_str() => cluster.encryption != Encryption::Off,
-        None if template.store_file && store.lists_envelopes && id.starts_with("ENC-") => true,
+        None if audits_rotation && id.starts_with("ENC-") => true,
         // The other disk checks need to parse the store's files.
         None => !id.starts_with("ENC-") && *id != Invariant::Conv.as_str(),
     };
@@ -99,7 +207,7 @@ pub(super) fn plan(
 
     let plan = Plan {
         format: FORMAT,
-        seed: options.seed,
+        seed: forms.seed,
         time,
         untried: Vec::new(),
         require,
@@ -109,13 +217,18 @@ pub(super) fn plan(
         faults,
         must: None,
     };
-    // Power losses and file triggers work in containers only if keyquake is root on the engine's host, which is rare in
-    // CI.
-    if plan.needs_power() && !options.runtime.is_process() {
-        return Ok(None);
-    }
     plan.check()?;
-    Ok(Some(plan))
+    Ok(plan)
+}
+
+/// Completes a power loss that names no file system. Btrfs keeps the least unsynced data, and this `draw` discards its
+/// entire uncommitted journal. Without `like`, a power loss discards more than any real file system does.
+fn with_file_system(mut entry: Table) -> Table {
+    if entry.get("fault").and_then(Value::as_str) == Some(POWER_LOSS.name) {
+        entry.entry("like").or_insert("btrfs".into());
+        entry.entry("draw").or_insert(63.into());
+    }
+    entry
 }
 
 /// Replaces the placeholder in a table's `release` with the name of that build.
@@ -166,7 +279,7 @@ fn without_optional_steps(
                 && stage.is_some_and(|stage| stage < store.replaces_members_since);
             !is_too_old && check_step(entry, maintenance).is_ok()
         } else {
-            entry.kind != &TRANSFER || stage.is_some()
+            entry.kind != &TRANSFER || store.transfers_leadership()
         }
     };
     let mut kept = Vec::new();

@@ -1,8 +1,10 @@
 //! The gate's fixed suite: short plans that each answer one question about a build (see `docs/gate-suite.md`).
 //!
-//! `template` reads the files in `plans/`, and `adapt` fits each of them to what the store supports.
+//! `template` reads the files in `plans/`, and `adapt` fits each `form` of them to what the store supports.
 
 mod adapt;
+mod form;
+mod requirement;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -13,7 +15,12 @@ use keyquake_cluster::KmsKind;
 use keyquake_nemesis::POWER_LOSS;
 use keyquake_plan::{Plan, RuntimeName};
 use keyquake_systems::SystemName;
+use keyquake_trials::situations::SITUATIONS;
 
+use self::adapt::Inapplicable;
+pub use self::adapt::PlanForms;
+pub use self::form::{PlanForm, Weakening};
+pub use self::template::WeakerStep;
 use self::template::{Template, sources};
 use crate::campaign::available::Available;
 
@@ -47,22 +54,28 @@ pub struct SuiteOptions<'a> {
 pub struct SuitePlan {
     pub name: String,
     pub question: String,
-    pub has_race: bool,
+    /// The strongest form.
     pub plan: Plan,
+    pub forms: PlanForms,
 }
 
-/// A plan that applies to the store, but that this host cannot run.
+/// A plan that does not run.
 #[derive(Clone, Debug)]
 pub struct OmittedPlan {
     pub name: String,
     pub reason: String,
+    /// What therefore goes untested, although the store has it.
+    pub untested: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Suite {
     /// The most valuable plan comes first.
     pub plans: Vec<SuitePlan>,
+    /// The plans that this host cannot run.
     pub omitted: Vec<OmittedPlan>,
+    /// The plans that no host can run with this store, these builds and this runtime.
+    pub inapplicable: Vec<OmittedPlan>,
 }
 
 /// Returns whether the built-in plan with this name rolls from the previous release to the candidate.
@@ -77,31 +90,93 @@ pub fn is_upgrade(name: &str) -> bool {
 pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
     let store = keyquake_systems::facts(options.system);
     let mut suite = Suite::default();
+    let mut applied = Vec::new();
     for (name, text) in sources(&store) {
-        if (is_upgrade(&name) && !options.upgrade) || (name == "rollback" && !options.rollback) {
+        if applied.contains(&name) {
             continue;
         }
         let context = || format!("failed to prepare the gate's plan `{name}`");
         let template: Template = toml::from_str(&text).with_context(context)?;
-        let kms = options.kms.as_ref().filter(|_| template.needs_kms);
-        if template.needs_kms && kms.is_none_or(|kms| is_upgrade(&name) && !kms.is_in_previous) {
+        let forms = PlanForms::new(template, &store, options);
+        let template = &forms.template;
+        let omitted = |reason: &str, untested| OmittedPlan {
+            name: name.clone(),
+            reason: reason.to_owned(),
+            untested,
+        };
+        let plan = match forms
+            .plan(&PlanForm::new())
+            .map_err(anyhow::Error::downcast)
+        {
+            Err(Ok(Inapplicable(reason))) => {
+                // A release that lacks a stage has none of its situations.
+                let is_reachable = template.since.is_none() && !store.has_rollout;
+                let situations = SITUATIONS.iter().filter(|one| {
+                    is_reachable && template.situations.contains(&one.id) && one.applies_to(&store)
+                });
+                suite
+                    .inapplicable
+                    .retain(|one| one.name != name || store.has_rollout);
+                if suite.inapplicable.iter().all(|one| one.name != name) {
+                    suite.inapplicable.push(omitted(
+                        &reason,
+                        situations.map(|one| one.title.clone()).collect(),
+                    ));
+                }
+                continue;
+            }
+            Err(Err(error)) => Err(error),
+            Ok(plan) => Ok(plan),
+        };
+        applied.push(name.clone());
+        suite.inapplicable.retain(|one| one.name != name);
+        if let Some(reason) = missing_option(&name, template, options) {
+            suite.inapplicable.push(omitted(reason, Vec::new()));
             continue;
         }
-        let Some(plan) = adapt::plan(&template, &store, options).with_context(context)? else {
-            continue;
-        };
+        let plan = plan.with_context(context)?;
+        let question = template.question.clone();
+        let kms = options.kms.as_ref().filter(|_| template.needs_kms);
         let no_server = kms.and_then(|kms| kms.host_limit.clone());
-        match no_server.or_else(|| host_limit(&plan, options.available)) {
-            Some(reason) => suite.omitted.push(OmittedPlan { name, reason }),
-            None => suite.plans.push(SuitePlan {
+        if !options.runtime.is_process() && (plan.needs_power() || plan.cluster.disk.is_some()) {
+            // That is rare in CI, and a gate must test the same on every host.
+            let reason =
+                "in Docker, its disks need root on the engine's host; gate the binaries too";
+            suite.inapplicable.push(omitted(reason, vec![question]));
+        } else if let Some(reason) = no_server.or_else(|| host_limit(&plan, options.available)) {
+            suite.omitted.push(omitted(&reason, vec![question]));
+        } else {
+            suite.plans.push(SuitePlan {
                 name,
-                question: template.question,
-                has_race: template.has_race,
+                question,
                 plan,
-            }),
+                forms,
+            });
         }
     }
     Ok(suite)
+}
+
+/// Returns the reason why a template does not apply to the gate's builds or settings.
+fn missing_option(
+    name: &str,
+    template: &Template,
+    options: &SuiteOptions<'_>,
+) -> Option<&'static str> {
+    if is_upgrade(name) && !options.upgrade {
+        Some("needs a previous release")
+    } else if name == "rollback" && !options.rollback {
+        Some("needs `rollback = true` in the gate file")
+    } else if template.needs_kms
+        && options
+            .kms
+            .as_ref()
+            .is_none_or(|kms| is_upgrade(name) && !kms.is_in_previous)
+    {
+        Some("needs builds that use a KMS")
+    } else {
+        None
+    }
 }
 
 /// Returns the reason why this host cannot inject one of the plan's faults.

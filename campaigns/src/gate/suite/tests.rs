@@ -110,6 +110,9 @@ fn store_files_get_only_their_own_steps() {
         ("etcd", "task-defragment", true),
         ("etcd", "membership", true),
         ("etcd", "watch", true),
+        ("etcd", "snapshot", true),
+        ("etcd", "kill-during-catch-up", true),
+        ("etcd", "upgrade-membership", true),
         ("etcd", "rotate-key", false),
         ("etcd", "startup-guards", false),
         ("nats", "rotate-key", true),
@@ -120,6 +123,15 @@ fn store_files_get_only_their_own_steps() {
     ] {
         let suite = suite_of(system, |_| {});
         assert_eq!(names(&suite).contains(&name), applies, "{system} {name}");
+        assert_eq!(
+            suite
+                .inapplicable
+                .iter()
+                .filter(|one| one.name == name)
+                .count(),
+            usize::from(!applies),
+            "{system} {name}"
+        );
         assert!(suite.omitted.is_empty(), "{system}");
     }
 }
@@ -165,22 +177,146 @@ fn failover_outlasts_the_recovery_bound() {
     }
 }
 
+#[test]
+fn templates_name_no_store_and_only_known_steps_and_situations() {
+    for source in SOURCES {
+        let (name, text) = (source.name, source.text());
+        assert!(
+            SystemName::names()
+                .iter()
+                .all(|store| !text.to_lowercase().contains(store)),
+            "{name}"
+        );
+        let template: Template = toml::from_str(&text).unwrap();
+        let entries = template.workloads.iter().chain(&template.faults);
+        for step in entries
+            .flat_map(|entry| [entry.get("unless"), entry.get("only")])
+            .flatten()
+        {
+            assert!(
+                template
+                    .weaker
+                    .iter()
+                    .any(|one| step.as_str() == Some(&one.name)),
+                "{name} {step}"
+            );
+        }
+        for id in template
+            .weaker
+            .iter()
+            .flat_map(|step| &step.situations)
+            .chain(&template.situations)
+        {
+            assert!(SITUATIONS.iter().any(|one| one.id == *id), "{name} {id}");
+        }
+    }
+}
+
+#[test]
+fn every_step_results_in_a_valid_plan() {
+    for system in ["elastickv", "etcd", "nats", "vault"] {
+        for SuitePlan {
+            name,
+            mut plan,
+            forms,
+            ..
+        } in suite_of(system, |_| {}).plans
+        {
+            let mut form = PlanForm::new();
+            let has_several = plan.workloads.len() > 1;
+            for step in forms
+                .steps()
+                .iter()
+                .filter(|step| has_several || !step.removes_workload)
+            {
+                form.insert(Weakening {
+                    step: step.name.clone(),
+                    workload: step.is_per_workload().then(|| plan.workloads[0].label()),
+                });
+                let weaker = forms.plan(&form).unwrap();
+                assert!(
+                    weaker != plan || system != "elastickv",
+                    "{name} {}",
+                    step.name
+                );
+                plan = weaker;
+            }
+        }
+    }
+}
+
+#[test]
+fn every_situation_is_aimed_at_or_a_blind_spot() {
+    for system in ["reference", "elastickv", "etcd", "nats", "vault"] {
+        let store = keyquake_systems::facts(system.parse().unwrap());
+        let suite = suite_of(system, |options| {
+            options.release = store.has_rollout.then_some("9");
+            options.kms = Some(SuiteKms {
+                kind: KmsKind::Vault,
+                is_in_previous: true,
+                host_limit: None,
+            });
+        });
+        let aimed = Vec::from_iter(
+            suite
+                .plans
+                .iter()
+                .flat_map(|one| one.forms.situations(&PlanForm::new(), &one.plan, true)),
+        );
+        let blind = Vec::from_iter(suite.inapplicable.iter().flat_map(|one| &one.untested));
+        for one in SITUATIONS.iter().filter(|one| one.applies_to(&store)) {
+            assert!(
+                aimed.contains(&one.id) != blind.contains(&&one.title),
+                "{system} {}",
+                one.id
+            );
+        }
+        assert!(blind.is_empty() || ["nats", "vault"].contains(&system));
+    }
+}
+
+#[test]
+fn the_plans_that_docker_cannot_run_are_blind_spots() {
+    let docker = suite_of("etcd", |options| options.runtime = RuntimeName::Docker);
+    assert!(!names(&docker).contains(&"power-loss"));
+    for name in names(&suite_of("etcd", |_| {})) {
+        let is_blind = docker
+            .inapplicable
+            .iter()
+            .any(|one| one.name == name && !one.untested.is_empty());
+        assert!(is_blind != names(&docker).contains(&name), "{name}");
+    }
+}
+
+#[test]
+fn the_simulation_has_the_shape_of_the_suite() {
+    let plans = suite_of("elastickv", |options| options.rollback = false).plans;
+    let races = plans.iter().filter(|one| one.forms.has_race()).count();
+    assert_eq!((plans.len(), races), crate::gate::simulation::SUITE_SIZE);
+}
+
 fn page(name: &str) -> String {
     std::fs::read_to_string(format!("{}/../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
 #[test]
 fn manual_lists_every_plan() {
-    let mut table = "| Plan | Stores | Question |\n|---|---|---|\n".to_owned();
-    for (name, text) in SOURCES {
-        let template: Template = toml::from_str(text).unwrap();
-        let stores = match &template.since {
-            Some(stage) if template.needs_kms => format!("from {stage}, with a KMS"),
-            Some(stage) => format!("from {stage}"),
-            None if template.store_file => "store files".to_owned(),
-            None => "all".to_owned(),
-        };
-        table += &format!("| `{name}` | {stores} | {} |\n", template.question);
+    let mut table =
+        "| Plan | Needs | Question | Weaker forms omit |\n|---|---|---|---|\n".to_owned();
+    for source in SOURCES {
+        let template: Template = toml::from_str(&source.text()).unwrap();
+        let mut needs = Vec::from_iter(template.since.iter().map(|stage| format!("stage {stage}")));
+        needs.extend(template.needs.iter().map(ToString::to_string));
+        needs.extend(template.needs_kms.then(|| "a KMS".to_owned()));
+        needs.extend(template.needs_workload.then(|| "its workloads".to_owned()));
+        let omits = Vec::from_iter(template.weaker.iter().map(|step| step.omits.as_str()));
+        table += &format!(
+            "| `{}` | {} | {} | {} |\n",
+            source.name,
+            needs.join(", "),
+            template.question,
+            omits.join(". ")
+        );
     }
     table.push('\n');
     assert!(

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use keyquake_invariants::Invariant;
 use keyquake_systems::StoreFacts;
-use keyquake_workloads::{APPEND, Protocol, REGISTER, Target, WORKLOADS, WorkloadOptions};
+use keyquake_workloads::{
+    APPEND, COMMANDS, Protocol, REGISTER, Target, WORKLOADS, WorkloadOptions,
+};
 use toml::{Table, Value};
 
+use super::form::{PlanForm, select};
 use super::template::Template;
 
 /// The operations that a workload sends by default. A conclusive run needs 25 of them to succeed.
@@ -15,14 +18,28 @@ const OPERATIONS: f64 = 120.0;
 /// Returns the workloads for a run of length `time`. The result is empty if the template does not apply.
 pub(super) fn of(
     template: &Template,
+    form: &PlanForm,
     store: &StoreFacts,
     time: Duration,
 ) -> anyhow::Result<Vec<WorkloadOptions>> {
     let mut workloads = Vec::new();
-    for table in &template.workloads {
-        workloads.extend(supported(table.clone(), store, time)?);
+    let mut has_removed = false;
+    for mut table in select(&template.workloads, form, store)?
+        .into_iter()
+        .flat_map(expand)
+    {
+        let Some(strongest) = supported(table.clone(), store, time)? else {
+            continue;
+        };
+        let steps = template.steps_of(form, Some(&strongest.label()));
+        if steps.iter().any(|step| step.removes_workload) {
+            has_removed = true;
+            continue;
+        }
+        table.extend(steps.iter().flat_map(|step| step.workload.clone()));
+        workloads.extend(supported(table, store, time)?);
     }
-    if workloads.is_empty() && template.needs_workload {
+    if has_removed || workloads.is_empty() && template.needs_workload {
         return Ok(workloads);
     }
     // `resp` selects the native protocol of a store file.
@@ -45,13 +62,37 @@ pub(super) fn of(
     Ok(workloads)
 }
 
+/// Replaces the workload `*` with each pair of a workload and a protocol.
+fn expand(table: Table) -> Vec<Table> {
+    if table.get("name").and_then(Value::as_str) != Some("*") {
+        return vec![table];
+    }
+    let mut all = Vec::new();
+    // The scripts don't run during faults.
+    for workload in WORKLOADS.iter().filter(|one| one.name != COMMANDS.name) {
+        for protocol in Protocol::ALL {
+            let mut one = table.clone();
+            one.insert("name".to_owned(), workload.name.into());
+            one.insert("protocol".to_owned(), protocol.to_string().into());
+            if workload.name == REGISTER.name {
+                // With few keys, a stale value is soon overwritten and therefore recognizable.
+                one.extend([
+                    ("cas".to_owned(), true.into()),
+                    ("keys".to_owned(), 3.into()),
+                ]);
+            }
+            all.push(one);
+        }
+    }
+    all
+}
+
 fn supported(
     mut table: Table,
     store: &StoreFacts,
     time: Duration,
 ) -> anyhow::Result<Option<WorkloadOptions>> {
-    // A single client that waits for the leader's responses causes no races. Otherwise, one old concurrency bug would
-    // make every plan fail intermittently.
+    // A single client that waits for the leader's responses causes no races, so one trial of a plan is representative.
     let defaults: [(&str, Value); 4] = [
         ("clients", 1.into()),
         ("target", "leader".into()),

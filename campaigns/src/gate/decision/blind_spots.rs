@@ -1,0 +1,149 @@
+//! Collects the blind spots of a gate.
+
+use keyquake_invariants::label;
+use keyquake_results::counted;
+use keyquake_trials::clock;
+use keyquake_trials::situations::SITUATIONS;
+
+use crate::findings::known::KnownFindings;
+use crate::gate::blind_spot::BlindSpot;
+use crate::gate::evidence::GateEvidence;
+use crate::gate::report::{PlanLine, PlanResult};
+use crate::gate::result::RANDOM;
+use crate::gate::samples::{BuildSample, PlanRole, PlanSamples};
+use crate::gate::session::GateWork;
+use crate::gate::status::{PlanStatus, status};
+
+const ENTIRE_PLAN: &str = "The entire plan";
+
+pub fn collect(
+    work: &GateWork,
+    evidence: &GateEvidence,
+    lines: &[PlanLine],
+    known: &KnownFindings,
+) -> Vec<BlindSpot> {
+    let mut all = Vec::new();
+    for line in lines.iter().filter(|line| line.name != RANDOM) {
+        all.extend(
+            work.forms
+                .get(&line.name)
+                .into_iter()
+                .flat_map(|form| form.blind_spots.clone()),
+        );
+        if line.result == PlanResult::Tolerated || work.outline.omitted.contains(&line.name) {
+            all.extend(
+                line.reason
+                    .iter()
+                    .map(|reason| BlindSpot::new(&line.name, ENTIRE_PLAN, reason)),
+            );
+        }
+        let plans = evidence.plans().iter().map(|plan| &plan.samples);
+        for plan in plans.filter(|plan| plan.name == line.name && plan.role != PlanRole::Superseded)
+        {
+            let owner = if evidence.has_previous() {
+                "both builds have"
+            } else {
+                "the candidate has"
+            };
+            if let PlanStatus::StoppedBy(bug) = status(plan, evidence.has_previous()) {
+                let owner = if plan.waiver(bug).is_some() {
+                    "the candidate has"
+                } else {
+                    owner
+                };
+                all.push(BlindSpot::of_finding(
+                    &plan.name,
+                    ENTIRE_PLAN,
+                    owner,
+                    (bug.signature.id(), bug.title()),
+                ));
+            } else if plan.conclusive() > 0 {
+                all.extend(unreached(plan));
+                all.extend(always_violated(
+                    plan,
+                    owner,
+                    (!evidence.has_previous()).then_some(known),
+                ));
+            }
+        }
+    }
+    all.extend(work.outline.blind_spots.clone());
+    merged(all)
+}
+
+fn unreached(plan: &PlanSamples) -> impl Iterator<Item = BlindSpot> {
+    let required = SITUATIONS
+        .iter()
+        .filter(|one| plan.situations.contains(&one.id));
+    required
+        .filter(|one| plan.tally(&one.id).reached == 0)
+        .map(|one| {
+            let reason = if plan.tally(&one.id).unrecovered > 0 {
+                "the node never recovered".to_owned()
+            } else {
+                format!(
+                    "it did not happen in {}",
+                    counted(plan.conclusive(), "trial")
+                )
+            };
+            BlindSpot::new(&plan.name, &one.title, &reason)
+        })
+}
+
+/// Returns the checks that fail in every trial, so that a new bug with the same symptom would change nothing. Without
+/// a previous release, `accepted` has the old findings.
+fn always_violated(
+    plan: &PlanSamples,
+    owner: &str,
+    accepted: Option<&KnownFindings>,
+) -> Vec<BlindSpot> {
+    let mut all = Vec::new();
+    let Some(sample) = plan.current().find(|one| one.gap.is_none()) else {
+        return all;
+    };
+    for (found, violation) in sample.violations() {
+        let is_always = |trials: &[BuildSample]| {
+            trials.iter().any(|one| one.extent(violation) > 0)
+                && trials
+                    .iter()
+                    .all(|one| one.extent(violation) > 0 || one.gap.is_some())
+        };
+        let is_old = match accepted {
+            Some(known) => known.accepts(found, &sample.occurrences, clock::local().date()),
+            None => is_always(&plan.previous),
+        };
+        if is_old && is_always(&plan.candidate) {
+            let what = format!("Similar violations of {}", label(&found.invariant));
+            all.push(BlindSpot {
+                workloads: Vec::from_iter(violation.workload.clone()),
+                ..BlindSpot::of_finding(
+                    &plan.name,
+                    &what,
+                    owner,
+                    (found.signature.id(), found.title()),
+                )
+            });
+        }
+    }
+    all
+}
+
+/// Combines the blind spots that differ only in their workloads.
+fn merged(all: Vec<BlindSpot>) -> Vec<BlindSpot> {
+    let mut merged: Vec<BlindSpot> = Vec::new();
+    for one in all {
+        let is_same = |other: &&mut BlindSpot| {
+            (&other.plan, &other.what, &other.reason) == (&one.plan, &one.what, &one.reason)
+                && other.workloads.is_empty() == one.workloads.is_empty()
+        };
+        match merged.iter_mut().find(is_same) {
+            Some(other) => {
+                other.workloads.extend(one.workloads);
+                other.workloads.sort();
+                other.workloads.dedup();
+            }
+            None => merged.push(one),
+        }
+    }
+    merged
+}

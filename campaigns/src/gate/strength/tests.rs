@@ -1,0 +1,147 @@
+//! Chooses the forms of the suite's plans for simulated old bugs.
+
+use keyquake_plan::{Encryption, RuntimeName};
+use keyquake_workloads::WorkloadOptions;
+
+use super::*;
+use crate::campaign::available::Available;
+use crate::findings::tracked::tests::trial;
+use crate::gate::suite::{SuiteOptions, suite};
+
+const LISTS: &str = "append over resp";
+
+fn forms(name: &str) -> PlanForms {
+    let system = "elastickv".parse().unwrap();
+    let options = SuiteOptions {
+        system,
+        release: None,
+        runtime: RuntimeName::Process,
+        upgrade: true,
+        rollback: false,
+        kms: None,
+        seed: 1,
+        available: &Available::new(system, |_| None),
+    };
+    let mut plans = suite(&options).unwrap().plans.into_iter();
+    plans.find(|one| one.name == name).unwrap().forms
+}
+
+fn found(anomaly: &str, workload: Option<&str>) -> FindingOccurrence {
+    let mut found = BuildSample::of(&trial("", &[anomaly]))
+        .occurrences
+        .remove(0);
+    found.violations[0].workload = workload.map(str::to_owned);
+    found
+}
+
+fn sample(occurrences: Vec<FindingOccurrence>) -> BuildSample {
+    BuildSample {
+        occurrences,
+        ..BuildSample::default()
+    }
+}
+
+/// Returns the chosen steps for a store that has the same findings in every trial of a plan.
+fn chosen(name: &str, store: impl Fn(&Plan) -> Vec<FindingOccurrence>) -> Vec<String> {
+    let forms = forms(name);
+    let choice = choose(&forms, |form| {
+        vec![sample(store(&forms.plan(form).unwrap())); 2]
+    })
+    .unwrap();
+    let describe =
+        |one: Weakening| format!("{}: {}", one.step, one.workload.as_deref().unwrap_or("all"));
+    choice.form.into_iter().map(describe).collect()
+}
+
+fn lists(plan: &Plan) -> &WorkloadOptions {
+    plan.workloads
+        .iter()
+        .find(|one| one.label() == LISTS)
+        .unwrap()
+}
+
+#[test]
+fn an_old_bug_weakens_only_its_own_workload() {
+    let store =
+        |plan: &Plan| Vec::from_iter((lists(plan).clients > 1).then(|| found("lost", Some(LISTS))));
+    assert_eq!(
+        chosen("concurrency-requests", store),
+        [format!("one-writer: {LISTS}")]
+    );
+    assert_eq!(chosen("concurrency-requests", |_| vec![]), [""; 0]);
+}
+
+#[test]
+fn steps_that_do_not_avoid_a_bug_are_undone() {
+    assert_eq!(chosen("snapshot", |_| vec![found("leak", None)]), [""; 0]);
+    let store = |plan: &Plan| {
+        let lost = (lists(plan).clients > 1).then(|| found("lost", Some(LISTS)));
+        lost.into_iter().chain([found("leak", None)]).collect()
+    };
+    assert_eq!(
+        chosen("concurrency-requests", store),
+        [format!("one-writer: {LISTS}")]
+    );
+}
+
+#[test]
+fn encryption_is_dropped_for_a_crash_but_not_for_a_failed_audit() {
+    for (invariant, steps) in [("ROL-RESTART", &["plaintext: all"][..]), ("ENC-NONCE", &[])] {
+        let store = |plan: &Plan| {
+            let bug = FindingOccurrence {
+                invariant: invariant.to_owned(),
+                ..found("bug", None)
+            };
+            Vec::from_iter((plan.cluster.encryption != Encryption::Off).then_some(bug))
+        };
+        assert_eq!(chosen("snapshot", store), steps);
+    }
+}
+
+#[test]
+fn rare_findings_and_single_outages_weaken_nothing() {
+    let forms = forms("concurrency");
+    for (anomaly, violated, valid, is_weakened) in [
+        ("lost", 1, 1, true),
+        ("lost", 1, 2, false),
+        ("unavailable", 1, 0, false),
+        ("unavailable", 2, 0, true),
+    ] {
+        let trials = [
+            vec![sample(vec![found(anomaly, None)]); violated],
+            vec![sample(vec![]); valid],
+        ]
+        .concat();
+        let choice = choose(&forms, |form| {
+            if form.is_empty() {
+                trials.clone()
+            } else {
+                vec![]
+            }
+        })
+        .unwrap();
+        assert_eq!(
+            !choice.form.is_empty(),
+            is_weakened,
+            "{anomaly} {violated} {valid}"
+        );
+    }
+}
+
+#[test]
+fn a_plan_keeps_at_least_one_workload() {
+    let forms = forms("followers");
+    let choice = choose(&forms, |form| {
+        let labels = forms
+            .plan(form)
+            .unwrap()
+            .workloads
+            .into_iter()
+            .map(|one| one.label());
+        vec![sample(labels.map(|label| found(&label, Some(&label))).collect()); 2]
+    });
+    assert_eq!(
+        forms.plan(&choice.unwrap().form).unwrap().workloads.len(),
+        1
+    );
+}
