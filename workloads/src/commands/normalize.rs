@@ -113,14 +113,17 @@ impl ResponseNormalizer {
         let has_time = template
             .split(|one| !is_digit(one))
             .any(|digits| digits.len() >= TIME_DIGITS);
-        // Error codes and field names are long too, but unlike hex or Base64, they are words in camel case.
-        let is_name = word.len() < 3 * ID_CHARS
-            && word.chars().all(|one| one.is_ascii_alphabetic())
-            && !word.chars().all(|one| one.is_ascii_hexdigit());
         // A remaining TTL can happen to equal the one that the script set.
         let is_constant = self.constants.contains(template.as_str()) && !word.chars().all(is_digit);
-        (has_time || word.len() >= ID_CHARS && !is_name) && !is_constant
+        (has_time || word.len() >= ID_CHARS && !is_camel_case(word)) && !is_constant
     }
+}
+
+/// Recognizes error codes and field names. A random ID can consist of letters too, but rarely of capitalized words.
+fn is_camel_case(word: &str) -> bool {
+    let mut parts = word.split(|one: char| one.is_ascii_uppercase());
+    parts.next() == Some("")
+        && parts.all(|part| part.len() >= 2 && part.chars().all(|one| one.is_ascii_lowercase()))
 }
 
 fn is_in_word(one: char) -> bool {
@@ -172,6 +175,7 @@ mod tests {
             ("http://127.0.0.1:4100/q", "http://*/q"),
             ("id 3f2b8c1e-77aa-4c1d-9e0f-5b6a7c8d9e0f", "id *"),
             ("2027-01-01T20:30:00.5Z 1800000000.25", "* *"),
+            ("<Id>QWHTZKAPLMXRBVNCEUDJ</Id>", "<Id>*</Id>"),
             ("Fri, 01 Jan 2027 20:30:00 GMT", "*"),
             ("1800000000000-0 99999999999999-5", "* 99999999999999-5"),
             (
