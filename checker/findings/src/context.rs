@@ -19,6 +19,8 @@ use crate::faults::Faults;
 
 /// The name of the membership step in plans.
 const MEMBER_STEP: &str = "member";
+/// The name of the step that changes a node's build.
+const ROLL_STEP: &str = "roll";
 
 /// The timeline of a run, and the operations that its findings refer to.
 #[derive(Debug, Default)]
@@ -238,6 +240,12 @@ impl FindingContext {
         let steps =
             steps.filter(|step| step.facts.kind == MEMBER_STEP && step.nodes.contains(&node));
         steps.map(FaultInterval::start_ns).min()
+    }
+
+    /// Returns whether a `roll` step had started by the given time.
+    pub(crate) fn has_rolled(&self, time_ns: u64) -> bool {
+        let mut steps = self.timeline.faults.values();
+        steps.any(|step| step.facts.kind == ROLL_STEP && step.start_ns() <= time_ns)
     }
 
     /// If a membership change violated an invariant at the given time, returns the affected node.

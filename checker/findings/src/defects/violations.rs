@@ -135,8 +135,18 @@ fn kind(defect: &Defect<'_>, context: &FindingContext) -> String {
         }
         _ => (name.signature.clone(), None),
     };
-    let parts = [Some(general), detail, finding.deviation.clone()];
+    let parts = [Some(general), detail, deviation(defect, context)];
     Vec::from_iter(parts.into_iter().flatten()).join(": ")
+}
+
+/// Returns the line and the response of a script's deviation, or only the line after a `roll`. If the old build
+/// rejected a write, even a correct new build deviates when it reads the data, and not in the way that the old one does.
+fn deviation(defect: &Defect<'_>, context: &FindingContext) -> Option<String> {
+    let deviation = defect.finding.deviation.as_deref()?;
+    Some(match deviation.split_once(':') {
+        Some((line, _)) if context.has_rolled(defect.time_ns()) => line.to_owned(),
+        _ => deviation.to_owned(),
+    })
 }
 
 /// Returns the label of the workload to which a defect's [`kind`] is specific.

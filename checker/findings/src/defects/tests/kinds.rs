@@ -128,4 +128,8 @@ fn deviations_of_one_command_share_an_id_but_not_a_kind() {
         ("OBJ", one)
     });
     assert_eq!((names(&found).len(), kinds(&found).len()), (1, 3));
+    for (step, start, expected) in [("roll", 0, 2), ("roll", 5, 3), ("restart", 0, 3)] {
+        let all = defects(&judgement(&found), Some(&with_faults(&[(step, 0, start)])));
+        assert_eq!(all[0].violations.len(), expected, "{step} at {start}");
+    }
 }
