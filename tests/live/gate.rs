@@ -90,10 +90,7 @@ fn an_old_bug_is_a_blind_spot_and_a_new_one_is_a_regression() {
     let old = run_gate(&Scene::new(), [bug, bug], file);
     assert_eq!(old.code, 0, "{}{}", old.stdout, old.stderr);
     let blind_spot = &old.json()["blind_spots"][0];
-    assert_eq!(
-        blind_spot["what"],
-        "A late duplicate of a rotation request"
-    );
+    assert_eq!(blind_spot["what"], "A late duplicate of a rotation request");
 
     let new = run_gate(&Scene::new(), [bug, ""], file);
     assert_eq!(new.code, 1, "{}{}", new.stdout, new.stderr);

@@ -26,7 +26,8 @@ const STARTUP_GRACE_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
 struct Observation {
-    time_ns: u64,
+    /// When the applied index was last seen to advance. A process that has started since may not have opened the files yet.
+    advanced_ns: u64,
     applied: u64,
     /// Maps each user key to the log index or timestamp of its newest version.
     rows: BTreeMap<Vec<u8>, u64>,
@@ -84,8 +85,11 @@ impl Rollbacks {
         if found.stamps == Stamps::Indexes {
             self.rows += check_state_matches_log(disk, &state, findings);
         }
+        let last = before.and_then(|before| before.last.as_ref());
         let now = Observation {
-            time_ns: disk.node.time_ns,
+            advanced_ns: last
+                .filter(|last| last.applied >= state.applied)
+                .map_or(disk.node.time_ns, |last| last.advanced_ns),
             applied: state.applied,
             rows: state
                 .rows
@@ -94,7 +98,7 @@ impl Rollbacks {
                 .collect(),
             engine_states: found.engine_states.clone(),
         };
-        if let Some(last) = before.and_then(|before| before.last.as_ref()) {
+        if let Some(last) = last {
             check_state_not_rolled_back(disk, &state.path, last, &now, findings);
             check_manifest_not_rolled_back(disk, last, &now, findings);
         }
@@ -228,7 +232,7 @@ fn check_state_not_rolled_back(
     findings: &mut Findings,
 ) {
     let (was, is) = (before.applied, now.applied);
-    if is < was && no_restart_since(at, before.time_ns) {
+    if is < was && no_restart_since(at, before.advanced_ns) {
         let text = format!(
             "the state was rolled back from applied index {was} to {is} without a restart, so restoring a snapshot \
              does not explain it"
@@ -322,7 +326,7 @@ fn check_manifest_not_rolled_back(
         }
         if has_common_table
             && engine_state.reached < was.reached
-            && no_restart_since(at, before.time_ns)
+            && no_restart_since(at, before.advanced_ns)
         {
             let describe = |(manifest, file, write): (u64, u64, u64)| {
                 format!("(manifest {manifest}, next file {file}, last sequence number {write})")

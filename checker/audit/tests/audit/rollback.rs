@@ -66,7 +66,10 @@ fn detects_state_rollback_unless_node_restarted() {
         put(&state, &older);
         put(&disks.data_dir("n1").join("fsm.db"), &state);
         let mut evidence = evidence();
-        evidence.index.collections = vec![copy(&disks, "n2", "1", true)];
+        // On a slow host, the files can stay those of the old process for any length of time.
+        let mut unchanged = copy(&disks, "n2", "2", false);
+        unchanged.nodes[0].time_ns = 20 * COPIED_NS;
+        evidence.index.collections = vec![copy(&disks, "n2", "1", true), unchanged];
         evidence.index.loads = vec![
             load("n2", 0),
             load("n2", started_ns),
