@@ -63,6 +63,9 @@ pub struct OutageLength {
     pub duration_ns: u64,
     /// Whether the requests succeeded again before the run ended.
     pub has_ended: bool,
+    /// Whether only the workload of the finding's operations noticed the outage.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_one_workload: bool,
 }
 
 /// The location of an occurrence. Unknown parts are `None`.

@@ -61,6 +61,7 @@ fn an_outage_has_its_duration_and_a_lasting_one_is_another_symptom() {
         let outage = Some(keyquake_judge::OutageLength {
             duration_ns: 7 * SECOND,
             has_ended,
+            is_of_one_workload: false,
         });
         let found = Finding {
             outage,

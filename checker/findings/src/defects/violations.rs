@@ -149,7 +149,7 @@ fn deviation(defect: &Defect<'_>, context: &FindingContext) -> Option<String> {
     })
 }
 
-/// Returns the label of the workload to which a defect's [`kind`] is specific.
+/// Returns the label of the only workload that a defect concerns.
 fn workload(defect: &Defect<'_>, context: &FindingContext) -> Option<String> {
     let is_specific = match defect.name.kind {
         Kind::Responses(_)
@@ -157,7 +157,13 @@ fn workload(defect: &Defect<'_>, context: &FindingContext) -> Option<String> {
         | Kind::Objects(_)
         | Kind::Groups
         | Kind::Unreadable => true,
-        Kind::Service => failing_command(defect.finding, context).is_some(),
+        Kind::Service => {
+            failing_command(defect.finding, context).is_some()
+                || defect
+                    .finding
+                    .outage
+                    .is_some_and(|outage| outage.is_of_one_workload)
+        }
         _ => false,
     };
     let workload = context.workload(defect.finding)?;

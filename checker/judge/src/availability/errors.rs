@@ -51,9 +51,16 @@ impl ErrorTally {
 
     /// Returns whether most errors are responses that no election, conflict or overload explains.
     pub fn are_rejections(&self) -> bool {
-        let is_rejection = |error: &&TalliedError| {
-            class(&error.message).is_some_and(|class| REJECTION_CLASSES.contains(&class))
-        };
+        self.are_mostly(|class| REJECTION_CLASSES.contains(&class))
+    }
+
+    /// Returns whether most errors say that the node is not the leader.
+    pub fn are_redirects(&self) -> bool {
+        self.are_mostly(|class| class == "not-leader")
+    }
+
+    fn are_mostly(&self, is_counted: impl Fn(&str) -> bool) -> bool {
+        let is_rejection = |error: &&TalliedError| class(&error.message).is_some_and(&is_counted);
         let rejected: u64 = self
             .0
             .values()

@@ -82,6 +82,11 @@ fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
         outage: Some(OutageLength {
             duration_ns: outage.first.required.total_ns(),
             has_ended: !outage.gaps.iter().any(is_open),
+            is_of_one_workload: !ops.is_empty()
+                && outage
+                    .gaps
+                    .iter()
+                    .all(|gap| gap.source == outage.first.gap.source),
         }),
         ops,
         history,

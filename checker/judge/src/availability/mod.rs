@@ -149,11 +149,15 @@ impl Checker for Availability<'_> {
                 .gaps
                 .retain(|gap| !(gap.scope.writes && gap.scope.node.is_some()));
         }
+        let healthy = probe.map_or_else(Times::default, |log| {
+            let failing = log.gaps.iter().map(|gap| gap.from_ns..gap.until_ns);
+            Times::from_iter(std::iter::once(log.from_ns..log.until_ns)).without(&failing.collect())
+        });
         let measured = Vec::from_iter(
             service
                 .gaps
                 .iter()
-                .filter_map(|gap| outages::measure(gap, required)),
+                .filter_map(|gap| outages::measure(gap, required, &healthy)),
         );
         let (certain, starved): (Vec<_>, Vec<_>) = outages::outages(&measured, required.bound_ns)
             .into_iter()

@@ -58,10 +58,20 @@ impl Timers {
     }
 }
 
-/// Returns `None` if the store did not have to serve at any time during the gap.
-pub(super) fn measure<'a>(gap: &'a Gap, requirements: &'a Requirements) -> Option<MeasuredGap<'a>> {
+/// Returns `None` if the store did not have to serve at any time during the gap. `healthy` is the time in which the probe
+/// succeeded on every node.
+pub(super) fn measure<'a>(
+    gap: &'a Gap,
+    requirements: &'a Requirements,
+    healthy: &Times,
+) -> Option<MeasuredGap<'a>> {
     let (attempted, bound_ns) = (&gap.attempts.times, requirements.bound_ns);
-    let unstarved = attempted.without(&requirements.starved);
+    let unstarved = if gap.attempts.errors.are_redirects() {
+        // CPU starvation can cause elections, but a node that serves the probe knows the leader.
+        attempted.without(&requirements.starved.without(healthy))
+    } else {
+        attempted.without(&requirements.starved)
+    };
     let (mut all, mut certain) = (Timers::default(), Timers::default());
     let (mut required, mut decisive) = (Times::default(), None);
     let overlaps = |period: &&Period| attempted.overlap_ns(period.time.clone()) > 0;

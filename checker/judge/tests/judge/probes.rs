@@ -13,7 +13,7 @@ use keyquake_record::{
 
 use crate::build::{
     History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, on,
-    small_expectations, small_promises,
+    small_expectations, small_promises, write,
 };
 
 const ALL: [u16; 3] = [0, 1, 2];
@@ -303,5 +303,39 @@ fn failover_is_unchecked_unless_the_leader_is_away_for_the_bound() {
             unchecked.any(|one| one.starts_with("failover")),
             is_unchecked
         );
+    }
+}
+
+#[test]
+fn starvation_excuses_redirects_only_while_the_probe_fails() {
+    for (error, failing, is_violation) in [
+        ("not-leader: n1", &[][..], true),
+        ("not-leader: n1", &[1], false),
+        ("timeout: no response", &[], false),
+    ] {
+        let observed = Observations {
+            starved: vec![StarvedTime {
+                from_ns: 0,
+                until_ns: END_MS * MILLISECOND,
+            }],
+            ..with_gap(failing, 0..2_000)
+        };
+        let mut history = History::new();
+        history.ok(write(1, 1));
+        for value in 2..30 {
+            history.wait(10).on_node(1, write(1, value), Some(error));
+        }
+        let result = history.check_observed(&planned(), &observed);
+        if is_violation {
+            assert_violated(&result, "AVAIL", &["unavailable"]);
+            assert!(
+                on(&result, "AVAIL").findings[0]
+                    .outage
+                    .unwrap()
+                    .is_of_one_workload
+            );
+        } else {
+            assert_inconclusive(&result, "AVAIL", "overloaded");
+        }
     }
 }
