@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 use keyquake_findings::{FindingOccurrence, Violation};
 use keyquake_plan::Plan;
 
-use super::samples::BuildSample;
+use super::samples::{BuildSample, is_harm};
 use super::suite::{PlanForm, PlanForms, Weakening, WeakerStep};
 
 /// The number of trials that show whether a result is repeatable.
 const CONFIRMING_TRIALS: usize = 2;
+/// The most trials of one form that the choice waits for, if some prove nothing.
+const TRIALS_MAX: usize = 4;
 
 /// An old violation that is frequent enough to hide a new one.
 #[derive(Clone, Debug)]
@@ -21,6 +23,8 @@ pub struct Obstacle {
     /// The ID and title of the finding that causes it.
     pub finding: (String, String),
     violation: Violation,
+    /// Whether it has occurred twice, or is harm, which is slow to compare unless it is frequent.
+    justifies_removal: bool,
     /// Whether repeated trials have all shown it.
     is_constant: bool,
     /// Whether it hides only a check of the encryption, which would not run at all without encryption.
@@ -44,7 +48,10 @@ pub fn choose(
     let mut unavoidable = BTreeSet::new();
     loop {
         let form = PlanForm::from_iter(causes.iter().map(|(weakening, _)| weakening.clone()));
-        let (plan, trials) = (forms.plan(&form)?, trials_of(&form));
+        let plan = forms.plan(&form)?;
+        let (useless, trials): (Vec<_>, Vec<_>) = trials_of(&form)
+            .into_iter()
+            .partition(|one| one.gap.is_some() && one.occurrences.is_empty());
         let (mut remedies, known) = (Vec::new(), unavoidable.len());
         for obstacle in obstacles(&trials) {
             let kind = &obstacle.violation.kind;
@@ -77,14 +84,13 @@ pub fn choose(
             }
         }
         if weaker == form {
-            let is_clean = trials
-                .iter()
-                .all(|one| one.occurrences.is_empty() && one.gap.is_none());
-            let trials = if is_clean && !forms.has_race() {
+            let is_clean = trials.iter().all(|one| one.occurrences.is_empty());
+            let wanted = if is_clean && !forms.has_race() {
                 1
             } else {
                 CONFIRMING_TRIALS
             };
+            let trials = (wanted + useless.len()).min(TRIALS_MAX);
             return Ok(FormChoice {
                 form,
                 causes,
@@ -107,8 +113,10 @@ fn obstacles(trials: &[BuildSample]) -> Vec<Obstacle> {
                 .any(|(_, other)| other.kind == violation.kind)
         }));
         let is_repeated = affected.len() >= CONFIRMING_TRIALS;
-        // A busy host must not weaken all later gates.
-        let may_be_load = found.is_timing_related() && !is_repeated;
+        // A busy host must not weaken all later gates. It does not stop a single workload for good.
+        let may_be_load = found.is_timing_related()
+            && !is_repeated
+            && !(violation.is_fatal && violation.workload.is_some());
         if 2 * affected.len() >= trials.len()
             && !may_be_load
             && all.iter().all(|one| one.violation.kind != violation.kind)
@@ -116,6 +124,7 @@ fn obstacles(trials: &[BuildSample]) -> Vec<Obstacle> {
             all.push(Obstacle {
                 finding: (cause.signature.id(), cause.title()),
                 violation: violation.clone(),
+                justifies_removal: is_repeated || is_harm(found, std::slice::from_ref(violation)),
                 is_constant: is_repeated && affected.len() == trials.len(),
                 hides_only_audit: found.invariant.starts_with("ENC-")
                     && affected.iter().all(|one| one.gap.is_none()),
@@ -146,6 +155,7 @@ fn remedy(
     steps.sort_by_key(|step| step.is_per_workload() != workload.is_some());
     steps
         .into_iter()
+        .take_while(|step| !step.removes_workload || obstacle.justifies_removal)
         .map(|step| Weakening {
             step: step.name.clone(),
             workload: workload.clone().filter(|_| step.is_per_workload()),

@@ -145,3 +145,17 @@ fn a_plan_keeps_at_least_one_workload() {
         1
     );
 }
+
+#[test]
+fn a_workload_is_removed_only_for_a_repeated_finding() {
+    let stale = FindingOccurrence {
+        severity: Some(keyquake_findings::Severity::Consistency),
+        ..found("stale-read", Some(LISTS))
+    };
+    for (trials, steps) in [(1, 0), (2, 1)] {
+        let choice = choose(&forms("followers"), |form| {
+            vec![sample(vec![stale.clone()]); if form.is_empty() { trials } else { 0 }]
+        });
+        assert_eq!(choice.unwrap().form.len(), steps);
+    }
+}

@@ -206,7 +206,7 @@ pub struct WeakerStep {
     #[serde(default)]
     pub(super) workload: Table,
     #[serde(default)]
-    pub(super) removes_workload: bool,
+    pub removes_workload: bool,
 }
 
 impl WeakerStep {
