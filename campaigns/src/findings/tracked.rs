@@ -128,7 +128,8 @@ impl<'a> ConfirmedFindings<'a> {
                 .any(|one| one.anomaly == anomaly.as_str())
         };
         let is_lasting = Anomaly::is_among(&occurrence.anomaly, &LASTING_OUTAGE)
-            && LASTING_OUTAGE.iter().all(shows);
+            && LASTING_OUTAGE.iter().all(shows)
+            || occurrence.violations.iter().any(|one| one.is_fatal);
         match (occurrence.is_timing_related() && !is_lasting, host) {
             (false, _) => true,
             (true, Some(_)) => is_shown(host) || is_shown(None),

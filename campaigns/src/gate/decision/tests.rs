@@ -351,9 +351,20 @@ fn the_report_names_overload_reasons_and_an_unused_baseline() {
     let page = markdown(&decided(&work));
     for part in [
         "overloaded in 1 of 2 trials",
-        "| b | too few operations |",
+        "| b | The entire plan | too few operations |",
         "not compared under 1 plan",
     ] {
         assert!(page.contains(part), "{page}");
     }
+}
+
+#[test]
+fn a_lasting_outage_in_a_concurrent_trial_is_named() {
+    let mut done = result("a", Violated, &["unavailable"]);
+    done.trial.note.parallel = 4;
+    done.trial.occurrences[0].violations[0].is_fatal = true;
+    assert_eq!(
+        decided(&work(&[done])).problems[0].name,
+        signature("unavailable").id()
+    );
 }
