@@ -33,7 +33,7 @@ pub struct Violation {
     /// Whether a process failed, or an outage never ended.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_fatal: bool,
-    /// The label of the workload, if the kind is specific to one. Comparisons of symptoms ignore it.
+    /// The label of the workload, if the violation concerns only one. Comparisons of symptoms ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<String>,
 }

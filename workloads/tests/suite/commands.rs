@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use elle_rs::history::Kind;
 use keyquake_record::object_entries;
 use keyquake_workloads::{
-    Backoff, COMMANDS, Capabilities, Client, ClientError, Connect, Pass, Protocol, Recorder,
-    Script, ScriptRunner, ScriptSession, Setup, WorkloadOptions, object_history,
+    Backoff, COMMANDS, Capabilities, Client, ClientError, Connect, HISTORIES, Pass, Protocol,
+    Recorder, Script, ScriptRunner, ScriptSession, Setup, WorkloadOptions, object_history,
 };
 use serde_json::Value as Json;
 
@@ -72,7 +72,7 @@ async fn wrong_response_skips_only_lines_with_unbound_variables() {
         runner.run(&setup, pass).await.unwrap();
     }
     setup.recorder.close().await.unwrap();
-    let path = dir.path().join(object_history(0));
+    let path = dir.path().join(HISTORIES).join(object_history(0));
     let entries = object_entries(&path).unwrap().map(Result::unwrap);
     let completions = entries.filter(|entry| entry.kind != Kind::Invoke);
     assert_eq!(

@@ -453,7 +453,11 @@ fn keys_that_the_plan_destroys_by_tampering_again_are_not_missing() {
 fn a_log_key_is_missing_only_once_its_rotation_is_applied() {
     for (applied, expected) in [(39_u64, &[][..]), (40, &["key-missing-here"])] {
         let disks = registered();
-        disks.write_sidecar("n3", &without_key(&sidecar(&disks, "n3"), RAFT_KEY));
+        let mut older = without_key(&sidecar(&disks, "n3"), RAFT_KEY);
+        older["keys"]["8"] = older["keys"][OLD_KEY.to_string()].clone();
+        older["keys"]["8"]["purpose"] = json!("raft");
+        older["active"]["raft"] = json!(8);
+        disks.write_sidecar("n3", &older);
         let rotation = [
             &[5, 1, 1][..],
             &RAFT_KEY.to_be_bytes(),
