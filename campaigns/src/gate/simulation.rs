@@ -46,7 +46,7 @@ const SUITE: Shape = Shape {
     plans: SUITE_SIZE.0,
     races: SUITE_SIZE.1,
     rounds: SUITE_ROUNDS,
-    limit: 300,
+    limit: 600,
     optional_share: SUITE_OPTIONAL_SHARE,
 };
 const SEVERITIES: [Severity; 5] = [

@@ -29,7 +29,7 @@ use crate::commands::sharding::share_options;
 
 /// The settings of a gate without a file.
 const DEFAULT_FILE: &str =
-    "format = 1\nknown = \"known-findings.toml\"\n[gate]\nsuite = true\nlimit = \"25m\"\n";
+    "format = 1\nknown = \"known-findings.toml\"\n[gate]\nsuite = true\nlimit = \"1h\"\n";
 
 const SUITE_TRIALS_PER_CPU: u32 = 2;
 
