@@ -223,6 +223,12 @@ impl SymptomComparison {
         (self.repeats + 1).min(self.previous.trials)
     }
 
+    /// Returns whether this symptom may be the cause of another under the same plan. Workloads use separate keys.
+    pub fn may_explain(&self, other: &SymptomComparison) -> bool {
+        let [own, other] = [self, other].map(|one| one.violation.as_ref()?.workload.as_ref());
+        own.is_none() || other.is_none() || own == other
+    }
+
     /// Returns whether both comparisons are about the same symptom.
     pub fn has_symptom_of(&self, other: &SymptomComparison) -> bool {
         match (&self.violation, &other.violation) {

@@ -99,21 +99,28 @@ impl GateSchedule {
         let regressions: Vec<&SymptomComparison> = evidence.regressions().collect();
         let mut best: Option<(usize, Wish)> = None;
         for (position, (plan, slot)) in evidence.plans().iter().zip(&self.slots).enumerate() {
-            // After a regression the release is blocked anyway. Only look for other obvious regressions, under the plans
-            // that the known ones don't affect.
-            let is_affected = (regressions.iter())
-                .any(|known| plan.comparisons.iter().any(|one| one.has_symptom_of(known)));
-            if slot.is_closed || is_affected && plan.samples.current().next().is_some() {
+            // After a regression the release is blocked anyway. Only look for other obvious regressions, in the plans and
+            // workloads that the known ones don't affect.
+            let shown = Vec::from_iter(
+                regressions
+                    .iter()
+                    .filter(|known| plan.comparisons.iter().any(|one| one.has_symptom_of(known))),
+            );
+            let is_affected =
+                |one: &SymptomComparison| shown.iter().any(|known| known.may_explain(one));
+            if slot.is_closed {
                 continue;
             }
             let is_obvious = |one: &&SymptomComparison| {
                 one.previous.shown == 0 && 2 * one.candidate.shown > one.candidate.trials
             };
             let compared = (plan.comparisons.iter())
-                .filter(|one| regressions.is_empty() || !is_affected && is_obvious(one))
+                .filter(|one| regressions.is_empty() || !is_affected(one) && is_obvious(one))
                 .filter_map(|one| for_comparison(one, slot));
-            let own = (Self::for_plan(plan, slot, evidence.has_previous()))
-                .filter(|_| regressions.is_empty() || plan.samples.current().count() < 2);
+            let own = (Self::for_plan(plan, slot, evidence.has_previous())).filter(|_| {
+                regressions.is_empty()
+                    || plan.samples.current().count() < if shown.is_empty() { 2 } else { 1 }
+            });
             for wish in compared.chain(own) {
                 let share = match wish.need {
                     Need::Optional | Need::Random if !regressions.is_empty() => continue,

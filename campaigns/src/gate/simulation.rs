@@ -271,3 +271,21 @@ fn a_worse_candidate_never_passes_wherever_the_gate_stops() {
         }
     }
 }
+
+#[test]
+fn a_regression_does_not_hide_one_in_another_workload_of_its_plan() {
+    let mut store = Store::new(SUITE, 0);
+    for (workload, plans) in [("a", 0..SUITE.plans), ("b", 30..31)] {
+        let severity = if workload == "a" {
+            Severity::DataLoss
+        } else {
+            Severity::Consistency
+        };
+        store.add_bug([100, 0], 1, Some(severity));
+        let bug = store.bugs.last_mut().unwrap();
+        bug.plans = plans.collect();
+        bug.sample.occurrences[0].violations[0].workload = Some(workload.to_owned());
+    }
+    let (work, _) = store.gate(SUITE.limit, usize::MAX);
+    assert_eq!(decided(&work).problems.len(), 2);
+}
