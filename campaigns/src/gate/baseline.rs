@@ -83,7 +83,7 @@ impl Baseline {
             warning(Baseline::is_from_other_host, "on different hardware"),
             warning(
                 Baseline::is_of_other_form,
-                "under a stronger or weaker form",
+                "under another form; save it again",
             ),
         ]
         .into_iter()

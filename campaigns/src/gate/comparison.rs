@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::odds::{PairEvidence, rank_odds, suspicion};
 use super::preemption::ViolationStep;
-use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanSamples, is_harm};
+use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, is_harm};
 use crate::findings::waiver::Waiver;
 
 /// A comparison is abandoned after this many consecutive trials of one build that could not have shown the symptom.
@@ -104,7 +104,8 @@ pub fn comparisons(plan: &PlanSamples) -> Vec<SymptomComparison> {
     let extent = |one: &BuildSample| (!is_explained(one)).then_some(u64::from(one.is_stopped()));
     // A busy host stops a trial now and then, so a single one is only repeated.
     let stopped = plan.current().filter(|one| extent(one) == Some(1)).count();
-    if plan.role.must_complete() && (stopped > 1 || plan.current().any(BuildSample::is_blank)) {
+    let must_complete = plan.role.must_complete() || plan.role == PlanRole::Superseded;
+    if must_complete && (stopped > 1 || plan.current().any(BuildSample::is_blank)) {
         all.extend(compare(plan, false, extent).map(|one| SymptomComparison {
             may_be_load: !plan.has_run_alone(),
             ..one

@@ -53,9 +53,11 @@ pub struct GateSchedule {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Stage,
+    /// A plan of the gate file has not run yet.
+    Listed,
     /// The form of a plan is not settled. That can take several trials in sequence, so they start early.
     Choice,
-    /// A plan has not run yet.
+    /// A built-in plan has not run yet.
     First,
     /// A comparison of harm blocks the release.
     Critical,
@@ -184,6 +186,8 @@ impl GateSchedule {
                 priority: slot.time.as_secs_f64(),
                 ..Wish::candidate(if slot.checks_stage {
                     Need::Stage
+                } else if samples.role != PlanRole::Suite {
+                    Need::Listed
                 } else {
                     Need::First
                 })
@@ -211,10 +215,10 @@ impl GateSchedule {
                     Wish::alone()
                 })
             }
-            PlanStatus::Unreached {
-                has_attempts_left: true,
-                ..
-            } => Some(Wish::candidate(Need::Retry)),
+            PlanStatus::Unreached { next, .. } => next.map(|side| Wish {
+                side,
+                ..Wish::candidate(Need::Retry)
+            }),
             PlanStatus::Tested if samples.role.must_complete() => {
                 let rounds = samples.conclusive();
                 (rounds < slot.rounds && trials / 2 < slot.rounds).then(|| Wish {

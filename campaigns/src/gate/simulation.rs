@@ -215,8 +215,8 @@ fn intermittent_data_loss_is_blocked() {
     };
     assert!(blocked(LISTED, anywhere).0 >= 95.0);
     assert!(blocked(SUITE, in_races).0 >= 95.0);
-    // Eight plans that run once see such a bug in only 83 % of the gates.
-    assert!(blocked(SUITE, anywhere).0 >= 83.0);
+    // The expected share is 96 %, which a small sample can miss by a few gates.
+    assert!(blocked(SUITE, anywhere).0 >= if is_slow() { 95.0 } else { 92.0 });
 }
 
 #[test]

@@ -3,10 +3,12 @@
 use keyquake_findings::{FindingOccurrence, Severity};
 use keyquake_trials::situations::SituationCount;
 
-use super::samples::{BuildSample, PlanRole, PlanSamples};
+use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 
 /// How often a plan of the suite, or one that can be compared, is tried before the gate gives up on it.
 const ATTEMPTS: usize = 6;
+/// How many trials of each build must agree that a situation is out of the plan's reach.
+const MISSES: usize = 3;
 
 #[derive(Debug)]
 pub enum PlanStatus<'a> {
@@ -16,7 +18,10 @@ pub enum PlanStatus<'a> {
     /// The conclusive trials have missed the situation with this ID.
     Unreached {
         situation: &'a str,
-        has_attempts_left: bool,
+        /// The build that needs another trial.
+        next: Option<BuildSide>,
+        /// Whether the misses are repeatable, and not specific to the candidate.
+        is_out_of_reach: bool,
     },
     /// This bug stops the plan. It is waived, or also stops the previous release if there is one.
     StoppedBy(&'a FindingOccurrence),
@@ -43,9 +48,8 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
             .situations
             .iter()
             .find(|id| plan.tally(id) == SituationCount::default());
-        return missed.map_or(PlanStatus::Tested, |situation| PlanStatus::Unreached {
-            situation,
-            has_attempts_left: plan.current().count() < ATTEMPTS,
+        return missed.map_or(PlanStatus::Tested, |situation| {
+            unreached(plan, situation, has_previous)
         });
     }
     if let Some(bug) = stopping_bug(plan, has_previous) {
@@ -63,6 +67,26 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
     PlanStatus::Unproven {
         last,
         has_attempts_left,
+    }
+}
+
+fn unreached<'a>(plan: &PlanSamples, situation: &'a str, has_previous: bool) -> PlanStatus<'a> {
+    let next = if plan.current().filter(|one| !one.is_restored).count() < ATTEMPTS {
+        Some(BuildSide::Candidate)
+    } else {
+        (has_previous && plan.previous.len() < MISSES).then_some(BuildSide::Previous)
+    };
+    let on_previous = plan
+        .previous
+        .iter()
+        .filter(|one| one.situations.contains_key(situation))
+        .count();
+    PlanStatus::Unreached {
+        situation,
+        next,
+        is_out_of_reach: next.is_none()
+            && plan.conclusive() >= MISSES
+            && 2 * on_previous <= plan.previous.len(),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Chooses the strongest form of a plan that old bugs allow.
 //!
 //! The choice is a function of the previous release's trials. Caching those trials therefore caches the choice, and a
-//! release that fixes a bug gets a new one. The candidate has no influence, or a regression could weaken the plan that
-//! would show it.
+//! release that fixes a bug gets a new one. The candidate's findings don't count, or a regression could weaken the plan
+//! that would show it.
 
 use std::collections::BTreeSet;
 

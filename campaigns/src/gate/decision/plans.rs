@@ -26,12 +26,20 @@ pub fn assess(
             unseen.remove(at);
         }
     };
-    for plan in evidence
-        .plans()
-        .iter()
-        .filter(|plan| plan.samples.role != PlanRole::Superseded)
-    {
+    for plan in evidence.plans() {
         let samples = &plan.samples;
+        if samples.role == PlanRole::Superseded {
+            // The form needs no conclusive trial, but an old bug does not excuse what only the candidate did under it.
+            if work.outline.role(&samples.name).must_complete() {
+                let unknown_format = || {
+                    samples
+                        .with_unknown_format()
+                        .and(of_plan(plan, evidence.has_previous(), false)?.1)
+                };
+                problems.extend(completion(plan, &scope.advice).or_else(unknown_format));
+            }
+            continue;
+        }
         let is_replacement = |one: &GateResult| one.is_replaced && one.plan == samples.plan;
         let is_replaced = work.done.iter().any(is_replacement);
         let Some((line, problem)) = of_plan(plan, evidence.has_previous(), is_replaced) else {
@@ -60,7 +68,12 @@ pub fn assess(
     ) {
         let is_built_in = work.outline.suite.contains(name);
         let is_omitted = work.outline.omitted.contains(name);
-        let is_tolerated = is_omitted && work.outline.role(name) == PlanRole::Tolerated;
+        // A gate file that accepts a limit of the host must keep working when the suite gains a plan.
+        let is_tolerated = is_omitted
+            && (work.outline.role(name) == PlanRole::Tolerated
+                || work.missing.iter().any(|(other, reason)| {
+                    reason == why && work.outline.role(other) == PlanRole::Tolerated
+                }));
         if !is_tolerated {
             let kind = if is_built_in || name == RANDOM {
                 ProblemKind::Inconclusive
@@ -153,20 +166,22 @@ fn of_plan(
         _ if is_tolerated => (PlanResult::Tolerated, None),
         PlanStatus::Unreached {
             situation,
-            has_attempts_left,
+            next,
+            is_out_of_reach,
         } => {
-            let text = format!("no trial reached the situation `{situation}`");
+            let text = format!("no trial of the candidate reached the situation `{situation}`");
             unreached = Some(text.clone());
-            if has_attempts_left {
+            if is_out_of_reach {
+                (PlanResult::NotTested, None)
+            } else {
+                let text = text + "; run the gate again, or list the plan in `inconclusive`";
                 (
                     PlanResult::Inconclusive,
                     Some(Problem {
-                        needs_time: true,
+                        needs_time: next.is_some(),
                         ..problem(text, run)
                     }),
                 )
-            } else {
-                (PlanResult::NotTested, None)
             }
         }
         PlanStatus::StoppedBy(bug) if samples.role == PlanRole::Suite => {

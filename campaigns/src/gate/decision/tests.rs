@@ -1,5 +1,6 @@
 //! Tests of the gate's verdict, using synthetic results.
 
+mod forms;
 mod harm;
 
 use Verdict::{Inconclusive, Valid, Violated};

@@ -1,5 +1,6 @@
 //! Keeps one entry in the queue for each form of a plan that has been tried, and marks all but the chosen one as superseded.
 
+use keyquake_judge::Verdict;
 use keyquake_trials::clock;
 use keyquake_trials::progress::print_timestamped;
 
@@ -12,7 +13,7 @@ use crate::gate::strength::{FormChoice, choose};
 use crate::gate::suite::{PlanForm, PlanForms};
 
 impl GateQueue<'_> {
-    /// Adds the forms under which the candidate has had findings. They count even if the choice has changed since.
+    /// Adds the forms under which the candidate was not valid. Those trials count even if the choice has changed since.
     pub(super) fn restore_forms(&mut self, strongest: usize) -> anyhow::Result<()> {
         let mut results = self.cached_forms(strongest, BuildSide::Candidate);
         let shared = self.earlier.iter().flat_map(|work| &work.done);
@@ -21,7 +22,7 @@ impl GateQueue<'_> {
                 .filter(|one| one.name == self.plans[strongest].plan.name)
                 .cloned(),
         );
-        results.retain(|one| !one.trial.occurrences.is_empty());
+        results.retain(|one| one.trial.verdict != Some(Verdict::Valid));
         for form in results.into_iter().filter_map(|one| one.form) {
             if self.entry_of(strongest, &form).is_none() {
                 self.add_form(strongest, form)?;

@@ -39,6 +39,10 @@ pub(super) fn of(
         table.extend(steps.iter().flat_map(|step| step.workload.clone()));
         workloads.extend(supported(table, store, time)?);
     }
+    // The fallback below would restore a removed workload, so a form that needs it is invalid.
+    if has_removed && workloads.iter().all(|one| one.name.model.is_some()) {
+        workloads.clear();
+    }
     if has_removed || workloads.is_empty() && template.needs_workload {
         return Ok(workloads);
     }
