@@ -40,10 +40,13 @@ impl RecentWrites {
         self.0.push_back(range);
     }
 
-    pub fn any_spans_pages(&self) -> bool {
-        self.0
+    /// Returns the number of the last page of the latest write that spans several pages.
+    pub fn last_spanned_page(&self) -> Option<u64> {
+        let spanning = self
+            .0
             .iter()
-            .any(|range| range.end.div_ceil(PAGE) > range.start / PAGE + 1)
+            .rfind(|range| range.end.div_ceil(PAGE) > range.start / PAGE + 1)?;
+        Some((spanning.end - 1) / PAGE)
     }
 
     /// Reads the writes before a power loss. Overlapping writes are omitted, because the complete result of one would

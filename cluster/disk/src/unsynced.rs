@@ -25,6 +25,8 @@ pub struct Unsynced {
     /// The smallest size that the file was truncated to since it was last closed.
     cut_to: Option<u64>,
     writes: RecentWrites,
+    /// If set, a power loss keeps exactly the pages before this one.
+    tear_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -295,8 +297,9 @@ impl Unsynced {
         self.pages.values_mut().for_each(Page::sync_failed);
     }
 
-    pub fn has_tearable_write(&self) -> bool {
-        self.writes.any_spans_pages()
+    pub fn prepare_tear(&mut self) -> bool {
+        self.tear_at = self.writes.last_spanned_page();
+        self.tear_at.is_some()
     }
 
     pub fn recent_writes(&self, file: &File) -> io::Result<Vec<WriteContent>> {
@@ -360,7 +363,13 @@ impl Unsynced {
         for (&number, page) in self.pages.range(..sizes.most().div_ceil(PAGE)) {
             let latest = read_page(file, number)?;
             let contents = page.contents(&latest, journal, file_system.writes_in_place());
-            let (content, is_written) = chooser.content(contents, page.durable.is_some());
+            let (content, is_written) = match self.tear_at {
+                Some(tear) => {
+                    let version = if number < tear { contents.len() - 1 } else { 0 };
+                    (contents[version].clone(), version > 0)
+                }
+                None => chooser.content(contents, page.durable.is_some()),
+            };
             if is_written {
                 end = (number + 1) * PAGE;
             }
@@ -469,9 +478,9 @@ mod tests {
         ] {
             let (file, mut unsynced) = (file(b"durable"), Unsynced::default());
             write(&file, &mut unsynced, 7, &[1; 4089]);
-            assert!(!unsynced.has_tearable_write());
+            assert!(!unsynced.prepare_tear());
             write(&file, &mut unsynced, PAGE, &[1; 911]);
-            assert!(unsynced.has_tearable_write());
+            assert!(unsynced.prepare_tear());
             write(&file, &mut unsynced, 5007, &[2; 10]);
             let writes = unsynced.recent_writes(&file).unwrap();
             file.set_len(size).unwrap();
@@ -480,6 +489,25 @@ mod tests {
                 is_torn,
                 "{size}"
             );
+        }
+    }
+
+    #[test]
+    fn a_prepared_tear_happens_with_every_seed_until_the_next_sync() {
+        for (seed, is_synced) in (0..20).zip([false, true].into_iter().cycle()) {
+            let (file, mut unsynced) = (file(&[0; 9000]), Unsynced::default());
+            write(&file, &mut unsynced, 4000, &[1; 200]);
+            assert!(unsynced.prepare_tear());
+            if is_synced {
+                unsynced.synced(&file).unwrap();
+                assert_eq!(unsynced.tear_at, None);
+                continue;
+            }
+            let mut chooser = Chooser::new(FileSystem::Ext4, seed);
+            unsynced
+                .lose_some(&file, FileSystem::Ext4, u64::MAX, &mut chooser)
+                .unwrap();
+            assert_eq!(content(&file)[4095..4097], [1, 0]);
         }
     }
 

@@ -59,9 +59,10 @@ impl<'a> Place<'a> {
         self.part.is_some_and(needs)
     }
 
-    /// Returns whether the file has an unsynced write that spans several pages.
-    pub fn has_tearable_write(&self) -> bool {
-        lock(&self.node.unsynced).has_tearable_write()
+    /// Returns whether the file has an unsynced write that spans several pages. If so, a power loss before the next sync
+    /// keeps all but the last of those pages.
+    pub fn prepare_tear(&self) -> bool {
+        lock(&self.node.unsynced).prepare_tear()
     }
 
     pub fn ends_with(&self, end: &Path) -> bool {

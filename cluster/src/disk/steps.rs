@@ -224,7 +224,7 @@ impl Watcher for DiskSteps {
         if let Some(wanted) = &mut state.wanted
             && action == Action::Sync
             && wanted.pattern.event == Some(FileEvent::Tearable)
-            && location.has_tearable_write()
+            && location.prepare_tear()
         {
             wanted.observe(DiskStep {
                 event: FileEvent::Tearable,
