@@ -79,9 +79,12 @@ impl Files {
         changes: &mut Changes,
         file_system: FileSystem,
     ) -> io::Result<Vec<u64>> {
-        let written = self.journal.written(file_system);
+        let mut written = self.journal.written(file_system);
         if !file_system.syncs_journal() {
             changes.keep_synced()?;
+            // Any later sync persists the rename of a synced file, unless the journal was committed between that
+            // file's sync and its rename. Losing a rename therefore implies a commit just before it.
+            written = written.max(changes.last_rename().map_or(0, |number| number - 1));
         }
         let mut numbers: BTreeSet<u64> = changes.numbers().collect();
         for node in self.nodes.all() {

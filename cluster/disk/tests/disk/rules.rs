@@ -163,6 +163,30 @@ fn btrfs_sync_does_not_commit_earlier_files() {
 }
 
 #[test]
+fn btrfs_loses_only_the_last_rename_of_a_synced_file() {
+    let make = |dir: &Path| {
+        for name in ["first", "second"] {
+            let temporary = dir.join(name).with_extension("tmp");
+            File::create(&temporary).unwrap().sync_all().unwrap();
+            fs::rename(temporary, dir.join(name)).unwrap();
+        }
+    };
+    let inspect = |dir: &Path| {
+        format!(
+            "{} {}",
+            dir.join("first").exists(),
+            dir.join("second").exists()
+        )
+    };
+    leaves(
+        FileSystem::Btrfs,
+        make,
+        inspect,
+        &["true false", "true true"],
+    );
+}
+
+#[test]
 fn overwritten_page_can_be_torn() {
     let write = |dir: &Path| write_at(&dir.join("a"), PAGE, &[b'B'; PAGE]);
     let inspect = |dir: &Path| pages(&dir.join("a"));
