@@ -32,6 +32,9 @@ use crate::observer::RunState;
 const TAIL: Duration = Duration::from_secs(2);
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
+/// The additional time for the final reads with several Raft groups. The locks of a crashed transaction coordinator
+/// block reads until they expire.
+const LOCK_EXPIRY: Duration = Duration::from_secs(30);
 /// The timeout for the final reads after the majority was lost. It is short because a correct store cannot serve reads
 /// without a majority.
 const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -144,6 +147,7 @@ async fn phases(
     environment.end_phase("main");
     let read_within = match early.lost_majority.get() {
         Some(_) => LOST_FINAL_READS_TIMEOUT,
+        None if running.plan.cluster.groups > 1 => FINAL_READS_TIMEOUT + LOCK_EXPIRY,
         None => FINAL_READS_TIMEOUT,
     };
     environment.info.ended_early = early.cause();
