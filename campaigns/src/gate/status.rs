@@ -71,22 +71,26 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
 }
 
 fn unreached<'a>(plan: &PlanSamples, situation: &'a str, has_previous: bool) -> PlanStatus<'a> {
+    let (reached, others): (Vec<_>, Vec<_>) = plan
+        .previous
+        .iter()
+        .partition(|one| one.situations.contains_key(situation));
+    // An inconclusive trial may have ended before it could reach the situation.
+    let missed = others.iter().filter(|one| one.gap.is_none()).count();
+    let needs_previous = has_previous && reached.len() + missed < MISSES;
     let next = if plan.current().filter(|one| !one.is_restored).count() < ATTEMPTS {
         Some(BuildSide::Candidate)
     } else {
-        (has_previous && plan.previous.len() < MISSES).then_some(BuildSide::Previous)
+        let attempts = plan.previous.iter().filter(|one| !one.is_restored).count();
+        (needs_previous && attempts < ATTEMPTS).then_some(BuildSide::Previous)
     };
-    let on_previous = plan
-        .previous
-        .iter()
-        .filter(|one| one.situations.contains_key(situation))
-        .count();
     PlanStatus::Unreached {
         situation,
         next,
         is_out_of_reach: next.is_none()
+            && !needs_previous
             && plan.conclusive() >= MISSES
-            && 2 * on_previous <= plan.previous.len(),
+            && reached.len() <= missed,
     }
 }
 

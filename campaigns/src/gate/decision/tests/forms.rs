@@ -38,7 +38,12 @@ fn a_situation_that_only_the_candidate_misses_blocks() {
         situations: [(id.to_owned(), 1.into())].into(),
         ..missed.clone()
     };
-    for (previous, verdict) in [(&missed, Valid), (&reached, Inconclusive)] {
+    let failed = BuildSample::of(&result("extra", Inconclusive, &[]).trial);
+    for (previous, verdict) in [
+        (&missed, Valid),
+        (&reached, Inconclusive),
+        (&failed, Inconclusive),
+    ] {
         let report = decided(&gate(
             vec![plan("extra", "chosen", &missed, previous)],
             &[id],
