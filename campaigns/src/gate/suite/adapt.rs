@@ -178,6 +178,11 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         }
     }
     if faults.iter().all(|fault| fault.kind != &MEMBER) {
+        if template.needs.contains(&StoreRequirement::Members) {
+            bail!(Inapplicable(
+                "the store supports none of its membership changes".to_owned()
+            ));
+        }
         cluster.spares = 0;
     }
     let workloads = workloads::of(template, form, store, time)?;
@@ -221,8 +226,8 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
     Ok(plan)
 }
 
-/// Completes a power loss that names no file system. Btrfs keeps the least unsynced data, and this `draw` discards its
-/// entire uncommitted journal. Without `like`, a power loss discards more than any real file system does.
+/// Completes a power loss that names no file system. Btrfs keeps the least unsynced data, and this `draw` discards as
+/// much of its journal as possible. Without `like`, a power loss discards more than any real file system does.
 fn with_file_system(mut entry: Table) -> Table {
     if entry.get("fault").and_then(Value::as_str) == Some(POWER_LOSS.name) {
         entry.entry("like").or_insert("btrfs".into());

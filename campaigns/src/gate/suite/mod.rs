@@ -14,7 +14,7 @@ use anyhow::Context;
 use keyquake_cluster::KmsKind;
 use keyquake_nemesis::POWER_LOSS;
 use keyquake_plan::{Plan, RuntimeName};
-use keyquake_systems::SystemName;
+use keyquake_systems::{StoreFacts, SystemName};
 use keyquake_trials::situations::SITUATIONS;
 
 use self::adapt::Inapplicable;
@@ -64,7 +64,7 @@ pub struct SuitePlan {
 pub struct OmittedPlan {
     pub name: String,
     pub reason: String,
-    /// What therefore goes untested, although the store has it.
+    /// The features of the store that are not tested as a result.
     pub untested: Vec<String>,
 }
 
@@ -90,46 +90,31 @@ pub fn is_upgrade(name: &str) -> bool {
 pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
     let store = keyquake_systems::facts(options.system);
     let mut suite = Suite::default();
-    let mut applied = Vec::new();
-    for (name, text) in sources(&store) {
-        if applied.contains(&name) {
-            continue;
-        }
+    for alternatives in sources(&store).chunk_by(|(one, _), (other, _)| one == other) {
+        let name = alternatives[0].0.clone();
         let context = || format!("failed to prepare the gate's plan `{name}`");
-        let template: Template = toml::from_str(&text).with_context(context)?;
-        let forms = PlanForms::new(template, &store, options);
+        let forms = choose_template(alternatives, &store, options).with_context(context)?;
         let template = &forms.template;
         let omitted = |reason: &str, untested| OmittedPlan {
             name: name.clone(),
             reason: reason.to_owned(),
             untested,
         };
-        let plan = match forms
-            .plan(&PlanForm::new())
-            .map_err(anyhow::Error::downcast)
+        let plan = forms.plan(&PlanForm::new());
+        if let Some(Inapplicable(reason)) =
+            plan.as_ref().err().and_then(anyhow::Error::downcast_ref)
         {
-            Err(Ok(Inapplicable(reason))) => {
-                // A release that lacks a stage has none of its situations.
-                let is_reachable = template.since.is_none() && !store.has_rollout;
-                let situations = SITUATIONS.iter().filter(|one| {
-                    is_reachable && template.situations.contains(&one.id) && one.applies_to(&store)
-                });
-                suite
-                    .inapplicable
-                    .retain(|one| one.name != name || store.has_rollout);
-                if suite.inapplicable.iter().all(|one| one.name != name) {
-                    suite.inapplicable.push(omitted(
-                        &reason,
-                        situations.map(|one| one.title.clone()).collect(),
-                    ));
-                }
-                continue;
-            }
-            Err(Err(error)) => Err(error),
-            Ok(plan) => Ok(plan),
-        };
-        applied.push(name.clone());
-        suite.inapplicable.retain(|one| one.name != name);
+            // A release from before a stage has none of that stage's situations.
+            let is_reachable = template.since.is_none() && !store.has_rollout;
+            let situations = SITUATIONS.iter().filter(|one| {
+                is_reachable && template.situations.contains(&one.id) && one.applies_to(&store)
+            });
+            suite.inapplicable.push(omitted(
+                reason,
+                situations.map(|one| one.title.clone()).collect(),
+            ));
+            continue;
+        }
         if let Some(reason) = missing_option(&name, template, options) {
             suite.inapplicable.push(omitted(reason, Vec::new()));
             continue;
@@ -155,6 +140,29 @@ pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
         }
     }
     Ok(suite)
+}
+
+/// Returns the first template that applies, or else the one whose reason is most relevant to the store. The
+/// alternatives start with the one for the rollout, and end with the most general one.
+fn choose_template(
+    alternatives: &[(String, String)],
+    store: &StoreFacts,
+    options: &SuiteOptions<'_>,
+) -> anyhow::Result<PlanForms> {
+    let mut fallback = None;
+    for (_, text) in alternatives {
+        let forms = PlanForms::new(toml::from_str(text)?, store, options);
+        if !forms
+            .plan(&PlanForm::new())
+            .is_err_and(|error| error.is::<Inapplicable>())
+        {
+            return Ok(forms);
+        }
+        if fallback.is_none() || !store.has_rollout {
+            fallback = Some(forms);
+        }
+    }
+    fallback.context("the plan has no template")
 }
 
 /// Returns the reason why a template does not apply to the gate's builds or settings.

@@ -46,7 +46,7 @@ impl StoreRequirement {
                 .iter()
                 .all(|change| steps.member_changes.contains(change))
             }),
-            // A store may refuse this as a precaution. Only the rollout's rules say that it must not.
+            // A store may refuse this as a precaution. Only the rollout's specification forbids that.
             Self::DegradedJoins => store.has_rollout,
             Self::Groups => store.has_raft_groups,
             Self::Encryption => store.has_encryption,

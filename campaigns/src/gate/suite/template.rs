@@ -1,12 +1,12 @@
 //! The files in `plans/`. Each is a plan without a store, with a few additional keys that state where it applies.
 //!
-//! A template describes a test of a correct store. Its `[[weaker]]` steps declare what may be left out if a store has an
+//! A template describes a test of a correct store. Its `[[weaker]]` steps declare what may be omitted if a store has an
 //! old bug.
 //!
 //! - A `release` is either `candidate` (the default) or `previous`.
-//! - The workload `*` stands for each workload over each protocol that the store supports.
+//! - The workload `*` expands to each workload over each protocol that the store supports, except those that are listed.
 //! - A workload or fault with `unless = "STEP"` is removed by that step, and one with `only = "STEP"` is added by it. One
-//!   with `needs` is removed if the store lacks that fact.
+//!   with `needs` is removed if the store does not meet that requirement.
 
 use keyquake_systems::StoreFacts;
 use serde::Deserialize;
@@ -34,7 +34,7 @@ macro_rules! source {
     };
 }
 
-/// The templates, most valuable first. Of those that share a name, a store gets the first that applies to it.
+/// The templates, most valuable first. Those that share a name are adjacent, and a store gets the first that applies.
 pub(super) const SOURCES: &[TemplateSource] = &[
     source!("upgrade"),
     source!("upgrade", "upgrade-without-transfer"),

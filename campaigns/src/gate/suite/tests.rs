@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keyquake_nemesis::FaultKind;
-use keyquake_operator::{Release, Roll};
+use keyquake_operator::{MemberChange, Release, Roll};
 use keyquake_plan::Encryption;
 use keyquake_workloads::{Protocol, WORKLOADS};
 
@@ -334,4 +334,20 @@ fn manual_accounts_for_every_startup_guard() {
     for guard in guards {
         assert!(suite.contains(guard), "{guard}");
     }
+}
+
+#[test]
+fn membership_plan_without_a_supported_change_does_not_apply() {
+    let system = "etcd".parse().unwrap();
+    let available = Available::new(system, |_| None);
+    let mut store = keyquake_systems::facts(system);
+    store.maintenance.as_mut().unwrap().member_changes = [MemberChange::AddVoter].into();
+    let template = toml::from_str(include_str!("plans/membership.toml")).unwrap();
+    let forms = PlanForms::new(template, &store, &options(system, &available));
+    assert!(
+        forms
+            .plan(&PlanForm::new())
+            .unwrap_err()
+            .is::<Inapplicable>()
+    );
 }

@@ -26,7 +26,7 @@ pub(super) fn of(
     let mut has_removed = false;
     for mut table in select(&template.workloads, form, store)?
         .into_iter()
-        .flat_map(expand)
+        .flat_map(|table| expand(table, template))
     {
         let Some(strongest) = supported(table.clone(), store, time)? else {
             continue;
@@ -66,8 +66,8 @@ pub(super) fn of(
     Ok(workloads)
 }
 
-/// Replaces the workload `*` with each pair of a workload and a protocol.
-fn expand(table: Table) -> Vec<Table> {
+/// Replaces the workload `*` with each pair of a workload and a protocol that the template does not list.
+fn expand(table: Table, template: &Template) -> Vec<Table> {
     if table.get("name").and_then(Value::as_str) != Some("*") {
         return vec![table];
     }
@@ -85,7 +85,14 @@ fn expand(table: Table) -> Vec<Table> {
                     ("keys".to_owned(), 3.into()),
                 ]);
             }
-            all.push(one);
+            let is_same = |listed: &Table| {
+                ["name", "protocol"]
+                    .into_iter()
+                    .all(|key| listed.get(key) == one.get(key))
+            };
+            if !template.workloads.iter().any(is_same) {
+                all.push(one);
+            }
         }
     }
     all
