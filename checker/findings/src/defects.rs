@@ -3,6 +3,7 @@
 
 mod clients;
 mod disks;
+mod earlier_ids;
 mod exits;
 mod follows;
 mod keyless;
@@ -17,7 +18,6 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Judgement};
 
 use crate::context::FindingContext;
-use crate::former_name::former_name;
 use crate::occurrence::FindingOccurrence;
 use crate::roles::Role;
 use crate::severity::Severity;
@@ -25,6 +25,7 @@ use crate::signature::Signature;
 use crate::violation::Circumstances;
 use clients::Symptom;
 pub use clients::power_loss;
+use earlier_ids::EarlierIds;
 
 /// The layer in which a defect appears. The variants are ordered so that a defect's cause is always in the same layer
 /// or an earlier one.
@@ -74,8 +75,6 @@ struct Name {
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
     name: Name,
-    /// The signature that earlier releases gave to this defect.
-    released_name: String,
     /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
     /// For a stale read, the role of the node that served it.
@@ -87,7 +86,7 @@ pub(crate) struct Defect<'a> {
 
 impl<'a> Defect<'a> {
     fn of(invariant: &'a str, finding: &'a Finding, context: &FindingContext) -> Defect<'a> {
-        let (name, released_name) = exits::name(invariant, finding)
+        let name = exits::name(finding)
             .or_else(|| steps::name(invariant, finding, context))
             .or_else(|| outages::name(invariant, finding, context))
             .or_else(|| clients::name(invariant, finding, context))
@@ -95,7 +94,6 @@ impl<'a> Defect<'a> {
         let is_order = name.kind == Kind::Responses(Symptom::Order);
         Defect {
             name,
-            released_name,
             is_symptom: false,
             role: clients::stale_reader(finding, context).filter(|_| is_order),
             invariant,
@@ -133,16 +131,6 @@ impl<'a> Defect<'a> {
     fn about_file(&self, file: Option<&str>) -> Option<String> {
         let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
         self.finding.about.clone().or_else(of_file)
-    }
-
-    fn former_name(&self) -> Signature {
-        former_name(
-            self.invariant,
-            &self.finding.anomaly,
-            self.about_file(self.finding.location.file.as_deref())
-                .as_deref(),
-            exits::released_log_line(self.finding),
-        )
     }
 
     pub fn node(&self) -> Option<&str> {
@@ -184,32 +172,12 @@ impl Group<'_> {
         of_node.find_map(|one| one.finding.said.clone())
     }
 
-    fn occurrence(&self, context: &FindingContext) -> FindingOccurrence {
+    fn occurrence(&self, context: &FindingContext, earlier: &EarlierIds<'_>) -> FindingOccurrence {
         let first = &self.first;
-        let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
-        former.sort();
-        former.dedup();
-        let mut renamed: Vec<Signature> = Vec::new();
-        let alternatives = outages::released_alternatives(first);
-        if !alternatives.is_empty()
-            || self
-                .all()
-                .any(|one| one.released_name != one.name.signature)
-        {
-            // Always list the root cause's previous name first, even if it is unchanged. Otherwise the first name would
-            // be that of a symptom, and a user who accepted only the symptom as a known finding would implicitly accept
-            // the root cause too.
-            let released = self.all().map(|one| one.released_name.clone());
-            for name in released.chain(alternatives).map(Signature::new) {
-                if !renamed.contains(&name) {
-                    renamed.push(name);
-                }
-            }
-        }
         FindingOccurrence {
-            renamed,
+            renamed: earlier.renamed(self),
             signature: Signature::new(first.name.signature.clone()),
-            former: Some(former),
+            former: Some(earlier_ids::former(self)),
             said: self.log_line(),
             severity: Some(first.name.severity),
             title: first.name.title.clone(),
@@ -230,13 +198,14 @@ pub(crate) struct Cause<'a> {
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
     let empty = FindingContext::default();
     let context = context.unwrap_or(&empty);
+    let earlier = EarlierIds::of(&judgement.invariants, context);
     let occurrence = |cause: &Cause<'_>| FindingOccurrence {
         behind: cause
             .consequences
             .iter()
-            .map(|group| group.occurrence(context))
+            .map(|group| group.occurrence(context, &earlier))
             .collect(),
-        ..cause.root.occurrence(context)
+        ..cause.root.occurrence(context, &earlier)
     };
     causes(judgement, context).iter().map(occurrence).collect()
 }
@@ -256,7 +225,7 @@ pub fn startup_exit(explanation: &str, log_line: Option<&str>) -> FindingOccurre
         first,
         others: Vec::new(),
     }
-    .occurrence(&context)
+    .occurrence(&context, &EarlierIds::of(&[], &context))
 }
 
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
@@ -271,7 +240,6 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
     }
     clients::unify(&mut defects, context);
     disks::split_reactivated_keys(&mut defects);
-    disks::unify(&mut defects);
     exits::unify(&mut defects, context);
     keyless::unify(&mut defects, context);
     defects.sort_by_key(|one| (one.name.kind, one.is_symptom, one.time_ns()));

@@ -1,15 +1,14 @@
 //! Groups the findings of a run by cause, and gives each cause an ID that is the same in every run.
 //!
 //! An ID is the hash of a [`Signature`]. Signatures are stable identifiers built from invariants, anomalies and facts,
-//! never from explanations. Users store IDs in files, so the strings that `defects` and `former_name` put into
-//! signatures must never change, even those that read like prose.
+//! never from explanations. Users store IDs in files, so the strings that `defects` puts into signatures
+//! must never change, even those that read like prose.
 
 mod causes;
 mod context;
 mod crash_frames;
 mod defects;
 mod faults;
-mod former_name;
 mod log_template;
 mod occurrence;
 mod roles;

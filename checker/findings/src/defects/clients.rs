@@ -11,7 +11,7 @@ use crate::occurrence::is_timing_related;
 use crate::roles::{Role, is_of_stable_leader, role};
 use crate::severity::Severity;
 
-const LOST_WITH_POWER: &str = "clients: acknowledged writes are lost with the power";
+pub const LOST_WITH_POWER: &str = "clients: acknowledged writes are lost with the power";
 
 /// The kinds of incorrect responses, ordered so that each can be caused by the ones declared before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +72,8 @@ impl Symptom {
         }
     }
 
-    fn description(self) -> &'static str {
+    /// Returns the text that identifies this symptom in signatures.
+    pub fn description(self) -> &'static str {
         match self {
             Symptom::Corrupt => "values that nobody wrote",
             Symptom::Refused => "refused writes take effect",
@@ -83,54 +84,59 @@ impl Symptom {
     }
 }
 
-/// Returns the name of an incorrect response, and its signature in earlier releases.
-pub fn name(
+/// Returns the name of an incorrect response.
+pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
+    let mut name = without_protocol(invariant, finding, context)?;
+    let is_of_rollout = rollout_scope(invariant).is_some() && name.kind != Kind::Unreadable;
+    // A store handles each protocol in different code, so the same symptom may have different causes.
+    if let Some(protocol) = context.protocol(finding).filter(|_| !is_of_rollout) {
+        name.signature += &format!(" over {protocol}");
+        name.title += &format!(" ({protocol} protocol)");
+    }
+    Some(name)
+}
+
+/// Like [`name`], but returns the same name for every protocol.
+pub fn without_protocol(
     invariant: &str,
     finding: &Finding,
     context: &FindingContext,
-) -> Option<(Name, String)> {
-    let (mut name, released) = match Invariant::parse(invariant)? {
-        _ if finding.anomaly == Anomaly::Unreadable => unchanged(Name {
+) -> Option<Name> {
+    Some(match Invariant::parse(invariant)? {
+        _ if finding.anomaly == Anomaly::Unreadable => Name {
             kind: Kind::Unreadable,
             signature: "clients: acknowledged data is unreadable".to_owned(),
             title: "Acknowledged data can no longer be read".to_owned(),
             severity: Severity::DataLoss,
-        }),
-        id @ (Invariant::RolBarrier | Invariant::RolHalt) => return Some(of_rollout(id, finding)),
-        _ if finding.anomaly == Anomaly::MalformedResponse => unchanged(inconsistency(
+        },
+        id @ (Invariant::RolBarrier | Invariant::RolHalt) => {
+            of_rollout(id, rollout_scope(invariant)?, finding)
+        }
+        _ if finding.anomaly == Anomaly::MalformedResponse => inconsistency(
             Kind::Responses(Symptom::Corrupt),
             "clients: malformed responses",
             "Responses don't match their requests",
-        )),
-        Invariant::GroupAtomic => unchanged(inconsistency(
+        ),
+        Invariant::GroupAtomic => inconsistency(
             Kind::Groups,
             "clients: transactions over Raft groups are seen in part",
             "A transaction across Raft groups is not atomic",
-        )),
-        Invariant::GroupOrder => unchanged(inconsistency(
+        ),
+        Invariant::GroupOrder => inconsistency(
             Kind::Groups,
             "clients: transactions over Raft groups have no common order",
             "Transactions across Raft groups have no common order",
-        )),
+        ),
         Invariant::Rev => {
             let signature = format!("revisions: {}", finding.anomaly);
             let title = titles::of_anomaly(invariant, &finding.anomaly);
-            (
-                inconsistency(Kind::Revisions, &signature, &title),
-                "clients: wrong revisions".to_owned(),
-            )
+            inconsistency(Kind::Revisions, &signature, &title)
         }
-        Invariant::Watch => unchanged(of_watch(Kind::Watches, &finding.anomaly)),
+        Invariant::Watch => of_watch(Kind::Watches, &finding.anomaly),
         Invariant::Obj => of_object(finding, context),
         id if Invariant::OF_CLIENTS.contains(&id) => of_key(finding, context),
         _ => return None,
-    };
-    // A store handles each protocol in different code, so the same symptom may have different causes.
-    if let Some(protocol) = context.protocol(finding) {
-        name.signature += &format!(" over {protocol}");
-        name.title += &format!(" ({protocol} protocol)");
-    }
-    Some((name, released))
+    })
 }
 
 fn inconsistency(kind: Kind, signature: &str, title: &str) -> Name {
@@ -142,31 +148,28 @@ fn inconsistency(kind: Kind, signature: &str, title: &str) -> Name {
     }
 }
 
-fn unchanged(name: Name) -> (Name, String) {
-    let released = name.signature.clone();
-    (name, released)
-}
-
 fn of_watch(kind: Kind, anomaly: &str) -> Name {
     let title = titles::of_anomaly(Invariant::Watch.as_str(), anomaly);
     inconsistency(kind, &format!("watches: {anomaly}"), &title)
 }
 
+/// For a rollout invariant that clients can observe, returns its suffixes for the signature and for the title.
+pub fn rollout_scope(invariant: &str) -> Option<(&'static str, &'static str)> {
+    match Invariant::parse(invariant)? {
+        Invariant::RolBarrier => Some((
+            " at the raft cutover",
+            " when Raft log encryption is enabled",
+        )),
+        Invariant::RolHalt => Some((" by a halted node", " on a halted node")),
+        _ => None,
+    }
+}
+
 /// Names an anomaly that occurred during the Raft cutover or on a halted node.
-fn of_rollout(invariant: Invariant, finding: &Finding) -> (Name, String) {
+fn of_rollout(invariant: Invariant, scope: (&str, &str), finding: &Finding) -> Name {
     let symptom = Symptom::of(finding);
     let kind = Kind::Rollout(symptom);
-    let (scope, released) = match invariant {
-        Invariant::RolBarrier => (
-            (
-                " at the raft cutover",
-                " when Raft log encryption is enabled",
-            ),
-            symptom.min(Symptom::Lost),
-        ),
-        _ => ((" by a halted node", " on a halted node"), symptom),
-    };
-    let name = if is_timing_related(&finding.anomaly) {
+    if is_timing_related(&finding.anomaly) {
         Name {
             kind,
             signature: format!("clients: no service{}", scope.0),
@@ -175,7 +178,7 @@ fn of_rollout(invariant: Invariant, finding: &Finding) -> (Name, String) {
         }
     } else if finding.anomaly == Anomaly::ProposedTwice {
         // The audit finds this anomaly in the Raft log, whether or not a client noticed it.
-        disks::name(invariant.as_str(), finding).0
+        disks::name(invariant.as_str(), finding)
     } else if invariant == Invariant::RolBarrier
         && (symptom == Symptom::Lost || finding.anomaly == Anomaly::StaleRead)
     {
@@ -186,19 +189,14 @@ fn of_rollout(invariant: Invariant, finding: &Finding) -> (Name, String) {
         )
     } else {
         symptom.name(kind, scope)
-    };
-    if finding.anomaly == Anomaly::Unavailable {
-        return unchanged(name);
     }
-    (name, released.name(kind, scope).signature)
 }
 
-fn of_object(finding: &Finding, context: &FindingContext) -> (Name, String) {
+fn of_object(finding: &Finding, context: &FindingContext) -> Name {
     let symptom = Symptom::of(finding);
     let kind = Kind::Objects(symptom);
     let workload = finding.about.as_deref().unwrap_or("objects");
     let scope = format!(" in the {workload} workload");
-    let released = format!("clients: {workload}: {}", symptom.description());
     let specific = |title: &str| {
         inconsistency(
             kind,
@@ -206,35 +204,24 @@ fn of_object(finding: &Finding, context: &FindingContext) -> (Name, String) {
             &format!("{title}{scope}"),
         )
     };
-    let name = match (workload, Anomaly::parse(&finding.anomaly)) {
+    match (workload, Anomaly::parse(&finding.anomaly)) {
         ("commands", _) => {
             let command = finding.mechanism.as_deref().unwrap_or_default();
-            return unchanged(inconsistency(
+            inconsistency(
                 kind,
                 &format!("clients: commands: {command}"),
                 &format!("Wrong response to {command}"),
-            ));
+            )
         }
         // All counter anomalies share a signature, because one lost increment makes all later responses incorrect.
-        ("counter", _) => {
-            return unchanged(inconsistency(
-                kind,
-                "clients: counter: wrong counts",
-                "Counters have wrong values",
-            ));
-        }
+        ("counter", _) => inconsistency(
+            kind,
+            "clients: counter: wrong counts",
+            "Counters have wrong values",
+        ),
         // The lists of this workload are the events that a watcher received.
         ("watch", _) if symptom == Symptom::Twice => {
             of_watch(kind, Anomaly::RepeatedEvent.as_str())
-        }
-        // Earlier releases reported an addition that found its own element as a value that nobody wrote.
-        (_, Some(Anomaly::DuplicateWrite)) => {
-            let name = Name {
-                signature: released,
-                ..symptom.name(kind, ("", &scope))
-            };
-            let former = Symptom::Corrupt.description();
-            return (name, format!("clients: {workload}: {former}"));
         }
         (_, Some(Anomaly::DeletedValue)) => {
             let mut name = specific("Deleted values reappear");
@@ -250,31 +237,16 @@ fn of_object(finding: &Finding, context: &FindingContext) -> (Name, String) {
         (_, Some(Anomaly::UnsentMessage)) => specific("Unsent messages are delivered"),
         (_, Some(Anomaly::WrongSize)) => specific("Sizes are wrong"),
         _ => Name {
-            signature: released.clone(),
+            signature: format!("clients: {workload}: {}", symptom.description()),
             ..symptom.name(kind, ("", &scope))
         },
-    };
-    (name, released)
+    }
 }
 
 /// Names an anomaly of a register or a list.
-fn of_key(finding: &Finding, context: &FindingContext) -> (Name, String) {
+fn of_key(finding: &Finding, context: &FindingContext) -> Name {
     let symptom = Symptom::of(finding);
-    let general = symptom.name(Kind::Responses(symptom), ("", ""));
-    // Earlier releases blamed a power loss whenever it was the next fault.
-    let faults = &context.released_faults;
-    let next = last_write(finding, context).and_then(|write| {
-        faults
-            .active(write.invoked_ns, write.last_ns())
-            .or_else(|| faults.next(write.last_ns()))
-    });
-    let released = match next {
-        Some(fault) if fault.loses_until_ns.is_some() && symptom == Symptom::Lost => {
-            LOST_WITH_POWER.to_owned()
-        }
-        _ => general.signature.clone(),
-    };
-    let name = if symptom == Symptom::Order {
+    if symptom == Symptom::Order {
         stale_reads(stale_reader(finding, context))
     } else if power_loss(finding, context).is_some() {
         Name {
@@ -282,12 +254,14 @@ fn of_key(finding: &Finding, context: &FindingContext) -> (Name, String) {
             ..symptom.name(Kind::PowerLoss, ("", " after a power loss"))
         }
     } else {
-        general
-    };
-    (name, released)
+        symptom.name(Kind::Responses(symptom), ("", ""))
+    }
 }
 
-fn last_write<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a RecordedOperation> {
+pub fn last_write<'a>(
+    finding: &Finding,
+    context: &'a FindingContext,
+) -> Option<&'a RecordedOperation> {
     context
         .operations(finding)
         .filter(|one| one.changes)
@@ -331,7 +305,7 @@ pub fn stale_reader(finding: &Finding, context: &FindingContext) -> Option<Role>
     role(finding, context, &context.faults).filter(|_| finding.anomaly == Anomaly::StaleRead)
 }
 
-fn stale_reads(role: Option<Role>) -> Name {
+pub fn stale_reads(role: Option<Role>) -> Name {
     let (scope, title) = match role {
         None => ("", Symptom::Order.title()),
         Some(Role::Leader) => (" of the leader", "Stale read from the leader"),
@@ -352,12 +326,6 @@ fn stale_reads(role: Option<Role>) -> Name {
 /// stale read from a stable leader, whose local state is current.
 pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
     let is_order = |one: &Defect<'_>| one.name.kind == Kind::Responses(Symptom::Order);
-    // Earlier releases named all of these anomalies after the most general role in the run.
-    let roles = defects
-        .iter()
-        .filter(|one| is_order(one))
-        .filter_map(|one| role(one.finding, context, &context.released_faults));
-    let released = stale_reads(roles.max()).signature;
     let followers = Vec::from_iter(
         defects
             .iter()
@@ -365,7 +333,6 @@ pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
             .cloned(),
     );
     for defect in defects.iter_mut().filter(|one| is_order(one)) {
-        defect.released_name.clone_from(&released);
         let protocol = context.protocol(defect.finding);
         if defect.role == Some(Role::CutOff)
             && !is_of_stable_leader(defect.finding, context)

@@ -35,8 +35,8 @@ const SAME: [(Anomaly, &str); 10] = [
     (Anomaly::MemberUnserved, "a node serves no client"),
 ];
 
-/// Returns the name of a finding of the audit, and its signature in earlier releases.
-pub fn name(invariant: &str, finding: &Finding) -> (Name, String) {
+/// Returns the name of a finding of the audit.
+pub fn name(invariant: &str, finding: &Finding) -> Name {
     let anomaly = finding.anomaly.as_str();
     let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
         _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
@@ -49,14 +49,9 @@ pub fn name(invariant: &str, finding: &Finding) -> (Name, String) {
     };
     let path = finding.location.file.as_deref();
     let file = path.map(significant_part).map(purpose);
-    let is_leak = Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
+    let is_leak = is_leak(invariant);
     // The mechanism of a leak is the log statement that printed it.
     let mechanism = finding.mechanism.as_deref().filter(|_| !is_leak);
-    let released_mechanism = mechanism.filter(|_| anomaly != Anomaly::ClearAboveCutover);
-    let released = canonical(
-        anomaly,
-        released_mechanism.or(path.map(purpose).filter(|_| is_leak)),
-    );
     let detail = match Anomaly::parse(anomaly) {
         // The mechanism of a difference depends on which disk copy revealed it.
         Some(Anomaly::RowDiffers | Anomaly::RowMissing) => None,
@@ -78,11 +73,16 @@ pub fn name(invariant: &str, finding: &Finding) -> (Name, String) {
         name.signature += &format!(": {statement}");
         name.title = format!("Plaintext values in the log message `{statement}`");
     }
-    (name, signature(released))
+    name
+}
+
+/// Returns whether the violations of an invariant are secrets in a file.
+pub fn is_leak(invariant: &str) -> bool {
+    Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret])
 }
 
 /// Treats a plaintext value in the Raft log as an unencrypted entry.
-fn canonical<'a>(anomaly: &'a str, detail: Option<&'a str>) -> (&'a str, Option<&'a str>) {
+pub fn canonical<'a>(anomaly: &'a str, detail: Option<&'a str>) -> (&'a str, Option<&'a str>) {
     match detail {
         Some("log") if anomaly == Anomaly::CanaryInTheClear => {
             (Anomaly::ClearAboveCutover.as_str(), None)
@@ -91,7 +91,7 @@ fn canonical<'a>(anomaly: &'a str, detail: Option<&'a str>) -> (&'a str, Option<
     }
 }
 
-fn signature((anomaly, detail): (&str, Option<&str>)) -> String {
+pub fn signature((anomaly, detail): (&str, Option<&str>)) -> String {
     let same = SAME.iter().find(|(known, _)| anomaly == *known);
     let what = same.map_or(anomaly, |(_, name)| name);
     match detail {
@@ -115,25 +115,6 @@ pub fn split_reactivated_keys(defects: &mut [Defect<'_>]) {
         {
             name.signature += " again";
             name.title += " that has reappeared";
-        }
-    }
-}
-
-/// Sets the earlier signature of the differences between replicas, which were all named after the largest one.
-pub fn unify(defects: &mut [Defect<'_>]) {
-    let is_difference = |one: &Defect<'_>| {
-        one.finding
-            .is_any(&[Anomaly::RowDiffers, Anomaly::RowMissing])
-    };
-    let explained = defects
-        .iter()
-        .filter(|one| is_difference(one) && one.finding.mechanism.is_some());
-    if let Some(largest) = explained
-        .max_by_key(|one| one.finding.places)
-        .map(|one| one.released_name.clone())
-    {
-        for defect in defects.iter_mut().filter(|one| is_difference(one)) {
-            defect.released_name.clone_from(&largest);
         }
     }
 }
@@ -174,7 +155,7 @@ pub fn kind_of_file(path: &str) -> &'static str {
 
 /// Returns the purpose of a file. This is more specific than [`kind_of_file`], which the signatures of earlier
 /// versions use.
-fn purpose(path: &str) -> &'static str {
+pub fn purpose(path: &str) -> &'static str {
     let lower = path.to_lowercase();
     match kind_of_file(path) {
         _ if lower.contains(".part") => "temporary file",

@@ -1,20 +1,20 @@
 //! Names process exits, halts and failed starts after the store's error, regardless of how they were detected.
 
-use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Finding;
 use keyquake_record::node_position;
 
-use super::{Defect, Kind, Name, disks};
+use super::{Defect, Kind, Name};
 use crate::context::FindingContext;
-use crate::log_template::{log_template, log_template_with_limit};
+use crate::log_template::log_template_with_limit;
 use crate::severity::Severity;
 use crate::text::shortened;
 
 /// The maximum number of characters that a title quotes from the store's log.
 const QUOTED: usize = 100;
-const NO_REASON: &str = "without a reason in its log";
+pub const NO_REASON: &str = "without a reason in its log";
 /// The anomalies reported for processes that exited or failed to restart.
-const EXITS: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
+pub const EXITS: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
 /// The number of leading words used to identify an error. The first ten are often a prefix shared by all halt messages.
 const ERROR_WORDS_MAX: usize = 40;
 /// The maximum time between the record of a process's exit and the record of its failed restart.
@@ -22,13 +22,8 @@ const SAME_FAILURE_NS: u64 = 2_000_000_000;
 /// The log levels that are stripped from a log line.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
-/// Returns the name of an exit or a failed restart, and its signature in earlier releases.
-pub fn name(invariant: &str, finding: &Finding) -> Option<(Name, String)> {
-    // Earlier releases reported a restarted node that only returns errors as a failed restart.
-    if invariant == Invariant::RolRestart && finding.anomaly == Anomaly::MemberUnserved {
-        let (name, _) = disks::name(Invariant::Avail.as_str(), finding);
-        return Some((name, signature(NO_REASON)));
-    }
+/// Returns the name of an exit or a failed restart.
+pub fn name(finding: &Finding) -> Option<Name> {
     if !finding.is_any(&EXITS) {
         return None;
     }
@@ -46,7 +41,7 @@ pub fn name(invariant: &str, finding: &Finding) -> Option<(Name, String)> {
             )
         }
     });
-    Some((name, released_name(finding, NO_REASON)))
+    Some(name)
 }
 
 /// Returns the name of a failure for which the store logged an error.
@@ -83,22 +78,8 @@ fn failure(signature: String, title: String) -> Name {
     }
 }
 
-fn signature(reason: &str) -> String {
+pub fn signature(reason: &str) -> String {
     format!("nodes: a process ends: {reason}")
-}
-
-/// Returns the signature of a failure in earlier releases. `fallback` is the reason to use if none was logged.
-pub fn released_name(finding: &Finding, fallback: &str) -> String {
-    let logged = released_log_line(finding)
-        .map(reason)
-        .filter(|reason| !reason.is_empty());
-    signature(logged.as_deref().unwrap_or(fallback))
-}
-
-/// Returns the log line from which released versions derive a finding's name. They record none for a failed restart.
-pub fn released_log_line(finding: &Finding) -> Option<&str> {
-    let line = finding.said.as_deref();
-    line.filter(|_| finding.anomaly != Anomaly::FailedRestart)
 }
 
 /// Gives a failed restart whose finding has no log line the same name as the exit of the same process.
@@ -141,14 +122,8 @@ fn error_key(line: &str) -> String {
     )
 }
 
-/// Returns the reason given in a log line: the error name if there is one, or else the first few words with numbers,
-/// times, addresses and paths removed.
-fn reason(log_line: &str) -> String {
-    error_name(log_line).map_or_else(|| log_template(&without_logger(log_line)), str::to_owned)
-}
-
 /// Returns the first Go-style error name in a log line, such as `ErrKEKMismatch`.
-fn error_name(line: &str) -> Option<&str> {
+pub fn error_name(line: &str) -> Option<&str> {
     let is_error = |word: &&str| {
         let rest = word.strip_prefix("Err");
         rest.is_some_and(|rest| rest.starts_with(|ch: char| ch.is_ascii_uppercase()))
@@ -157,7 +132,7 @@ fn error_name(line: &str) -> Option<&str> {
         .find(is_error)
 }
 
-fn without_logger(line: &str) -> String {
+pub fn without_logger(line: &str) -> String {
     let words = line.split_whitespace().filter(|word| !is_of_logger(word));
     words.collect::<Vec<_>>().join(" ")
 }

@@ -39,12 +39,7 @@ pub fn unify(defects: &mut Vec<Defect<'_>>, context: &FindingContext) {
                 && one.time_ns() >= since_ns
                 && !one.is_of_clients()
         };
-        let restates = |one: &Defect<'_>| {
-            is_on_node(one)
-                && (one.finding.is_any(&WITHOUT_KEYS)
-                    || one.finding.is_any(&DIFFERENCES)
-                    || one.finding.anomaly == Anomaly::SnapshotLosesCutover)
-        };
+        let restates = |one: &Defect<'_>| is_on_node(one) && shows_missing_sidecar(one);
         if defects.iter().any(restates) {
             defects
                 .iter_mut()
@@ -53,10 +48,20 @@ pub fn unify(defects: &mut Vec<Defect<'_>>, context: &FindingContext) {
         } else if let Some(mut witness) = defects.iter().find(|one| is_on_node(one)).cloned() {
             // Only the run's observations show the missing sidecar, so illustrate it with another finding of the node.
             rename(&mut witness);
-            witness.released_name.clone_from(&witness.name.signature);
             defects.push(witness);
         }
     }
+}
+
+fn shows_missing_sidecar(defect: &Defect<'_>) -> bool {
+    defect.finding.is_any(&WITHOUT_KEYS)
+        || defect.finding.is_any(&DIFFERENCES)
+        || defect.finding.anomaly == Anomaly::SnapshotLosesCutover
+}
+
+/// Returns whether [`unify`] copied this defect to illustrate a node without keys.
+pub fn is_witness(defect: &Defect<'_>) -> bool {
+    defect.name.signature == JOINED_WITHOUT_KEYS && !shows_missing_sidecar(defect)
 }
 
 /// Returns the expected behavior to report for a node that joined without keys. The node's findings cannot provide it,

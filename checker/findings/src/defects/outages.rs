@@ -3,18 +3,14 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
 
-use super::{Defect, Kind, Name};
+use super::{Kind, Name};
 use crate::context::FindingContext;
 use crate::severity::Severity;
 
-const DURING_FAULT: &str = "disks: majority-unserved";
+pub const DURING_FAULT: &str = "disks: majority-unserved";
 
-/// Returns the name of an outage, and its signature in earlier releases.
-pub fn name(
-    invariant: &str,
-    finding: &Finding,
-    context: &FindingContext,
-) -> Option<(Name, String)> {
+/// Returns the name of an outage.
+pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
     let anomaly = Anomaly::parse(&finding.anomaly).filter(|_| invariant == Invariant::Avail)?;
     let is_of_node = finding.location.node.is_some();
     let (signature, title) = match anomaly {
@@ -49,39 +45,20 @@ pub fn name(
         }
         _ => return None,
     };
-    let released = match anomaly {
-        Anomaly::MajorityUnserved => DURING_FAULT.to_owned(),
-        _ => signature.clone(),
-    };
-    let name = Name {
+    Some(Name {
         kind: Kind::Service,
         signature,
         title,
         severity: Severity::Availability,
-    };
-    Some((name, released))
+    })
 }
 
-fn unavailable(requests: &str, finding: &Finding) -> String {
+/// Returns the signature of an outage of these requests.
+pub fn unavailable(requests: &str, finding: &Finding) -> String {
     let location = if finding.location.node.is_some() {
         "at a node"
     } else {
         "anywhere"
     };
     format!("clients: no {requests} succeed {location}")
-}
-
-/// Returns the other signatures that earlier releases may have given to an outage.
-///
-/// They named an outage after the first of several detectors that noticed it. That detector may have seen only the
-/// writes, or ignored that a fault was active. A verdict does not show which one would have been first.
-pub fn released_alternatives(defect: &Defect<'_>) -> Vec<String> {
-    let [all, writes] = ["operations", "writes"].map(|what| unavailable(what, defect.finding));
-    if defect.released_name == DURING_FAULT {
-        vec![all, writes]
-    } else if defect.released_name == all {
-        vec![writes]
-    } else {
-        Vec::new()
-    }
 }

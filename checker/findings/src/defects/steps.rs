@@ -9,54 +9,30 @@ use super::{Kind, Name, exits};
 use crate::context::FindingContext;
 use crate::severity::Severity;
 
-/// Returns the name of an unexpected outcome, and its signature in earlier releases.
-pub fn name(
-    invariant: &str,
-    finding: &Finding,
-    context: &FindingContext,
-) -> Option<(Name, String)> {
+/// Returns the name of an unexpected outcome.
+pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
     let (subject, observed) = outcome(finding)?;
-    let expected = finding
-        .time_ns
-        .and_then(|time_ns| context.expected_at(time_ns));
+    let expected = expected(finding, context);
     let is_start = subject.kind == SubjectKind::Start;
-    // Name the defect after the expected outcome rather than the observed one, because a step that should have been
-    // rejected can go on to fail in many different ways.
-    let (result, predicate) = match expected {
-        Some(Outcome::Refused(error)) => (
-            with("not refused", " ", error.as_deref()),
-            with("is not rejected", " with ", error.as_deref()),
-        ),
-        Some(Outcome::Halts(error)) => (
-            with("not halted", " ", error.as_deref()),
-            with("does not halt", " with ", error.as_deref()),
-        ),
-        _ if is_start && observed != Outcome::Serves => {
-            let reason = match observed {
-                Outcome::Refused(Some(error)) | Outcome::Halts(Some(error)) => error,
-                other => other.to_string(),
-            };
-            let name = exits::by_error(finding).unwrap_or_else(|| exits::by_outcome(&reason));
-            return Some((name, exits::released_name(finding, &reason)));
-        }
-        _ => (observed.to_string(), predicate(&observed)),
-    };
-    let released_step = without_nodes(&subject.key);
-    let released = format!("{invariant}: {released_step}: {result}");
+    if let Some(reason) = failed_start(finding, context) {
+        return Some(exits::by_error(finding).unwrap_or_else(|| exits::by_outcome(&reason)));
+    }
+    let (result, predicate) = mismatch(expected, &observed);
+    let key = without_nodes(&subject.key);
     // If a start should have been rejected, the bug is the missing guard, no matter how the node fails afterwards.
     let is_halt = matches!(observed, Outcome::Halts(_))
         && !is_start
         && !matches!(expected, Some(Outcome::Halts(_)));
     if let Some(name) = exits::by_error(finding).filter(|_| is_halt) {
-        return Some((name, released));
+        return Some(name);
     }
     let must_be_rejected = matches!(expected, Some(Outcome::Refused(_)));
     let step = match &subject.kind {
         // It makes no difference whether the call was sent once, twice or concurrently.
         SubjectKind::Call { call } => call,
         // Voters and learners pass through the same admission check.
-        _ if must_be_rejected && released_step == "add-voter" => "add-learner",
-        _ => &released_step,
+        _ if must_be_rejected && key == "add-voter" => "add-learner",
+        _ => &key,
     };
     let is = |subject: fn(&str) -> StepSubject| without_nodes(&subject("n1").key) == step;
     let title = match &subject.kind {
@@ -87,7 +63,39 @@ pub fn name(
             Severity::of(invariant, &finding.anomaly)
         },
     };
-    Some((name, released))
+    Some(name)
+}
+
+/// Returns the intended outcome of the step that a finding refers to.
+pub fn expected<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a Outcome> {
+    context.expected_at(finding.time_ns?)
+}
+
+/// If a node should have started but did not, returns the name of its error, or else its outcome.
+pub fn failed_start(finding: &Finding, context: &FindingContext) -> Option<String> {
+    let (_, observed) =
+        outcome(finding).filter(|(subject, _)| subject.kind == SubjectKind::Start)?;
+    match (expected(finding, context), observed) {
+        (Some(Outcome::Refused(_) | Outcome::Halts(_)), _) | (_, Outcome::Serves) => None,
+        (_, Outcome::Refused(Some(error)) | Outcome::Halts(Some(error))) => Some(error),
+        (_, other) => Some(other.to_string()),
+    }
+}
+
+/// Describes a wrong outcome, for the signature and for the title. A step that should have been rejected can fail in
+/// many different ways, so it is described by the expected outcome rather than the observed one.
+pub fn mismatch(expected: Option<&Outcome>, observed: &Outcome) -> (String, String) {
+    match expected {
+        Some(Outcome::Refused(error)) => (
+            with("not refused", " ", error.as_deref()),
+            with("is not rejected", " with ", error.as_deref()),
+        ),
+        Some(Outcome::Halts(error)) => (
+            with("not halted", " ", error.as_deref()),
+            with("does not halt", " with ", error.as_deref()),
+        ),
+        _ => (observed.to_string(), predicate(observed)),
+    }
 }
 
 /// If a finding is an unexpected outcome, returns its subject and the observed outcome.
@@ -104,9 +112,7 @@ pub fn outcome(finding: &Finding) -> Option<(StepSubject, Outcome)> {
 
 /// Returns whether a node started even though a startup guard should have stopped it.
 pub fn missed_guard(finding: &Finding, context: &FindingContext) -> bool {
-    let expected = finding
-        .time_ns
-        .and_then(|time_ns| context.expected_at(time_ns));
+    let expected = expected(finding, context);
     matches!(expected, Some(Outcome::Refused(_)))
         && matches!(outcome(finding), Some((subject, Outcome::Serves | Outcome::Halts(_))) if subject.kind == SubjectKind::Start)
 }
@@ -130,7 +136,7 @@ fn with(text: &str, separator: &str, error: Option<&str>) -> String {
 }
 
 /// Returns the subject of a step without node names and numbers. For example, `start of n3` becomes `start`.
-fn without_nodes(subject: &str) -> String {
+pub fn without_nodes(subject: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
     for word in subject.split_whitespace() {
         if !word.contains(|ch: char| ch.is_ascii_digit()) {
