@@ -9,18 +9,16 @@ mod follows;
 mod keyless;
 mod outages;
 mod steps;
-mod titles;
 mod violations;
 
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Finding, Judgement, Severity};
 
 use crate::context::FindingContext;
 use crate::occurrence::FindingOccurrence;
 use crate::roles::Role;
-use crate::severity::Severity;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
 use clients::Symptom;

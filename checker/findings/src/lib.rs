@@ -1,9 +1,10 @@
 //! Groups the findings of a run by cause, and gives each cause an ID that is the same in every run.
 //!
 //! An ID is the hash of a [`Signature`]. Signatures are stable identifiers built from invariants, anomalies and facts,
-//! never from explanations. Users store IDs in files, so the strings that `defects` puts into signatures
-//! must never change, even those that read like prose.
+//! never from explanations. Users store IDs in files, so the strings that `defects` and `anomalies` put into
+//! signatures must never change, even those that read like prose.
 
+mod anomalies;
 mod causes;
 mod context;
 mod crash_frames;
@@ -12,7 +13,6 @@ mod faults;
 mod log_template;
 mod occurrence;
 mod roles;
-mod severity;
 mod signature;
 mod stable_hash;
 mod text;
@@ -22,9 +22,9 @@ pub use causes::root_causes;
 pub use context::FindingContext;
 pub use crash_frames::{add_crash_frames, is_crash};
 pub use defects::{defects, power_loss, startup_exit};
+pub use keyquake_judge::Severity;
 pub use log_template::log_template;
 pub use occurrence::{FindingOccurrence, has, is_timing_related};
-pub use severity::Severity;
 pub use signature::{ID_VERSION, Signature};
 pub use stable_hash::stable_hash;
 pub use text::shortened;

@@ -1,10 +1,10 @@
 //! The occurrence of a defect in one trial.
 
 use keyquake_invariants::{Anomaly, label, meaning};
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 use serde::{Deserialize, Serialize};
 
-use crate::severity::Severity;
+use crate::anomalies;
 use crate::signature::Signature;
 use crate::text::shortened;
 use crate::violation::{Circumstances, Violation};
@@ -92,7 +92,7 @@ impl FindingOccurrence {
 
     pub fn severity(&self) -> Severity {
         self.severity
-            .unwrap_or_else(|| Severity::of(&self.invariant, &self.anomaly))
+            .unwrap_or_else(|| anomalies::name(&self.invariant, &self.anomaly).severity)
     }
 
     /// Returns what should have happened, followed by the invariant's ID and name.

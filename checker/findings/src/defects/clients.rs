@@ -1,15 +1,15 @@
 //! Names the incorrect responses that clients received.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 use keyquake_record::{FaultInterval, RecordedOperation};
 
-use super::{Defect, Kind, Name, disks, titles};
+use super::{Defect, Kind, Name, disks};
+use crate::anomalies;
 use crate::context::FindingContext;
 use crate::faults::ActiveFault;
 use crate::occurrence::is_timing_related;
 use crate::roles::{Role, is_of_stable_leader, role};
-use crate::severity::Severity;
 
 pub const LOST_WITH_POWER: &str = "clients: acknowledged writes are lost with the power";
 
@@ -127,12 +127,8 @@ pub fn without_protocol(
             "clients: transactions over Raft groups have no common order",
             "Transactions across Raft groups have no common order",
         ),
-        Invariant::Rev => {
-            let signature = format!("revisions: {}", finding.anomaly);
-            let title = titles::of_anomaly(invariant, &finding.anomaly);
-            inconsistency(Kind::Revisions, &signature, &title)
-        }
-        Invariant::Watch => of_watch(Kind::Watches, &finding.anomaly),
+        Invariant::Rev => of_anomaly(Kind::Revisions, invariant, &finding.anomaly),
+        Invariant::Watch => of_anomaly(Kind::Watches, invariant, &finding.anomaly),
         Invariant::Obj => of_object(finding, context),
         id if Invariant::OF_CLIENTS.contains(&id) => of_key(finding, context),
         _ => return None,
@@ -148,9 +144,9 @@ fn inconsistency(kind: Kind, signature: &str, title: &str) -> Name {
     }
 }
 
-fn of_watch(kind: Kind, anomaly: &str) -> Name {
-    let title = titles::of_anomaly(Invariant::Watch.as_str(), anomaly);
-    inconsistency(kind, &format!("watches: {anomaly}"), &title)
+fn of_anomaly(kind: Kind, invariant: &str, anomaly: &str) -> Name {
+    let name = anomalies::name(invariant, anomaly);
+    inconsistency(kind, &name.signature, &name.title)
 }
 
 /// For a rollout invariant that clients can observe, returns its suffixes for the signature and for the title.
@@ -220,9 +216,11 @@ fn of_object(finding: &Finding, context: &FindingContext) -> Name {
             "Counters have wrong values",
         ),
         // The lists of this workload are the events that a watcher received.
-        ("watch", _) if symptom == Symptom::Twice => {
-            of_watch(kind, Anomaly::RepeatedEvent.as_str())
-        }
+        ("watch", _) if symptom == Symptom::Twice => of_anomaly(
+            kind,
+            Invariant::Watch.as_str(),
+            Anomaly::RepeatedEvent.as_str(),
+        ),
         (_, Some(Anomaly::DeletedValue)) => {
             let mut name = specific("Deleted values reappear");
             // A store deletes each data type in different code.

@@ -3,8 +3,8 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
 
-use super::{Defect, Kind, Name, titles};
-use crate::severity::Severity;
+use super::{Defect, Kind, Name};
+use crate::anomalies;
 
 /// Anomalies which indicate that a node is missing its keys.
 pub const WITHOUT_KEYS: [Anomaly; 4] = [
@@ -20,20 +20,6 @@ pub const DIFFERENCES: [Anomaly; 3] = [
     Anomaly::KeysDiffer,
 ];
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
-const REPLICAS_DIFFER: &str = "replicas differ";
-/// Anomalies that are different symptoms of the same defect, each with that defect's name.
-const SAME: [(Anomaly, &str); 10] = [
-    (Anomaly::RetiredKeyOnDisk, "a retired key is in use"),
-    (Anomaly::RowUnderRetiredKey, "a retired key is in use"),
-    (Anomaly::CanaryInTheClear, "values in the clear"),
-    (Anomaly::ClearValue, "values in the clear"),
-    (Anomaly::RowDiffers, REPLICAS_DIFFER),
-    (Anomaly::RowMissing, REPLICAS_DIFFER),
-    (Anomaly::SidecarMissing, "a sidecar is lost"),
-    (Anomaly::SidecarIncomplete, "a sidecar is lost"),
-    (Anomaly::LostWithThePower, "a sidecar is lost"),
-    (Anomaly::MemberUnserved, "a node serves no client"),
-];
 
 /// Returns the name of a finding of the audit.
 pub fn name(invariant: &str, finding: &Finding) -> Name {
@@ -61,11 +47,12 @@ pub fn name(invariant: &str, finding: &Finding) -> Name {
     };
     let (anomaly, detail) = canonical(anomaly, detail);
     let suffix = detail.map_or(String::new(), |detail| format!(" ({detail})"));
+    let general = anomalies::name(invariant, anomaly);
     let mut name = Name {
         kind,
-        signature: signature((anomaly, detail)),
-        title: titles::of_anomaly(invariant, anomaly) + &suffix,
-        severity: Severity::of(invariant, anomaly),
+        signature: signature(invariant, (anomaly, detail)),
+        title: general.title + &suffix,
+        severity: general.severity,
     };
     if let Some(statement) = &finding.mechanism
         && anomaly == Anomaly::CanaryInTheClear
@@ -91,12 +78,11 @@ pub fn canonical<'a>(anomaly: &'a str, detail: Option<&'a str>) -> (&'a str, Opt
     }
 }
 
-pub fn signature((anomaly, detail): (&str, Option<&str>)) -> String {
-    let same = SAME.iter().find(|(known, _)| anomaly == *known);
-    let what = same.map_or(anomaly, |(_, name)| name);
+pub fn signature(invariant: &str, (anomaly, detail): (&str, Option<&str>)) -> String {
+    let general = anomalies::name(invariant, anomaly).signature;
     match detail {
-        Some(detail) => format!("disks: {what}: {detail}"),
-        None => format!("disks: {what}"),
+        Some(detail) => format!("{general}: {detail}"),
+        None => general,
     }
 }
 

@@ -181,7 +181,7 @@ fn of_disk(invariant: &str, finding: &Finding) -> String {
             .as_deref()
             .filter(|_| finding.anomaly != Anomaly::ClearAboveCutover)
     };
-    disks::signature(disks::canonical(&finding.anomaly, detail))
+    disks::signature(invariant, disks::canonical(&finding.anomaly, detail))
 }
 
 /// Returns the other signatures that earlier releases may have given to an outage.

@@ -1,13 +1,12 @@
 //! Names process exits, halts and failed starts after the store's error, regardless of how they were detected.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 use keyquake_record::node_position;
 
 use super::{Defect, Kind, Name};
 use crate::context::FindingContext;
 use crate::log_template::log_template_with_limit;
-use crate::severity::Severity;
 use crate::text::shortened;
 
 /// The maximum number of characters that a title quotes from the store's log.

@@ -1,12 +1,12 @@
 //! Reports the nodes that joined the cluster and never received its keys.
 
 use keyquake_invariants::Anomaly;
+use keyquake_judge::Severity;
 use keyquake_record::node_position;
 
 use super::disks::{DIFFERENCES, WITHOUT_KEYS};
 use super::{Defect, Kind, Name};
 use crate::context::FindingContext;
-use crate::severity::Severity;
 
 /// The signature of a node that was added or replaced, and never received the cluster's keys.
 const JOINED_WITHOUT_KEYS: &str = "nodes: a node that joined has no keys";

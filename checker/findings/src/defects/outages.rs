@@ -1,11 +1,10 @@
 //! Names the periods in which clients were not served.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 
 use super::{Kind, Name};
 use crate::context::FindingContext;
-use crate::severity::Severity;
 
 pub const DURING_FAULT: &str = "disks: majority-unserved";
 

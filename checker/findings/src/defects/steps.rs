@@ -1,13 +1,13 @@
 //! Names the unexpected outcomes of operator steps.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 use keyquake_record::{FindingFacts, StepSubject, SubjectKind};
 use keyquake_rollout::Outcome;
 
 use super::{Kind, Name, exits};
+use crate::anomalies;
 use crate::context::FindingContext;
-use crate::severity::Severity;
 
 /// Returns the name of an unexpected outcome.
 pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
@@ -60,7 +60,7 @@ pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Opt
         severity: if is_halt && !must_be_rejected {
             Severity::Availability
         } else {
-            Severity::of(invariant, &finding.anomaly)
+            anomalies::name(invariant, &finding.anomaly).severity
         },
     };
     Some(name)

@@ -1,7 +1,7 @@
 //! Summarizes findings as [`Violation`]s, which record their kind, their circumstances and how much data they affect.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Finding;
+use keyquake_judge::{Finding, Severity};
 use keyquake_record::{FindingFacts, node_position};
 
 use super::clients::Symptom;
@@ -9,7 +9,6 @@ use super::disks::{PLAINTEXT_ENTRIES, WITHOUT_KEYS};
 use super::steps::missed_guard;
 use super::{Defect, Kind};
 use crate::context::FindingContext;
-use crate::severity::Severity;
 use crate::violation::{Circumstance, Circumstances, Violation};
 
 /// Returns the conditions that may explain a defect, such as a node without keys or an active fault.
