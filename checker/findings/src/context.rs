@@ -26,6 +26,8 @@ const ROLL_STEP: &str = "roll";
 #[derive(Debug, Default)]
 pub struct FindingContext {
     pub timeline: Timeline,
+    /// The name of the store, if it is part of the signatures.
+    pub store: Option<String>,
     pub(crate) leaders: Vec<Leadership>,
     /// The indexes of the nodes that ran without a sidecar while the cluster had keys.
     pub(crate) without_keys: Vec<u16>,

@@ -110,7 +110,7 @@ fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findi
     if findings.is_empty() {
         return;
     }
-    let reason = counted(findings.len(), "client-visible finding");
+    let reason = counted(findings.len(), "client-visible violation");
     match invariants.iter_mut().find(|one| one.id == id) {
         None => invariants.push(violated(id, reason, findings)),
         Some(verdict) => {

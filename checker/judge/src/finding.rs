@@ -37,6 +37,12 @@ pub struct Finding {
     /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
+    /// For a failed start without `said`, the first error in the process's log that no healthy process had logged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_error: Option<String>,
+    /// For an outage, the class of the error that the store returned, if that narrows down the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_class: Option<String>,
     /// Distinguishes this finding from others with the same anomaly, for example by naming the call or the workload. It
     /// is part of finding IDs, so it must never be reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]

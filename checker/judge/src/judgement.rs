@@ -9,6 +9,7 @@ use keyquake_invariants::Invariant;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
+use crate::severity::Severity;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -175,9 +176,27 @@ impl fmt::Display for InvariantVerdict {
     }
 }
 
-/// The most likely cause of one or more violations.
+/// The name of a finding, which is the same in runs, campaigns and gates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FindingName {
+    /// The ID, such as `F-3k9q`.
+    pub id: String,
+    pub title: String,
+    pub severity: Severity,
+}
+
+impl fmt::Display for FindingName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {} ({})", self.id, self.title, self.severity)
+    }
+}
+
+/// A finding of the run: the most likely cause of one or more violations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCause {
+    /// Verdicts written by earlier versions have no name.
+    #[serde(flatten)]
+    pub name: Option<FindingName>,
     /// The invariant of the finding that represents this cause. `anomaly` and `explanation` come from the same finding.
     pub invariant: String,
     /// The anomaly's name.
@@ -204,6 +223,9 @@ pub struct RootCause {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consequence {
+    /// The name of the consequence, unless it has the ID of its cause.
+    #[serde(flatten)]
+    pub name: Option<FindingName>,
     pub invariant: String,
     pub anomaly: String,
     /// The number of locations or keys in which the anomaly was found.

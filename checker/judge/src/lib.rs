@@ -76,8 +76,8 @@ pub use expectations::{
 };
 pub use finding::{Finding, Location, OutageLength};
 pub use judgement::{
-    Consequence, EncryptionStats, FaultStats, InvariantVerdict, Judgement, RootCause, Stats,
-    Verdict, WorkloadStats,
+    Consequence, EncryptionStats, FaultStats, FindingName, InvariantVerdict, Judgement, RootCause,
+    Stats, Verdict, WorkloadStats,
 };
 pub use objects::{ObjectHistory, ObjectVerdicts};
 pub use pipeline::{DiskResults, check, check_events, check_file, check_objects, recovery_starts};

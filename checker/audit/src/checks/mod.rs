@@ -232,8 +232,11 @@ impl AuditState<'_> {
         let (verdict, reason) = match basis.map(|basis| unknown.map_or(basis.reason, Err)) {
             _ if found.findings > 0 => {
                 let location_count = counted(found.places, "location");
-                let causes = counted(found.findings, "finding");
-                (Verdict::Violated, format!("{causes} in {location_count}"))
+                let violations = counted(found.findings, "violation");
+                (
+                    Verdict::Violated,
+                    format!("{violations} in {location_count}"),
+                )
             }
             Some(Err(reason)) => (Verdict::Inconclusive, reason),
             Some(Ok(reason)) => match self.tally.coverage_gap(invariant.needs) {

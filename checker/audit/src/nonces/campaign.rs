@@ -82,7 +82,7 @@ impl Audit {
         verdict.verdict = Verdict::Violated;
         verdict.reason = format!(
             "{}, including {} found by comparing with earlier audits",
-            counted(*total, "finding"),
+            counted(*total, "violation"),
             broken.findings
         );
         self.verdict = self.verdict.max(Verdict::Violated);
