@@ -5,16 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
-use keyquake_findings::{
-    FindingContext, FindingOccurrence, ID_VERSION, Signature, defects, startup_exit,
-};
+use keyquake_check::{name_findings, plan_context};
+use keyquake_findings::{ID_VERSION, defects, startup_exit};
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
 use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_relative_paths;
-use keyquake_systems::SystemName;
 
 use super::disruptions::disruptions;
 use super::plan_features::{features, tried};
@@ -32,7 +30,7 @@ pub fn read_finished(dir: &Path) -> anyhow::Result<TrialRecord> {
 /// Reads the record from a run directory. Returns `None` for a run that was interrupted.
 pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     let note = TrialNote::read(run_dir.path()).unwrap_or_default();
-    let check_result = run_dir.read_verdict().ok();
+    let mut check_result = run_dir.read_verdict().ok();
     if check_result.is_none() && note.failed.is_none() {
         return Ok(None);
     }
@@ -47,17 +45,14 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         .images
         .iter()
         .map(|one| format!("{} {}", one.release, one.id));
-    let check_ref = check_result.as_ref();
-    let recorded = check_ref.and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
-    let findings = check_ref
-        .iter()
-        .flat_map(|one| &one.invariants)
-        .flat_map(|one| &one.findings);
-    let context = recorded
+    let recorded = check_result
         .as_ref()
-        .and_then(|run| FindingContext::of(run, findings))
-        .map(|context| context.with_plan(plan.cluster.nodes, &plan.workloads));
-    let context = context.as_ref();
+        .and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
+    let context = match &mut check_result {
+        Some(judgement) => name_findings(judgement, run_dir, &plan, recorded.as_ref()),
+        None => plan_context(&plan),
+    };
+    let check_ref = check_result.as_ref();
     let unchecked: BTreeMap<String, String> = (check_ref.iter().flat_map(|one| &one.invariants))
         .filter(|one| one.verdict == Verdict::Inconclusive)
         .map(|one| {
@@ -69,11 +64,15 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         .collect();
     let unknown_format = unknown_format(run_dir);
     let occurrences = match (check_ref, &note.failed, &note.startup_exit) {
-        (Some(check_result), ..) => defects(check_result, context),
-        (None, Some(reason), Some(exit)) => vec![startup_exit(reason, exit.log_line.as_deref())],
+        (Some(check_result), ..) => defects(check_result, Some(&context)),
+        (None, Some(reason), Some(exit)) => {
+            vec![startup_exit(reason, exit.log_line.as_deref(), &context)]
+        }
         _ => Vec::new(),
     };
-    let occurrences = of_store(plan.cluster.system, occurrences);
+    let disruptions = recorded
+        .as_ref()
+        .map(|_| disruptions(&occurrences, &context, &plan.faults));
     let load = recorded
         .as_ref()
         .and_then(|run| run.evidence.as_ref()?.machine.as_ref());
@@ -91,13 +90,13 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         unknown_format,
         unchecked,
         features: features(&plan),
-        tried: context.map(|context| tried(&plan, &context.timeline.effective())),
+        tried: recorded
+            .as_ref()
+            .map(|run| tried(&plan, &run.timeline.effective())),
         situations: recorded
             .map(|run| situations::count(run_dir, &plan, &run))
             .unwrap_or_default(),
-        disruptions: context
-            .map(|context| disruptions(&occurrences, context, &plan.faults))
-            .unwrap_or_default(),
+        disruptions: disruptions.unwrap_or_default(),
         occurrences,
         id_version: ID_VERSION,
         plan_s: plan.time.as_secs_f64(),
@@ -127,22 +126,6 @@ fn misses_required(
     })
 }
 
-/// Prefixes signatures with the store's name, so that the findings of different stores are never merged. Stores that
-/// support the staged encryption rollout get no prefix, because they share one design and can have the same bugs.
-fn of_store(system: SystemName, occurrences: Vec<FindingOccurrence>) -> Vec<FindingOccurrence> {
-    if keyquake_systems::facts(system).has_rollout {
-        return occurrences;
-    }
-    let prefixed = |signature: &Signature| Signature::new(format!("{system}, {signature}"));
-    let named = |one: FindingOccurrence| FindingOccurrence {
-        signature: prefixed(&one.signature),
-        renamed: one.renamed.iter().map(prefixed).collect(),
-        behind: of_store(system, one.behind),
-        ..one
-    };
-    occurrences.into_iter().map(named).collect()
-}
-
 fn inconclusive_reason(check_result: &Judgement) -> Option<String> {
     let undecided = check_result.verdict == Verdict::Inconclusive;
     let mut invariants = check_result.invariants.iter().filter(|_| undecided);
@@ -162,19 +145,5 @@ mod tests {
         assert!(!misses_required(&unchecked, &required, Some("version 3")));
         unchecked.insert("SELF-NONEMPTY".to_owned(), "too few operations".to_owned());
         assert!(misses_required(&unchecked, &required, Some("version 3")));
-    }
-
-    #[test]
-    fn signatures_differ_between_stores() {
-        let lost = FindingOccurrence {
-            signature: Signature::new("clients: lost"),
-            ..FindingOccurrence::default()
-        };
-        let id = |system: &str| {
-            let named = of_store(system.parse().unwrap(), vec![lost.clone()]);
-            named[0].signature.id()
-        };
-        assert_eq!(id("reference"), lost.signature.id());
-        assert_ne!(id("etcd"), id("redis"));
     }
 }

@@ -11,36 +11,48 @@ use crate::defects::{Cause, Defect, causes};
 pub fn root_causes(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<RootCause> {
     let empty = FindingContext::default();
     let context = context.unwrap_or(&empty);
-    causes(judgement, context).iter().map(summary).collect()
+    causes(judgement, context)
+        .iter()
+        .map(|cause| summary(cause, context))
+        .collect()
 }
 
-fn summary(cause: &Cause<'_>) -> RootCause {
+fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
     let first = &cause.root.first;
-    let groups = || std::iter::once(&cause.root).chain(&cause.consequences);
-    let all = || groups().flat_map(|group| group.all());
     let is_alike = |one: &&Defect<'_>| {
         (one.invariant, &one.finding.anomaly) == (first.invariant, &first.finding.anomaly)
     };
     let count = |one: &Defect<'_>| one.finding.places.unwrap_or(1);
 
     let mut consequences: Vec<Consequence> = Vec::new();
-    for one in all().filter(|one| !is_alike(one)) {
+    let symptoms = cause
+        .root
+        .all()
+        .filter(|one| !is_alike(one))
+        .map(|one| (None, one));
+    let named = cause
+        .consequences
+        .iter()
+        .flat_map(|group| group.all().map(|one| (Some(group.name(context)), one)));
+    for (name, one) in symptoms.chain(named) {
         let (invariant, anomaly) = (one.invariant, &one.finding.anomaly);
-        let known = consequences
-            .iter_mut()
-            .find(|known| (known.invariant.as_str(), &known.anomaly) == (invariant, anomaly));
+        let known = consequences.iter_mut().find(|known| {
+            (known.invariant.as_str(), &known.anomaly) == (invariant, anomaly) && known.name == name
+        });
         match known {
             Some(known) => known.count += count(one),
             None => consequences.push(Consequence {
+                name,
                 invariant: invariant.to_owned(),
                 anomaly: anomaly.clone(),
                 count: count(one),
             }),
         }
     }
-    let alike = || all().filter(is_alike);
+    let alike = || cause.root.all().filter(is_alike);
     let nodes: BTreeSet<&str> = alike().filter_map(Defect::node).collect();
     RootCause {
+        name: Some(cause.root.name(context)),
         invariant: first.invariant.to_owned(),
         anomaly: first.finding.anomaly.clone(),
         explanation: first.finding.explanation.clone(),

@@ -1,6 +1,7 @@
 //! Derives defects from the findings of a run. Each defect is named after its cause, as far as the evidence identifies
 //! it, so that a bug has the same name in every run. A defect's consequences are listed under it.
 
+mod catch_alls;
 mod clients;
 mod disks;
 mod earlier_ids;
@@ -14,13 +15,14 @@ mod violations;
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Judgement, Severity};
+use keyquake_judge::{Finding, FindingName, Judgement, Severity};
 
 use crate::context::FindingContext;
 use crate::occurrence::FindingOccurrence;
 use crate::roles::Role;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
+pub use catch_alls::add_store_errors;
 use clients::Symptom;
 pub use clients::power_loss;
 use earlier_ids::EarlierIds;
@@ -73,6 +75,8 @@ struct Name {
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
     name: Name,
+    /// The signature that the defect had before the store's error made it specific.
+    catch_all: Option<String>,
     /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
     /// For a stale read, the role of the node that served it.
@@ -92,6 +96,7 @@ impl<'a> Defect<'a> {
         let is_order = name.kind == Kind::Responses(Symptom::Order);
         Defect {
             name,
+            catch_all: None,
             is_symptom: false,
             role: clients::stale_reader(finding, context).filter(|_| is_order),
             invariant,
@@ -167,14 +172,34 @@ impl Group<'_> {
         let mut of_node = self
             .all()
             .filter(|one| node.is_none() || one.node() == node);
-        of_node.find_map(|one| one.finding.said.clone())
+        of_node.find_map(|one| {
+            one.finding
+                .start_error
+                .clone()
+                .or_else(|| one.finding.said.clone())
+        })
+    }
+
+    pub fn name(&self, context: &FindingContext) -> FindingName {
+        let name = &self.first.name;
+        FindingName {
+            id: Signature::of_store(context.store.as_deref(), &name.signature).id(),
+            title: name.title.clone(),
+            severity: name.severity,
+        }
     }
 
     fn occurrence(&self, context: &FindingContext, earlier: &EarlierIds<'_>) -> FindingOccurrence {
         let first = &self.first;
+        let of_store = |text: &str| Signature::of_store(context.store.as_deref(), text);
         FindingOccurrence {
             renamed: earlier.renamed(self),
-            signature: Signature::new(first.name.signature.clone()),
+            signature: of_store(&first.name.signature),
+            catch_alls: self
+                .all()
+                .filter_map(|one| one.catch_all.as_deref())
+                .map(of_store)
+                .collect(),
             former: Some(earlier_ids::former(self)),
             said: self.log_line(),
             severity: Some(first.name.severity),
@@ -210,20 +235,23 @@ pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<F
 
 /// Returns the defect of a run that has no verdict because a node exited while the cluster was starting. It has the same
 /// ID as any other exit with that log line.
-pub fn startup_exit(explanation: &str, log_line: Option<&str>) -> FindingOccurrence {
+pub fn startup_exit(
+    explanation: &str,
+    log_line: Option<&str>,
+    context: &FindingContext,
+) -> FindingOccurrence {
     let finding = Finding {
         anomaly: Anomaly::Exit.into(),
         explanation: explanation.to_owned(),
         said: log_line.map(str::to_owned),
         ..Finding::default()
     };
-    let context = FindingContext::default();
-    let first = Defect::of(Invariant::RolRestart.as_str(), &finding, &context);
+    let first = Defect::of(Invariant::RolRestart.as_str(), &finding, context);
     Group {
         first,
         others: Vec::new(),
     }
-    .occurrence(&context, &EarlierIds::of(&[], &context))
+    .occurrence(context, &EarlierIds::of(&[], context))
 }
 
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
@@ -240,6 +268,7 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
     disks::split_reactivated_keys(&mut defects);
     exits::unify(&mut defects, context);
     keyless::unify(&mut defects, context);
+    defects.iter_mut().for_each(catch_alls::narrow);
     defects.sort_by_key(|one| (one.name.kind, one.is_symptom, one.time_ns()));
     let mut groups: Vec<Group<'_>> = Vec::new();
     for defect in defects {

@@ -15,13 +15,14 @@ mod occurrence;
 mod roles;
 mod signature;
 mod stable_hash;
+mod start_errors;
 mod text;
 mod violation;
 
 pub use causes::root_causes;
 pub use context::FindingContext;
 pub use crash_frames::{add_crash_frames, is_crash};
-pub use defects::{defects, power_loss, startup_exit};
+pub use defects::{add_store_errors, defects, power_loss, startup_exit};
 pub use keyquake_judge::Severity;
 pub use log_template::log_template;
 pub use occurrence::{FindingOccurrence, has, is_timing_related};

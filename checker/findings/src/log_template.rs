@@ -22,3 +22,13 @@ pub(crate) fn log_template_with_limit(text: &str, limit: usize) -> String {
         .collect();
     words.join(" ").to_lowercase()
 }
+
+/// Extracts the message and the error from a JSON log line in the format of zap or slog.
+pub(crate) fn json_message(line: &str) -> Option<String> {
+    let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+    let message = fields["msg"].as_str()?;
+    Some(match fields["error"].as_str() {
+        Some(error) => format!("{message}: {error}"),
+        None => message.to_owned(),
+    })
+}

@@ -1,5 +1,7 @@
 //! The occurrence of a defect in one trial.
 
+use std::collections::BTreeSet;
+
 use keyquake_invariants::{Anomaly, label, meaning};
 use keyquake_judge::{Finding, Severity};
 use serde::{Deserialize, Serialize};
@@ -31,11 +33,14 @@ pub fn is_timing_related(anomaly: &str) -> bool {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FindingOccurrence {
     pub signature: Signature,
+    /// The signatures that this defect would have without the store's error. ID version 1 always used them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub catch_alls: BTreeSet<Signature>,
     /// The signatures that earlier versions gave to this defect's findings. `None` in records written by those
     /// versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
-    /// The signatures that the last release gave to this defect's findings, if any of them has changed since. The
+    /// The signatures that ID version 0 gave to this defect's findings, if any of them has changed since. The
     /// cause's signature comes first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
@@ -130,7 +135,7 @@ impl FindingOccurrence {
         self.names().any(|name| name.id().eq_ignore_ascii_case(id))
     }
 
-    /// Returns the signatures that the last release may have given to the defect itself, as opposed to its symptoms.
+    /// Returns the signatures that ID version 0 may have given to the defect itself, as opposed to its symptoms.
     /// Only an outage has more than one.
     pub fn released_names(&self) -> impl Iterator<Item = &Signature> {
         let is_outage = Anomaly::is_among(
@@ -144,7 +149,13 @@ impl FindingOccurrence {
 
     /// Returns the defect's current signature, followed by its signatures in earlier versions.
     pub fn names(&self) -> impl Iterator<Item = &Signature> {
-        let earlier = self.renamed.iter().chain(self.former.iter().flatten());
+        let catch_alls = self
+            .catch_alls
+            .iter()
+            .filter(|name| !self.renamed.contains(name));
+        let earlier = catch_alls
+            .chain(&self.renamed)
+            .chain(self.former.iter().flatten());
         std::iter::once(&self.signature).chain(earlier.filter(|name| **name != self.signature))
     }
 }

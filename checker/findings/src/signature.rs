@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::stable_hash::stable_hash;
 
 /// The version of the rules that assign signatures. Ledgers and known-findings files store it, because an ID from an
-/// earlier version may cover what are now several findings. Data without a version has version 0.
-pub const ID_VERSION: u32 = 1;
+/// earlier version may cover what are now several findings. Data without a version has version 0. Version 2
+/// has the signatures of version 1, except that it splits the catch-all ones by the store's error.
+pub const ID_VERSION: u32 = 2;
 
 /// The alphabet of IDs, which omits characters that are easily confused.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
@@ -21,6 +22,11 @@ pub struct Signature(String);
 impl Signature {
     pub fn new(text: impl Into<String>) -> Signature {
         Signature(text.into())
+    }
+
+    /// Prefixes a signature with the name of a store, if one is given.
+    pub(crate) fn of_store(store: Option<&str>, text: &str) -> Signature {
+        Signature(store.map_or_else(|| text.to_owned(), |store| format!("{store}, {text}")))
     }
 
     /// Returns the short ID, such as `F-3k9q`, which is the same on every host.

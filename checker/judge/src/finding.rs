@@ -37,7 +37,7 @@ pub struct Finding {
     /// The relevant line from the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// For a failed start without `said`, the first error in the process's log that no healthy process had logged.
+    /// For a failed start, the first error in the process's log that no healthy process had logged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_error: Option<String>,
     /// For an outage, the class of the error that the store returned, if that narrows down the cause.

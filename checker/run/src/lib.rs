@@ -11,6 +11,7 @@ mod expectations;
 mod history;
 mod integrity;
 mod manifest;
+mod names;
 mod object_canaries;
 mod report;
 mod subject;
@@ -25,7 +26,7 @@ use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
 use keyquake_audit::Audit;
-use keyquake_findings::{FindingContext, add_crash_frames, root_causes};
+use keyquake_findings::add_crash_frames;
 use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunDir, RunInfo, Summary};
 
@@ -33,6 +34,7 @@ pub use self::expectations::{general_expectations, object_histories, run_expecta
 pub use self::history::History;
 use self::integrity::Integrity;
 use self::manifest::Manifest;
+pub use self::names::{name_findings, plan_context, read_verdict};
 pub use self::subject::canaries;
 use keyquake_plan::Plan;
 
@@ -118,14 +120,12 @@ impl StoredRun {
         checked.judgement.require(&self.plan.require);
         self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.dir.logs());
-        let findings = checked
-            .judgement
-            .invariants
-            .iter()
-            .flat_map(|one| &one.findings);
-        let context = FindingContext::of(&self.history, findings)
-            .map(|context| context.with_plan(self.plan.cluster.nodes, &self.plan.workloads));
-        checked.judgement.causes = root_causes(&checked.judgement, context.as_ref());
+        name_findings(
+            &mut checked.judgement,
+            &self.dir,
+            &self.plan,
+            Some(&self.history),
+        );
         Ok((checked, audit))
     }
 

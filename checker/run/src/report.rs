@@ -13,7 +13,7 @@ use keyquake_operator::{CallRequest, Member, MemberChange, ROTATE_KEY, Roll};
 use keyquake_plan::Plan;
 use keyquake_results::{PlannedEffect, Report, ReportSources, RunDir, RunInfo, Summary};
 
-use super::{History, JudgedRun, StoredRun, object_histories, written};
+use super::{History, JudgedRun, StoredRun, object_histories, read_verdict, written};
 
 /// The invariants whose verdicts have certificates.
 const CERTIFIED: [Invariant; 2] = [Invariant::Lin, Invariant::Sser];
@@ -26,7 +26,7 @@ impl JudgedRun {
     /// Returns an error if there is no verdict and the data that is needed to check the run is incomplete.
     pub fn stored(dir: RunDir) -> anyhow::Result<JudgedRun> {
         let info = dir.read_run()?;
-        let verdict = dir.read_verdict();
+        let verdict = read_verdict(&dir);
         if !dir.has_data() {
             let judgement = verdict?;
             let summary = Summary::of_verdict(&info, &judgement);

@@ -98,21 +98,25 @@ pub fn percent(part: u64, whole: u64) -> String {
     }
 }
 
-/// Returns the title of a root cause, such as "LIN (Linearizability) stale-read on n2, 3 times".
-pub fn title_of(cause: &RootCause) -> String {
-    let mut title = format!("{} {}", invariant_label(&cause.invariant), cause.anomaly);
+/// Summarizes the violations of a finding, such as "LIN (Linearizability) stale-read on n2, 3 times".
+pub fn violations_of(cause: &RootCause) -> String {
+    let mut text = format!("{} {}", invariant_label(&cause.invariant), cause.anomaly);
     if !cause.nodes.is_empty() {
-        title += &format!(" on {}", cause.nodes.join(", "));
+        text += &format!(" on {}", cause.nodes.join(", "));
     }
-    title + &times(cause.count)
+    text + &times(cause.count)
 }
 
 /// Lists the violations that followed from a root cause, such as "ROL-RESTART (Node restarts) exit; DUR (Durability)
-/// lost-write, 2 times".
+/// lost-write, 2 times". Those with their own ID start with their name.
 pub fn consequences(cause: &RootCause) -> String {
     let all = cause.consequences.iter().map(|one| {
         let invariant = invariant_label(&one.invariant);
-        format!("{invariant} {}{}", one.anomaly, times(one.count))
+        let violations = format!("{invariant} {}{}", one.anomaly, times(one.count));
+        match &one.name {
+            Some(name) => format!("{name}, as {violations}"),
+            None => violations,
+        }
     });
     all.collect::<Vec<_>>().join("; ")
 }

@@ -10,8 +10,8 @@ use super::counted;
 use crate::escape::xml;
 use crate::run_info::RunInfo;
 
-/// The maximum number of findings listed per invariant. The rest are in `verdict.json`.
-const FINDINGS_SHOWN: usize = 20;
+/// The maximum number of violations listed per invariant. The rest are in `verdict.json`.
+const VIOLATIONS_SHOWN: usize = 20;
 
 /// Renders the JUnit XML of a run.
 pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
@@ -33,7 +33,7 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
         judgement
             .invariants
             .iter()
-            .map(|invariant| test_case(run, invariant)),
+            .map(|invariant| test_case(run, judgement, invariant)),
     );
     if judgement.verdict != Verdict::Valid
         && judgement
@@ -97,7 +97,7 @@ fn status(verdict: Verdict) -> TestCaseStatus {
     }
 }
 
-fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
+fn test_case(run: &RunInfo, judgement: &Judgement, invariant: &InvariantVerdict) -> TestCase {
     if invariant.is_unexercised() {
         let mut status = TestCaseStatus::skipped();
         status.set_message(xml(&format!(
@@ -109,9 +109,11 @@ fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
     }
     let mut status = status(invariant.verdict);
     if invariant.verdict != Verdict::Valid {
-        status.set_message(xml(&invariant.reason));
+        let names = finding_names(judgement, &invariant.id);
+        let after_names = |separator, text| xml(&[&names[..], &[text]].concat().join(separator));
+        status.set_message(after_names("; ", invariant.reason.clone()));
         status.set_type(invariant.verdict.as_str());
-        status.set_description(xml(&details(run, invariant)));
+        status.set_description(after_names("\n", details(run, invariant)));
     }
     let mut case = case(run, &invariant.id, status);
     if !invariant.unchecked.is_empty() {
@@ -121,6 +123,21 @@ fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
         )));
     }
     case
+}
+
+/// Returns the names of the findings that violate an invariant, directly or through a consequence.
+fn finding_names(judgement: &Judgement, invariant: &str) -> Vec<String> {
+    let causes = judgement.causes.iter().filter(|cause| {
+        cause.invariant == invariant
+            || cause
+                .consequences
+                .iter()
+                .any(|one| one.invariant == invariant)
+    });
+    causes
+        .filter_map(|cause| cause.name.as_ref())
+        .map(ToString::to_string)
+        .collect()
 }
 
 fn total(run: &RunInfo, judgement: &Judgement) -> TestCase {
@@ -149,7 +166,7 @@ fn details(run: &RunInfo, invariant: &InvariantVerdict) -> String {
         crate::invariant_label(&invariant.id),
         invariant.reason
     );
-    for finding in invariant.findings.iter().take(FINDINGS_SHOWN) {
+    for finding in invariant.findings.iter().take(VIOLATIONS_SHOWN) {
         text.push_str(&format!("\n{}: {}\n", finding.anomaly, finding.explanation));
         if !finding.ops.is_empty() {
             let file = finding
@@ -160,10 +177,10 @@ fn details(run: &RunInfo, invariant: &InvariantVerdict) -> String {
             text.push_str(&format!("operations: {:?}{file}\n", finding.ops));
         }
     }
-    if let Some(rest @ 1..) = invariant.findings.len().checked_sub(FINDINGS_SHOWN) {
+    if let Some(rest @ 1..) = invariant.findings.len().checked_sub(VIOLATIONS_SHOWN) {
         text.push_str(&format!(
             "\nand {} in verdict.json\n",
-            counted(rest as u64, "more finding")
+            counted(rest as u64, "more violation")
         ));
     }
     text.push_str(&format!("\nrepeat: {}\n", run.command));

@@ -6,20 +6,18 @@ use std::path::{Path, PathBuf};
 use keyquake_judge::{EncryptionStats, Judgement, RootCause, Verdict, WorkloadStats};
 
 use super::counted;
-use super::describe::{consequences, grouped, shortened, title_of};
+use super::describe::{consequences, grouped, shortened, violations_of};
 use super::status::{encryption_coverage, invariant_symbol, tally, unchecked};
 use crate::escape::visible;
 use crate::invariant_name;
 use crate::run_info::RunInfo;
 
-/// The maximum number of findings shown per invariant.
-const FINDINGS_SHOWN: usize = 3;
+/// The maximum number of violations shown per invariant.
+const VIOLATIONS_SHOWN: usize = 3;
 
-/// The maximum number of characters in the explanation of a root cause and of an individual finding, respectively.
+/// The maximum number of characters in the explanation of a finding and of a single violation, respectively.
 const EXPLANATION: usize = 600;
-const FINDING: usize = 240;
-
-const CAUSES_SHOWN: usize = 5;
+const VIOLATION: usize = 240;
 
 /// A short text summary of a run. Its `Display` output ends with a newline.
 #[derive(Clone, Debug)]
@@ -55,9 +53,9 @@ pub struct InvariantLine {
     pub status: &'static str,
     pub symbol: char,
     pub reason: String,
-    /// The first few findings.
+    /// The first few violations.
     pub findings: Vec<String>,
-    /// The number of omitted findings.
+    /// The number of omitted violations.
     pub hidden: usize,
 }
 
@@ -100,13 +98,13 @@ impl Summary {
                 findings: one
                     .findings
                     .iter()
-                    .take(FINDINGS_SHOWN)
+                    .take(VIOLATIONS_SHOWN)
                     .map(|finding| {
                         let text = format!("{}: {}", finding.anomaly, finding.explanation);
-                        shortened(&one_line(&text), FINDING)
+                        shortened(&one_line(&text), VIOLATION)
                     })
                     .collect(),
-                hidden: one.findings.len().saturating_sub(FINDINGS_SHOWN),
+                hidden: one.findings.len().saturating_sub(VIOLATIONS_SHOWN),
             })
             .collect();
         Summary {
@@ -153,16 +151,12 @@ impl fmt::Display for Summary {
         if let Some(why) = &self.ended_early {
             writeln!(f, "stopped early: {}", one_line(why))?;
         }
-        for (number, lines) in self.causes.iter().take(CAUSES_SHOWN).enumerate() {
+        for (number, lines) in self.causes.iter().enumerate() {
             let (first, rest) = lines.split_first().ok_or(fmt::Error)?;
             writeln!(f, "\n  {}. {first}", number + 1)?;
             for line in rest {
                 writeln!(f, "     {line}")?;
             }
-        }
-        if let Some(hidden @ 1..) = self.causes.len().checked_sub(CAUSES_SHOWN) {
-            let hidden = counted(hidden as u64, "more cause");
-            writeln!(f, "\n  and {hidden} in the report")?;
         }
         writeln!(f)?;
         let id_width = self
@@ -191,7 +185,7 @@ impl fmt::Display for Summary {
                 writeln!(
                     f,
                     "      and {} in the report",
-                    counted(line.hidden as u64, "more finding")
+                    counted(line.hidden as u64, "more violation")
                 )?;
             }
         }
@@ -209,13 +203,14 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Returns the lines for a cause: its explanation, the store's log line, and its consequences.
+/// Returns the lines for a finding: its name, its explanation, the store's log line, and its consequences.
 fn cause(cause: &RootCause) -> Vec<String> {
-    let mut lines = vec![format!(
+    let mut lines = Vec::from_iter(cause.name.iter().map(|name| one_line(&name.to_string())));
+    lines.push(format!(
         "{}: {}",
-        one_line(&title_of(cause)),
+        one_line(&violations_of(cause)),
         shortened(&one_line(&cause.explanation), EXPLANATION)
-    )];
+    ));
     if let Some(excerpt) = &cause.said {
         lines.push(format!(
             "node log: {}",

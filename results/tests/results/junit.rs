@@ -209,7 +209,10 @@ fn the_terminal_shows_verdict_findings_report_and_command() {
     let text = summary.to_string();
     assert!(text.starts_with("VIOLATED"), "{text}");
     assert!(text.contains("stale-read: line one line two"), "{text}");
-    assert!(text.contains("and 2 more findings in the report"), "{text}");
+    assert!(
+        text.contains("and 2 more violations in the report"),
+        "{text}"
+    );
     assert!(text.contains("6 of 6 faults proven"), "{text}");
     assert!(text.ends_with("repeat  keyquake run --seed 42 --time 30s --nodes 3 --workload register,append --faults kill,pause,partition\n"));
     assert!(text.contains("report  runs/x/report.html"));

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind};
 use html5gum::{Token, Tokenizer};
-use keyquake_judge::{Consequence, Finding, Judgement, ObjectHistory, RootCause, Verdict};
+use keyquake_judge::{
+    Consequence, Finding, FindingName, Judgement, ObjectHistory, RootCause, Severity, Verdict,
+};
 use keyquake_results::{Report, ReportSources};
 
 const VOID: [&str; 4] = ["meta", "br", "hr", "img"];
@@ -128,14 +130,14 @@ fn a_finding_is_shown_with_its_operations() {
     let text = checked(&html);
     for expected in [
         "Violated",
-        "LIN (Linearizability) is violated: 1 finding.",
+        "LIN (Linearizability) is violated: 1 violation.",
         "stale-read",
         explanation,
         "read key 1 → 7",
     ] {
         assert!(text.contains(expected), "{expected} is missing");
     }
-    assert!(text.contains("1 operation of this finding is missing from the history"));
+    assert!(text.contains("1 operation of this violation is missing from the history"));
     assert!(html.contains("Timeline of 1 operation by process"));
     assert!(text.contains("0.005000 s") && text.contains("0.007000 s"));
 }
@@ -410,6 +412,11 @@ fn causes_precede_findings_and_quote_log() {
     let finding = support::finding("key-missing-here", vec![], "n4 has no sidecar");
     let mut judgement = support::violated(vec![finding]);
     judgement.causes = vec![RootCause {
+        name: Some(FindingName {
+            id: "F-3k9q".to_owned(),
+            title: "A key is <missing>".to_owned(),
+            severity: Severity::DataLoss,
+        }),
         invariant: "ENC-OPEN".to_owned(),
         anomaly: "key-missing-here".to_owned(),
         explanation: "n4 has no sidecar".to_owned(),
@@ -419,6 +426,7 @@ fn causes_precede_findings_and_quote_log() {
         said: Some("open <n4.keys>: no such file".to_owned()),
         about: None,
         consequences: vec![Consequence {
+            name: None,
             invariant: "ROL-RESTART".to_owned(),
             anomaly: "exit".to_owned(),
             count: 1,
@@ -432,12 +440,14 @@ fn causes_precede_findings_and_quote_log() {
             .unwrap_or_else(|| panic!("no {text:?} in {page}"))
     };
     let cause = at("ENC-OPEN (Envelope decryption) key-missing-here on n4, 2,976 times");
+    assert!(at(": A key is &lt;missing&gt;</strong>") < cause);
     assert!(cause < at("open &lt;n4.keys&gt;: no such file"));
     assert!(cause < at("Consequences: ROL-RESTART (Node restarts) exit."));
     assert!(at("Consequences") < at("<article"));
     let text = report.summary.to_string();
     for line in [
-        "  1. ENC-OPEN (Envelope decryption) key-missing-here on n4, 2,976 times: n4 has no sidecar\n",
+        "  1. F-3k9q: A key is <missing> (data loss)\n",
+        "     ENC-OPEN (Envelope decryption) key-missing-here on n4, 2,976 times: n4 has no sidecar\n",
         "     node log: open <n4.keys>: no such file\n",
         "     consequences: ROL-RESTART (Node restarts) exit\n",
     ] {

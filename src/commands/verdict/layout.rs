@@ -11,7 +11,7 @@ use super::areas::{area, listed};
 const HEIGHT_MAX: usize = 23;
 /// The maximum number of lines for the passed invariants of one area.
 const AREA_LINES_MAX: usize = 4;
-/// The maximum number of causes in the short form.
+/// The maximum number of findings that the short form explains.
 const CAUSES_MAX: usize = 5;
 /// The width of a status or an area, including its symbol.
 const MARK_WIDTH: usize = 16;
@@ -43,9 +43,9 @@ pub fn short(mut screen: Screen, summary: &Summary, footer: &[FooterLine]) -> Sc
                 text += &format!(". This also affects {}", labels.join(", "));
             }
             screen.hanging(2, &[mark(line, line.status)], text);
-            // The causes already explain the findings.
+            // The findings already explain the violations.
             if summary.causes.is_empty() {
-                findings(&mut screen, line);
+                violations(&mut screen, line);
             }
         }
     }
@@ -77,7 +77,7 @@ pub fn detailed(mut screen: Screen, summary: &Summary, footer: &[FooterLine]) ->
         let name = invariant_name(&line.id).map(|name| format!("({name}) "));
         let text = name.unwrap_or_default() + &line.reason;
         screen.hanging(2, &[mark(line, line.status), id], text);
-        findings(&mut screen, line);
+        violations(&mut screen, line);
     }
     not_checked(&mut screen, summary);
     not_applicable(&mut screen, summary, usize::MAX);
@@ -94,27 +94,27 @@ fn headline(screen: &mut Screen, summary: &Summary, operations: &str) {
     }
 }
 
-fn causes(screen: &mut Screen, summary: &Summary, most: usize) {
-    for (number, lines) in summary.causes.iter().take(most).enumerate() {
-        screen.blank();
-        let number = format!("{}.", number + 1);
-        for (at, line) in lines.iter().enumerate() {
-            let label = if at == 0 { &number } else { "  " };
-            screen.hanging(2, &[label.into()], line.as_str());
+/// Adds the findings. Only the first `explained` ones have more than their name.
+fn causes(screen: &mut Screen, summary: &Summary, explained: usize) {
+    for (position, lines) in summary.causes.iter().enumerate() {
+        if position <= explained {
+            screen.blank();
         }
-    }
-    if let Some(hidden @ 1..) = summary.causes.len().checked_sub(most) {
-        screen.blank();
-        screen.hanging(2, &[], format!("and {}", counted(hidden, "more cause")));
+        let shown = if position < explained { lines.len() } else { 1 };
+        let mut label = format!("{}.", position + 1);
+        for line in lines.iter().take(shown) {
+            screen.hanging(2, &[label.as_str().into()], line.as_str());
+            label = " ".repeat(label.len());
+        }
     }
 }
 
-fn findings(screen: &mut Screen, line: &InvariantLine) {
+fn violations(screen: &mut Screen, line: &InvariantLine) {
     for finding in &line.findings {
         screen.hanging(6, &["-".into()], finding.as_str());
     }
     if line.hidden > 0 {
-        screen.hanging(6, &["-".into()], counted(line.hidden, "more finding"));
+        screen.hanging(6, &["-".into()], counted(line.hidden, "more violation"));
     }
 }
 

@@ -4,6 +4,7 @@ mod facts;
 mod json;
 mod text;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -168,10 +169,7 @@ fn check_recording(name: &str) {
         assert_eq!(current_findings, stored_findings);
     }
     assert_eq!(result.certificates, stored_certificates);
-    assert_eq!(
-        items(&result.verdict["causes"]).len(),
-        items(&result.findings).len()
-    );
+    assert_same_names(&run, &result);
 
     result.assert_messages(&scene, name);
     if WITH_PAGES.contains(&name) {
@@ -179,6 +177,23 @@ fn check_recording(name: &str) {
         assert_text(&scene, &format!("{name}.report.txt"), &report);
         let pages = site_text(&scene, &run, &result.findings);
         assert_text(&scene, &format!("{name}.pages.txt"), &pages);
+    }
+}
+
+/// Asserts that every output of a run names its findings as `keyquake findings` does.
+fn assert_same_names(run: &Path, result: &Recomputed) {
+    let names = |all: &Value| {
+        let name =
+            |one: &Value| ["id", "title", "severity"].map(|field| string(&one[field]).to_owned());
+        BTreeSet::from_iter(items(all).iter().map(name))
+    };
+    let listed = names(&result.findings);
+    assert_eq!(names(&result.verdict["causes"]), listed);
+    let files =
+        ["report.html", "junit.xml"].map(|file| fs::read_to_string(run.join(file)).expect(file));
+    for [id, title, _] in listed {
+        assert!(result.summary.contains(&format!("{id}: {title} (")), "{id}");
+        assert!(files.iter().all(|text| text.contains(&id)), "{id}");
     }
 }
 

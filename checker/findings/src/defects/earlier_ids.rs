@@ -54,7 +54,8 @@ impl<'a> EarlierIds<'a> {
         all.extend(outage_alternatives(&all[0], group.first.finding));
         let mut renamed = Vec::new();
         if all.iter().any(|one| *one != group.first.name.signature) {
-            for signature in all.into_iter().map(Signature::new) {
+            for signature in all {
+                let signature = Signature::of_store(self.context.store.as_deref(), &signature);
                 if !renamed.contains(&signature) {
                     renamed.push(signature);
                 }

@@ -6,7 +6,7 @@ use keyquake_record::node_position;
 
 use super::{Defect, Kind, Name};
 use crate::context::FindingContext;
-use crate::log_template::log_template_with_limit;
+use crate::log_template::{json_message, log_template_with_limit};
 use crate::text::shortened;
 
 /// The maximum number of characters that a title quotes from the store's log.
@@ -51,16 +51,24 @@ pub fn by_error(finding: &Finding) -> Option<Name> {
         .mechanism
         .as_ref()
         .map_or(String::new(), |frame| format!(" in {frame}"));
-    let quote = || {
-        excerpt(&without_numbers(&message(
-            &json_message(line).unwrap_or_else(|| line.to_owned()),
-        )))
-    };
-    let error = error_name(line).map_or_else(quote, str::to_owned);
     Some(failure(
         signature(&format!("{key}{frame}")),
-        format!("Node fails{frame}: {error}"),
+        format!("Node fails{frame}: {}", quote(line)),
     ))
+}
+
+/// Returns the signature and the title of a start that failed with this error message.
+pub fn of_start_error(error: &str) -> (String, String) {
+    (
+        format!("nodes: a start fails: {}", error_key(error)),
+        format!("Node fails to start: {}", quote(error)),
+    )
+}
+
+/// Returns the name of the error in a log line, or else an excerpt of its message.
+fn quote(line: &str) -> String {
+    let text = json_message(line).unwrap_or_else(|| line.to_owned());
+    error_name(line).map_or_else(|| excerpt(&without_numbers(&message(&text))), str::to_owned)
 }
 
 /// Returns the name of a failure of which only the outcome or the name of the error is known.
@@ -143,16 +151,6 @@ fn is_of_logger(word: &str) -> bool {
         .iter()
         .any(|field| word.starts_with(field));
     is_level || is_field || word.ends_with(':') && word.contains('_')
-}
-
-/// Extracts the message and the error from a JSON log line in the format of zap or slog.
-fn json_message(line: &str) -> Option<String> {
-    let fields: serde_json::Value = serde_json::from_str(line).ok()?;
-    let message = fields["msg"].as_str()?;
-    Some(match fields["error"].as_str() {
-        Some(error) => format!("{message}: {error}"),
-        None => message.to_owned(),
-    })
 }
 
 /// Shortens an error message to its most specific part.

@@ -132,7 +132,11 @@ fn kind(defect: &Defect<'_>, context: &FindingContext) -> String {
         Kind::Disk if *anomaly == Anomaly::KeyInTheClear => {
             (name.signature.clone(), finding.mechanism.clone())
         }
-        _ => (name.signature.clone(), None),
+        // Which error a failed start logs first can depend on timing.
+        _ => (
+            defect.catch_all.as_ref().unwrap_or(&name.signature).clone(),
+            None,
+        ),
     };
     let parts = [Some(general), detail, deviation(defect, context)];
     Vec::from_iter(parts.into_iter().flatten()).join(": ")

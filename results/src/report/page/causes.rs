@@ -1,15 +1,12 @@
-//! The ordered list of root causes that precedes the findings.
+//! The ordered list of findings that precedes the violations.
 
 use keyquake_judge::RootCause;
 use maud::{Markup, html};
 
 use super::View;
-use crate::report::counted;
-use crate::report::describe::{consequences, rounded_seconds, shortened, title_of};
+use crate::report::describe::{consequences, rounded_seconds, shortened, violations_of};
 
-/// The maximum number of causes shown. A longer list would duplicate the findings.
-const CAUSES_SHOWN: usize = 12;
-/// The maximum number of characters of an explanation. The finding itself shows the full text.
+/// The maximum number of characters of an explanation. The violation itself shows the full text.
 const EXPLANATION_LENGTH: usize = 500;
 /// The maximum number of characters of a log line.
 const LOG_LINE_LENGTH: usize = 1000;
@@ -20,10 +17,7 @@ pub fn list(view: &View) -> Markup {
     html! {
         @if !causes.is_empty() {
             ol.causes {
-                @for cause in causes.iter().take(CAUSES_SHOWN) { li { (entry(cause)) } }
-            }
-            @if let Some(hidden @ 1..) = causes.len().checked_sub(CAUSES_SHOWN) {
-                p.soft { "And " (counted(hidden as u64, "more cause")) " in verdict.json." }
+                @for cause in causes { li { (entry(cause)) } }
             }
         }
     }
@@ -31,8 +25,11 @@ pub fn list(view: &View) -> Markup {
 
 fn entry(cause: &RootCause) -> Markup {
     html! {
-        p {
-            strong { (title_of(cause)) }
+        @if let Some(name) = &cause.name {
+            p.wrap { strong { span.id { (name.id) } ": " (name.title) } " " span.tag { "(" (name.severity) ")" } }
+        }
+        p.soft {
+            (violations_of(cause))
             @if let Some(time) = cause.time_ns { span.tag { " · at " (rounded_seconds(time)) } }
         }
         p.wrap { (shortened(&cause.explanation, EXPLANATION_LENGTH)) }

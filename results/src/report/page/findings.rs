@@ -1,4 +1,4 @@
-//! The findings, each with its explanation and the operations that demonstrate it.
+//! The findings, and then each violation with its explanation and the operations that demonstrate it.
 
 use elle_rs::history::{Kind, words};
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
@@ -20,7 +20,7 @@ const ACTION_LENGTH: usize = 400;
 /// The maximum number of characters of an explanation.
 const EXPLANATION_LENGTH: usize = 4000;
 
-/// Renders all findings, grouped by invariant.
+/// Renders the findings, followed by the violations grouped by invariant.
 pub fn section(view: &View) -> Markup {
     let with_findings: Vec<_> = view
         .judgement
@@ -39,6 +39,7 @@ pub fn section(view: &View) -> Markup {
                 }
             }
             (causes::list(view))
+            @if !with_findings.is_empty() && !view.judgement.causes.is_empty() { h2 { "Violations" } }
             @for one in with_findings { (of_invariant(view, one)) }
         }
     }
@@ -55,14 +56,14 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
         }
         @if !rest.is_empty() {
             details {
-                summary { (counted(rest.len() as u64, "more finding")) " for " (invariant_label(&invariant.id)) }
+                summary { (counted(rest.len() as u64, "more violation")) " for " (invariant_label(&invariant.id)) }
                 ul {
                     @for finding in rest.iter().take(FINDINGS_IN_SHORT) {
                         li.wrap { strong { (finding.anomaly) } ": " (shortened(&finding.explanation, ACTION_LENGTH)) }
                     }
                 }
                 @if let Some(hidden @ 1..) = rest.len().checked_sub(FINDINGS_IN_SHORT) {
-                    p.soft { "And " (counted(hidden as u64, "more finding")) " in verdict.json." }
+                    p.soft { "And " (counted(hidden as u64, "more violation")) " in verdict.json." }
                 }
             }
         }
@@ -129,7 +130,7 @@ fn table(view: &View, involved: &[&Involved], file: Option<&str>) -> Markup {
 fn not_found(lost: u64, file: Option<&str>) -> String {
     let verb = if lost == 1 { "is" } else { "are" };
     format!(
-        "{} of this finding {verb} missing from {}.",
+        "{} of this violation {verb} missing from {}.",
         counted(lost, "operation"),
         file.unwrap_or("the history")
     )

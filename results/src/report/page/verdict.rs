@@ -96,15 +96,9 @@ fn builds(run: &RunInfo) -> Markup {
 
 fn figures(view: &View) -> Markup {
     let all = view.collected;
-    let findings: usize = view
-        .judgement
-        .invariants
-        .iter()
-        .map(|one| one.findings.len())
-        .sum();
     html! {
         dl.figures {
-            div { dt { "Findings" } dd { (grouped(findings as u64)) } }
+            div { dt { "Findings" } dd { (view.judgement.causes.len()) small { "from " (violations(view.judgement)) } } }
             div { dt { "Operations" } dd { (grouped(all.invoked)) small { (percent(all.totals.ok, all.invoked)) " ok" } } }
             div { dt { "Failed" } dd { (grouped(all.totals.fail)) small { "definitely had no effect" } } }
             div { dt { "Indeterminate" } dd { (grouped(all.totals.info + all.incomplete())) small { "may have taken effect" } } }
@@ -115,6 +109,11 @@ fn figures(view: &View) -> Markup {
             div { dt { "Run time" } dd { (rounded_seconds(all.end_ns)) small { "started " (run_start(view)) } } }
         }
     }
+}
+
+fn violations(judgement: &Judgement) -> String {
+    let all = judgement.invariants.iter().flat_map(|one| &one.findings);
+    counted(all.count(), "violation")
 }
 
 fn run_start(view: &View) -> String {
@@ -130,10 +129,13 @@ fn sentence(judgement: &Judgement) -> String {
     match judgement.verdict {
         Verdict::Valid => format!("No violations. Invariants: {}.", status::tally(judgement)),
         Verdict::Violated => {
-            let findings: usize = broken.iter().map(|one| one.findings.len()).sum();
+            let found = match judgement.causes.len() {
+                0 => violations(judgement),
+                findings => counted(findings, "finding"),
+            };
             let names: Vec<String> = broken.iter().map(|one| invariant_label(&one.id)).collect();
             let verb = if names.len() <= 1 { "is" } else { "are" };
-            format!("{} {verb} violated: {}.", listed(&names), counted(findings as u64, "finding"))
+            format!("{} {verb} violated: {found}.", listed(&names))
         }
         Verdict::Inconclusive => {
             "No violation was found, but the run does not show that every invariant holds. This is not a pass.".to_owned()
@@ -211,7 +213,7 @@ pub fn invariants(view: &View) -> Markup {
                         th scope="col" { "Invariant" }
                         th scope="col" { "Verdict" }
                         th scope="col" { "Details" }
-                        th.num scope="col" { "Findings" }
+                        th.num scope="col" { "Violations" }
                     } }
                     tbody {
                         @for one in &view.judgement.invariants { tr { (invariant_cells(one)) td.num { (one.findings.len()) } } }

@@ -210,3 +210,76 @@ fn a_shortened_error_shows_where_numbers_were() {
         "Node fails: decode entry: got … bytes, want >= …"
     );
 }
+
+#[test]
+fn a_failed_start_is_named_by_its_error_however_it_is_detected() {
+    let failed = |finding: &Finding, error: Option<&str>| {
+        let start_error = error.map(str::to_owned);
+        occurrences(&[(
+            "ROL-RESTART",
+            Finding {
+                start_error,
+                ..finding.clone()
+            },
+        )])
+        .remove(0)
+    };
+    for one in [
+        finding("member-unserved", Some("n1"), Some(7)),
+        finding("failed-restart", Some("n1"), Some(7)),
+        step("start of n1: halts", Some("n1"), 7),
+    ] {
+        let (general, specific) = (
+            failed(&one, None),
+            failed(&one, Some("[7] [WRN] unable to read key 12")),
+        );
+        assert_eq!(
+            specific.signature.to_string(),
+            "nodes: a start fails: unable to read key"
+        );
+        assert_eq!(
+            specific.title(),
+            "Node fails to start: unable to read key …"
+        );
+        assert!(general.names().all(|name| specific.has_id(&name.id())));
+        assert_eq!(specific.violations, general.violations);
+    }
+}
+
+#[test]
+fn an_outage_is_named_by_most_of_its_errors_if_they_are_specific() {
+    let title = |node, errors: [&str; 3]| {
+        let mut context = FindingContext::default();
+        for (index, error) in (0..).zip(errors) {
+            let write = RecordedOperation {
+                index,
+                invoked_ns: 0,
+                completed_ns: Some(1),
+                outcome: elle_rs::history::Kind::Fail,
+                node: Some(0),
+                changes: true,
+                keys: Vec::new(),
+                written: Vec::new(),
+                error: Some(format!("{error}: details")),
+            };
+            context.operations.insert((None, index), write);
+        }
+        let outage = Finding {
+            ops: vec![0, 1, 2],
+            ..finding("unavailable", node, Some(1))
+        };
+        let mut judgement = judgement(&[("AVAIL", outage)]);
+        add_store_errors(&mut judgement, &context, None, "logs".as_ref());
+        defects(&judgement, Some(&context))[0].title()
+    };
+    let redirects = ["timeout", "not-leader", "not-leader"];
+    assert_eq!(
+        title(Some("n1"), redirects),
+        "A node does not serve writes: `not-leader` errors"
+    );
+    assert_eq!(title(None, redirects), "The cluster does not serve writes");
+    assert_eq!(
+        title(None, ["sealed", "timeout", "timeout"]),
+        "The cluster does not serve writes"
+    );
+}

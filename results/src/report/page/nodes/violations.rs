@@ -26,7 +26,16 @@ pub fn marks(view: &View) -> Vec<LaneMark> {
                 && finding.time_ns.is_none_or(|ns| Some(ns) >= cause.time_ns)
         };
         let findings = judgement.invariant(&cause.invariant)?.findings.iter();
-        earliest(view, &cause.invariant, findings.filter(is_of_cause))
+        let mut mark = earliest(view, &cause.invariant, findings.filter(is_of_cause))?;
+        if let Some(name) = &cause.name {
+            mark.tooltip = format!("{name}. {}", mark.tooltip);
+            let labels = mark
+                .labels
+                .iter()
+                .map(|label| format!("{} {label}", name.id));
+            mark.labels = labels.chain([name.id.clone()]).collect();
+        }
+        Some(mark)
     });
     marks.collect()
 }

@@ -1,0 +1,117 @@
+//! Narrows the names that any bug can have, such as that of a node that does not serve, by the store's own error.
+//! Otherwise, accepting one such bug would accept all others.
+
+use std::cell::LazyCell;
+use std::path::Path;
+
+use keyquake_invariants::Anomaly;
+use keyquake_judge::{Finding, Judgement};
+use keyquake_record::{EvidenceIndex, REJECTION_CLASSES, node_position};
+use keyquake_rollout::Outcome;
+
+use super::{Defect, exits, steps};
+use crate::context::FindingContext;
+use crate::start_errors::{StartErrors, error_message};
+
+/// Sets `start_error` or `error_class` in the violations that have a catch-all name. `logs` is the directory of the
+/// nodes' logs.
+pub fn add_store_errors(
+    judgement: &mut Judgement,
+    context: &FindingContext,
+    evidence: Option<&EvidenceIndex>,
+    logs: &Path,
+) {
+    let starts = evidence.map_or(&[][..], |evidence| &evidence.starts);
+    // Logs can be large, so they are read only if a node has failed.
+    let errors = LazyCell::new(|| StartErrors::read(logs, context.nodes.unwrap_or(0), starts));
+    for invariant in &mut judgement.invariants {
+        for finding in &mut invariant.findings {
+            let node = finding.location.node.as_deref().and_then(node_position);
+            if is_unexplained_start(finding, context) {
+                finding.start_error = node.and_then(|node| errors.first_new(node, finding.time_ns));
+            }
+            finding.error_class = error_class(finding, context, evidence);
+        }
+    }
+}
+
+/// Returns whether a node may have failed to start, and no error identifies the failure yet.
+fn is_unexplained_start(finding: &Finding, context: &FindingContext) -> bool {
+    let is_unnamed_outcome = steps::failed_start(finding, context).is_some()
+        && matches!(
+            steps::outcome(finding),
+            Some((_, Outcome::Halts(None) | Outcome::Refused(None)))
+        );
+    finding.anomaly == Anomaly::MemberUnserved
+        || finding.said.is_none()
+            && (finding.anomaly == Anomaly::FailedRestart || is_unnamed_outcome)
+}
+
+/// Returns the class of most errors of an outage, unless any outage can cause them, such as timeouts.
+fn error_class(
+    finding: &Finding,
+    context: &FindingContext,
+    evidence: Option<&EvidenceIndex>,
+) -> Option<String> {
+    let node = finding.location.node.as_deref();
+    let errors: Vec<&str> = match Anomaly::parse(&finding.anomaly)? {
+        // An outage of a single command is already specific.
+        Anomaly::Unavailable | Anomaly::MajorityUnserved
+            if matches!(finding.about.as_deref(), None | Some("reads" | "writes")) =>
+        {
+            context
+                .operations(finding)
+                .filter_map(|one| one.error.as_deref())
+                .collect()
+        }
+        // The final check of the members has no time.
+        Anomaly::MemberUnserved if finding.time_ns.is_none() => {
+            let mut members = evidence?.settled.as_ref()?.nodes.iter();
+            let service = members
+                .find(|one| Some(&*one.node) == node)?
+                .service
+                .as_ref()?;
+            service
+                .protocols
+                .values()
+                .filter_map(Option::as_deref)
+                .collect()
+        }
+        _ => return None,
+    };
+    let is_specific = |class: &&str| match *class {
+        // Every node of a cluster without a leader returns this error.
+        "not-leader" => node.is_some(),
+        "sealed" => true,
+        "unknown" => false,
+        other => REJECTION_CLASSES.contains(&other),
+    };
+    let classes = errors.iter().filter_map(|error| error.split(':').next());
+    let is_majority =
+        |class: &&str| 2 * classes.clone().filter(|other| other == class).count() > errors.len();
+    classes
+        .clone()
+        .filter(is_specific)
+        .find(is_majority)
+        .map(str::to_owned)
+}
+
+/// Replaces a catch-all name if the violation has the store's error.
+pub fn narrow(defect: &mut Defect<'_>) {
+    // A symptom already has the name of its cause.
+    if defect.is_symptom {
+        return;
+    }
+    let (finding, name) = (defect.finding, &mut defect.name);
+    let logged = finding.start_error.as_deref().and_then(error_message);
+    let (signature, title) = match (logged, &finding.error_class) {
+        (Some(error), _) => exits::of_start_error(&error),
+        (None, Some(class)) => (
+            format!("{}: {class}", name.signature),
+            format!("{}: `{class}` errors", name.title),
+        ),
+        (None, None) => return,
+    };
+    name.title = title;
+    defect.catch_all = Some(std::mem::replace(&mut name.signature, signature));
+}
