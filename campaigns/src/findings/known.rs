@@ -131,14 +131,15 @@ impl KnownFinding {
     /// consequence is accepted only if its cause occurred too.
     fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
-        if self.id_version >= ID_VERSION {
-            let is_accepted =
-                |one: &FindingOccurrence| self.names(&one.signature) && self.is_cause(one);
+        if self.id_version > 0 {
+            let is_accepted = |one: &FindingOccurrence| {
+                self.signatures(one).any(|name| self.names(name)) && self.is_cause(one)
+            };
             let mut causes = trial
                 .iter()
                 .filter(|one| has(&one.behind, &occurrence.signature));
             return is_accepted(occurrence)
-                || is_symptom(&occurrence.signature) && causes.any(is_accepted);
+                || self.signatures(occurrence).any(is_symptom) && causes.any(is_accepted);
         }
         let shows_cause = || {
             let mut all = trial.iter().flat_map(FindingOccurrence::with_consequences);
@@ -147,6 +148,18 @@ impl KnownFinding {
         let is_named = has_name(occurrence, |name| self.names(name) || is_symptom(name));
         is_named
             && (self.is_cause(occurrence) || !self.names(&occurrence.signature) && shows_cause())
+    }
+
+    /// Returns the signature of an occurrence, and also its catch-all signatures if this entry predates their split.
+    fn signatures<'a>(
+        &self,
+        occurrence: &'a FindingOccurrence,
+    ) -> impl Iterator<Item = &'a Signature> {
+        let catch_alls = occurrence
+            .catch_alls
+            .iter()
+            .filter(|_| self.id_version < ID_VERSION);
+        std::iter::once(&occurrence.signature).chain(catch_alls)
     }
 
     /// Returns whether `occurrence` is this entry's finding, and occurred in the circumstances that the entry requires.
@@ -189,6 +202,7 @@ impl KnownFinding {
 fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = occurrence.former.as_deref().unwrap_or_default();
     is_wanted(&occurrence.signature)
+        || occurrence.catch_alls.iter().any(&is_wanted)
         || occurrence.released_names().any(&is_wanted)
         || !former.is_empty() && former.iter().all(is_wanted)
 }
@@ -521,6 +535,24 @@ mod tests {
         // For other findings, the second name is that of a symptom.
         outage.occurrences[0].anomaly = "exit".to_owned();
         assert_eq!(open(&known, &outage).len(), 1);
+    }
+
+    #[test]
+    fn only_an_earlier_catch_all_accepts_specific_findings() {
+        let mut both = trial("1", &["no key", "no log"]);
+        for one in &mut both.occurrences {
+            one.catch_alls = [signature("halts")].into();
+        }
+        assert_eq!(
+            open(&accepting(&[trial("0", &["no key"])]), &both),
+            ["no log in 1"]
+        );
+        let mut known = accepting(&[trial("0", &["halts"])]);
+        assert_eq!(open(&known, &both).len(), 2);
+        for version in [0, 1] {
+            known.findings[0].id_version = version;
+            assert!(open(&known, &both).is_empty());
+        }
     }
 
     #[test]

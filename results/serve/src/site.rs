@@ -137,7 +137,7 @@ impl Site {
     /// If one of the run's files links to a location outside the results directory.
     pub fn open_run(&self, run: &Arc<IndexedRun>) -> anyhow::Result<OpenRun> {
         self.results.check(&run.dir)?;
-        let judgement = run.dir.read_verdict().ok();
+        let judgement = keyquake_check::read_verdict(&run.dir).ok();
         let recording = self.recording(run, judgement.as_ref());
         Ok(OpenRun {
             run: run.clone(),

@@ -85,7 +85,8 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
             div.banner.(class) {
                 p.word { (verdict_label) }
                 @for cause in causes.take(FINDINGS) {
-                    p { strong { (keyquake_results::invariant_label(&cause.invariant)) " " (cause.anomaly) } ": " (cause.explanation) }
+                    @if let Some(name) = &cause.name { p { strong { (name) } } }
+                    p { (keyquake_results::invariant_label(&cause.invariant)) " " (cause.anomaly) ": " (cause.explanation) }
                 }
                 @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_quote(run.id().as_ref())))) }
                 @if let Some(problem) = &run.problem { p { (problem) } }
