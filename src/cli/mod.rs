@@ -265,6 +265,9 @@ pub struct CheckArgs {
     pub subjects: Vec<String>,
     #[arg(long, value_name = "MODEL", help = format!("Check a history from any tool against this model. Models for {}", model_names::listed()))]
     pub model: Option<String>,
+    /// Replace the stored verdict and report of each run, so that `findings` and campaigns use the new verdict
+    #[arg(long, conflicts_with = "model")]
+    pub save: bool,
     #[command(flatten)]
     pub history: HistoryArgs,
     #[command(flatten)]

@@ -4,11 +4,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use elle_rs::history::file::MAGIC;
+use keyquake_campaigns::findings::store::replace_verdict;
 use keyquake_check::{History, StoredRun};
-use keyquake_judge::Verdict;
-use keyquake_results::Runs;
+use keyquake_judge::{Judgement, Verdict};
+use keyquake_results::{RunDir, Runs};
+use keyquake_runner::with_causes;
 
 use super::history::ModelArg;
 use super::history_files::history_files;
@@ -16,8 +18,11 @@ use crate::cli::CheckArgs;
 use crate::exit::{Done, Failure, input};
 
 /// Checks the histories and disks of runs, or standalone history files. Histories from other tools are checked
-/// against a model. Returns the worst verdict, and writes only the files that an option names.
+/// against a model. Returns the worst verdict, and writes only the files that an option asks for.
 pub fn check(args: CheckArgs) -> Result<Done, Failure> {
+    if args.save {
+        return save(&args);
+    }
     let subjects = subjects(&args)?;
     let model = args.model.as_deref().map(ModelArg::parse).transpose()?;
     if let [subject] = &subjects[..] {
@@ -78,13 +83,59 @@ fn check_one(path: &Path, model: Option<&ModelArg<'_>>, args: &CheckArgs) -> Res
         let run = StoredRun::read(run_dir.map_err(input)?).map_err(input)?;
         run.judge()?.0
     };
-    let check_result = checked_run.judgement;
-    if args.json {
-        println!("{}", serde_json::to_string_pretty(&check_result)?);
-    } else {
-        super::verdict::print_check_result(&check_result);
+    print(&checked_run.judgement, args)?;
+    Ok(Done::Judged(checked_run.judgement.verdict))
+}
+
+/// Replaces the stored verdicts of runs. A run that fails does not keep the others from being saved.
+fn save(args: &CheckArgs) -> Result<Done, Failure> {
+    let runs = Runs::at(&args.results.root);
+    let dirs: Result<Vec<_>, _> = args.subjects.iter().map(|name| runs.find(name)).collect();
+    let mut dirs = dirs.context("--save needs stored runs").map_err(input)?;
+    // Campaigns delete the data of old trials, so a list of all runs usually includes some without data.
+    if dirs.iter().any(RunDir::has_data) {
+        for dir in dirs.extract_if(.., |dir| !dir.has_data()) {
+            eprintln!(
+                "note: run {} keeps its verdict, because its data was deleted",
+                dir.id()
+            );
+        }
     }
-    Ok(Done::Judged(check_result.verdict))
+    let (mut worst, mut failure) = (Verdict::Valid, None);
+    for dir in dirs {
+        if args.subjects.len() > 1 && !args.json {
+            println!("{}:", dir.id());
+        }
+        match save_one(dir, args) {
+            Ok(verdict) => worst = worst.max(verdict),
+            Err(next) => {
+                // The caller prints the last failure.
+                if let Some(Failure::Input(error) | Failure::Suite(error)) = failure.replace(next) {
+                    eprintln!("error: {}", with_causes(&error));
+                }
+            }
+        }
+    }
+    failure.map_or(Ok(Done::Stored(worst)), Err)
+}
+
+fn save_one(dir: RunDir, args: &CheckArgs) -> Result<Verdict, Failure> {
+    let id = dir.id().to_owned();
+    let run = StoredRun::read(dir).map_err(input)?;
+    let run =
+        replace_verdict(run).with_context(|| format!("failed to save the verdict of run {id}"))?;
+    super::verdict::print_notes(&run);
+    print(&run.judgement, args)?;
+    Ok(run.judgement.verdict)
+}
+
+fn print(judgement: &Judgement, args: &CheckArgs) -> Result<(), Failure> {
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(judgement)?);
+    } else {
+        super::verdict::print_check_result(judgement);
+    }
+    Ok(())
 }
 
 /// Rejects histories from other tools, which cannot be checked without a model.

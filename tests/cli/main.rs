@@ -33,6 +33,7 @@ mod output;
 mod plaintext;
 mod recorded;
 mod repeat;
+mod saved_verdicts;
 mod scenarios;
 mod serve;
 mod smoke;

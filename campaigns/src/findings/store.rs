@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use keyquake_check::{JudgedRun, StoredRun};
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_results::{RunDir, Runs};
@@ -13,7 +14,7 @@ use keyquake_systems::SystemName;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::ledger::Ledger;
 use keyquake_trials::progress::warn;
-use keyquake_trials::read::read_trial;
+use keyquake_trials::read::{read_finished, read_trial};
 use keyquake_trials::work_dir::{WorkDir, ledger_below};
 use nix::sys::statvfs::statvfs;
 
@@ -161,6 +162,24 @@ pub fn read_and_upgrade(results: &Path) -> anyhow::Result<(Vec<TrialRecord>, BTr
         }
     }
     Ok((trials.into_values().collect(), earlier))
+}
+
+/// Checks a run again, and stores the verdict in its directory and in the ledger next to it.
+pub fn replace_verdict(run: StoredRun) -> anyhow::Result<JudgedRun> {
+    let path = run.dir.path().canonicalize()?;
+    let Some(results) = path
+        .parent()
+        .filter(|results| ledger_below(results, WORK_DIR).exists())
+    else {
+        return run.replace_verdict();
+    };
+    // Lock the ledger first, so that nothing changes while a campaign uses it.
+    let work_dir = WorkDir::open(results, WORK_DIR, "campaign")?;
+    let ledger = Ledger::open(&work_dir.ledger())?;
+    let run = run.replace_verdict()?;
+    let trial = read_finished(&path)?;
+    ledger.put(&trial.id, &trial)?;
+    Ok(run)
 }
 
 pub fn of_system<'a>(

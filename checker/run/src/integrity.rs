@@ -125,8 +125,9 @@ impl Integrity {
             .map(|(file, problem)| format!("{file} {problem}"))
     }
 
-    /// Makes the run and the invariants that depend on a damaged file inconclusive, unless they are violated.
-    pub fn apply(&self, judgement: &mut Judgement) {
+    /// Makes the run and the invariants that depend on a damaged file inconclusive, unless they are violated. Returns
+    /// the reason, if there is one.
+    pub fn apply(&self, judgement: &mut Judgement) -> Option<String> {
         for one in judgement
             .invariants
             .iter_mut()
@@ -140,16 +141,16 @@ impl Integrity {
                 (one.verdict, one.reason) = (Verdict::Inconclusive, format!("{file} {problem}"));
             }
         }
-        if let Some(reason) = self.summary().or_else(|| self.unverified_pass(judgement)) {
-            judgement.merge_history(InvariantVerdict {
-                id: Invariant::SelfHistory.into(),
-                verdict: Verdict::Inconclusive,
-                reason,
-                findings: Vec::new(),
-                exercised: Some(0),
-                unchecked: Vec::new(),
-            });
-        }
+        let reason = self.summary().or_else(|| self.unverified_pass(judgement))?;
+        judgement.merge_history(InvariantVerdict {
+            id: Invariant::SelfHistory.into(),
+            verdict: Verdict::Inconclusive,
+            reason: reason.clone(),
+            findings: Vec::new(),
+            exercised: Some(0),
+            unchecked: Vec::new(),
+        });
+        Some(reason)
     }
 
     fn summary(&self) -> Option<String> {

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Instant;
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
@@ -69,6 +69,13 @@ pub struct JudgedRun {
     pub uncertified: Vec<String>,
 }
 
+struct Checked {
+    checked: Judged,
+    audit: Option<Audit>,
+    /// Why the run's files may no longer show all of its violations.
+    damage: Option<String>,
+}
+
 impl StoredRun {
     /// Reads the plan and the history from a run directory.
     pub fn read(dir: RunDir) -> anyhow::Result<StoredRun> {
@@ -99,6 +106,11 @@ impl StoredRun {
 
     /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
+        let Checked { checked, audit, .. } = self.check()?;
+        Ok((checked, audit))
+    }
+
+    fn check(&self) -> anyhow::Result<Checked> {
         let objects = object_histories(&self.dir, &self.plan);
         let mut expectations = run_expectations(&self.plan, &self.history);
         if let Ok(info) = &self.info {
@@ -118,7 +130,7 @@ impl StoredRun {
             checked.judgement.stats.encryption = audit.as_ref().map(audit::encryption_stats);
         }
         checked.judgement.require(&self.plan.require);
-        self.integrity.apply(&mut checked.judgement);
+        let damage = self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.dir.logs());
         name_findings(
             &mut checked.judgement,
@@ -126,7 +138,34 @@ impl StoredRun {
             &self.plan,
             Some(&self.history),
         );
-        Ok((checked, audit))
+        Ok(Checked {
+            checked,
+            audit,
+            damage,
+        })
+    }
+
+    /// Checks the run again, and replaces its verdict, report and certificates.
+    ///
+    /// # Errors
+    /// Changes nothing and fails if the verdict cannot be written. The same holds if the run's files are damaged,
+    /// because the stored verdict may then be the only record of a violation.
+    pub fn replace_verdict(self) -> anyhow::Result<JudgedRun> {
+        ensure!(
+            !self.dir.is_in_use(),
+            "the run is still in progress; wait for it to finish"
+        );
+        let info = self.dir.read_run()?;
+        let Checked {
+            checked,
+            audit,
+            damage,
+        } = self.check()?;
+        if let Some(damage) = damage.filter(|_| self.dir.verdict_json().exists()) {
+            bail!(damage);
+        }
+        self.dir.write_verdict(&checked.judgement)?;
+        Ok(self.write_reports(info, checked, audit, Vec::new()))
     }
 
     /// Checks the run and writes the verdict, report and certificates to its directory. The verdict is written first,
@@ -141,19 +180,34 @@ impl StoredRun {
         // A new run has not updated `run.json` since its workloads started, because the disk may be full.
         self.info = Ok(info.clone());
         let (checked, audit) = self.judge()?;
-        let StoredRun {
-            dir, plan, history, ..
-        } = self;
+        let dir = &self.dir;
         let mut unwritten = Vec::new();
         let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();
         if let Some(finished) = finished {
-            written(Manifest::write(&dir), &mut unwritten);
+            written(Manifest::write(dir), &mut unwritten);
             info.phases.push(PhaseTiming {
                 name: "judge".to_owned(),
                 ms: finished.elapsed().as_millis() as u64,
             });
             written(dir.write_run(&info), &mut unwritten);
         }
+        Ok(JudgedRun {
+            is_stored,
+            ..self.write_reports(info, checked, audit, unwritten)
+        })
+    }
+
+    /// Writes the files that accompany a stored verdict, and appends any errors to `unwritten`.
+    fn write_reports(
+        self,
+        info: RunInfo,
+        checked: Judged,
+        audit: Option<Audit>,
+        mut unwritten: Vec<anyhow::Error>,
+    ) -> JudgedRun {
+        let StoredRun {
+            dir, plan, history, ..
+        } = self;
         if let Some(audit) = audit {
             written(dir.write_audit(&audit), &mut unwritten);
         }
@@ -168,16 +222,16 @@ impl StoredRun {
             Some(page) => report.summary.with_report(page),
             None => report.summary,
         });
-        Ok(JudgedRun {
+        JudgedRun {
             folder: dir,
             info,
             judgement: checked.judgement,
             summary,
             page,
-            is_stored,
+            is_stored: true,
             unwritten,
             uncertified: uncertified.unwrap_or_default(),
-        })
+        }
     }
 }
 
