@@ -47,7 +47,8 @@ pub struct StartErrors(BTreeMap<u16, Vec<Process>>);
 
 struct Process {
     started_ns: u64,
-    was_ready: bool,
+    /// `None` if the run has no record of this start.
+    was_ready: Option<bool>,
     /// The template and the first line of each distinct error, in the order of the log.
     errors: Vec<(String, String)>,
 }
@@ -69,7 +70,15 @@ impl StartErrors {
         let mut of_node = self.0.get(&node)?.iter();
         let failed =
             of_node.rfind(|one| time_ns.is_none_or(|time_ns| one.started_ns <= time_ns))?;
-        let healthy = self.0.values().flatten().filter(|one| one.was_ready);
+        // A process that is unavailable at the end of the run may have served earlier.
+        if time_ns.is_none() && failed.was_ready.is_none() {
+            return None;
+        }
+        let healthy = self
+            .0
+            .values()
+            .flatten()
+            .filter(|one| one.was_ready == Some(true));
         let known = BTreeSet::from_iter(
             healthy
                 .flat_map(|one| &one.errors)
@@ -97,12 +106,13 @@ fn processes(log: &str, node: u16, is_initial: bool, starts: &[NodeStart]) -> Ve
                         .any(|word| word.parse() == Ok(one.pid))
             });
             // Older runs have no record of their starts. The log's clock is ahead of the run's by the cluster's startup
-            // time, which is less than the time after which a start counts as failed.
+            // time, which is usually far less than the time after which a start counts as failed.
             let logged_ns = (time.trim().parse().unwrap_or(0.0_f64) * 1e9) as u64;
             all.push(Process {
                 started_ns: start.map_or(logged_ns, |start| start.from_ns),
-                was_ready: is_initial && all.is_empty()
-                    || start.is_some_and(|start| start.was_ready),
+                was_ready: (is_initial && all.is_empty())
+                    .then_some(true)
+                    .or(start.map(|start| start.was_ready)),
                 errors: Vec::new(),
             });
             seen.clear();
@@ -223,6 +233,8 @@ mod tests {
             errors.first_new(0, None).unwrap(),
             "[ERR] no such file /leader-test/n1/log"
         );
+        let unrecorded = StartErrors([(0, processes(LOG, 0, true, &[]))].into());
+        assert_eq!(unrecorded.first_new(0, None), None);
     }
 
     #[test]

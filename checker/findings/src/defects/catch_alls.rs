@@ -82,7 +82,7 @@ fn error_class(
     let is_specific = |class: &&str| match *class {
         // Every node of a cluster without a leader returns this error.
         "not-leader" => node.is_some(),
-        "sealed" => true,
+        "missing-key" | "sealed" => true,
         "unknown" => false,
         other => REJECTION_CLASSES.contains(&other),
     };

@@ -53,7 +53,7 @@ pub fn by_error(finding: &Finding) -> Option<Name> {
         .map_or(String::new(), |frame| format!(" in {frame}"));
     Some(failure(
         signature(&format!("{key}{frame}")),
-        format!("Node fails{frame}: {}", quote(line)),
+        format!("Node fails{frame}: {}", quote(line, &message(line))),
     ))
 }
 
@@ -61,14 +61,16 @@ pub fn by_error(finding: &Finding) -> Option<Name> {
 pub fn of_start_error(error: &str) -> (String, String) {
     (
         format!("nodes: a start fails: {}", error_key(error)),
-        format!("Node fails to start: {}", quote(error)),
+        format!("Node fails to start: {}", quote(error, error)),
     )
 }
 
-/// Returns the name of the error in a log line, or else an excerpt of its message.
-fn quote(line: &str) -> String {
-    let text = json_message(line).unwrap_or_else(|| line.to_owned());
-    error_name(line).map_or_else(|| excerpt(&without_numbers(&message(&text))), str::to_owned)
+/// Returns the name of the error in a log line, or else an excerpt of `message`, which is the text of that line.
+fn quote(line: &str, message: &str) -> String {
+    error_name(line).map_or_else(
+        || excerpt(&without_numbers(&without_paths(message))),
+        str::to_owned,
+    )
 }
 
 /// Returns the name of a failure of which only the outcome or the name of the error is known.
@@ -198,12 +200,17 @@ fn excerpt(message: &str) -> String {
     )
 }
 
-/// Returns a log line without its time, level and paths.
+/// Returns a log line without its time and level.
 fn message(line: &str) -> String {
+    let line = json_message(line).unwrap_or_else(|| line.to_owned());
     let words = line.split_whitespace().skip_while(|word| {
         is_of_logger(word) || word.starts_with(|first: char| first.is_ascii_digit())
     });
-    let words = words.map(|word| match word.find('/') {
+    Vec::from_iter(words).join(" ")
+}
+
+fn without_paths(message: &str) -> String {
+    let words = message.split_whitespace().map(|word| match word.find('/') {
         Some(start) if word[start + 1..].contains('/') => {
             let end = word.trim_end_matches([':', ',', ';', ')', '"']).len();
             format!("{}<path>{}", &word[..start], &word[end..])
