@@ -37,7 +37,7 @@ fn sample(cli: &FakeCli, name: &str) -> String {
     match name {
         "valid run" => of_recording("valid-rejected-steps", "check latest"),
         "violated run" => of_recording("stale-read", "check latest"),
-        "NATS finding" => of_recording("nats-restart", "findings show F-expk"),
+        "NATS finding" => of_recording("nats-restart", "findings show F-k6vk"),
         "campaign" => {
             cli.write("nightly.toml", CAMPAIGN);
             let line = "campaign nightly.toml --time 3m --parallel 1 --seed 1";
