@@ -40,7 +40,7 @@ pub struct Finding {
     /// For a failed start, the first error in the process's log that no healthy process had logged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_error: Option<String>,
-    /// For an outage, the class of the error that the store returned, if that narrows down the cause.
+    /// For an outage, the class of most of the clients' errors. It can be part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_class: Option<String>,
     /// Distinguishes this finding from others with the same anomaly, for example by naming the call or the workload. It

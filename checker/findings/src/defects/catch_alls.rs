@@ -30,7 +30,9 @@ pub fn add_store_errors(
             if is_unexplained_start(finding, context) {
                 finding.start_error = node.and_then(|node| errors.first_new(node, finding.time_ns));
             }
-            finding.error_class = error_class(finding, context, evidence);
+            if finding.error_class.is_none() {
+                finding.error_class = error_class(finding, context, evidence);
+            }
         }
     }
 }
@@ -47,7 +49,7 @@ fn is_unexplained_start(finding: &Finding, context: &FindingContext) -> bool {
             && (finding.anomaly == Anomaly::FailedRestart || is_unnamed_outcome)
 }
 
-/// Returns the class of most errors of an outage, unless any outage can cause them, such as timeouts.
+/// Returns the class of most errors of an outage.
 fn error_class(
     finding: &Finding,
     context: &FindingContext,
@@ -55,15 +57,11 @@ fn error_class(
 ) -> Option<String> {
     let node = finding.location.node.as_deref();
     let errors: Vec<&str> = match Anomaly::parse(&finding.anomaly)? {
-        // An outage of a single command is already specific.
-        Anomaly::Unavailable | Anomaly::MajorityUnserved
-            if matches!(finding.about.as_deref(), None | Some("reads" | "writes")) =>
-        {
-            context
-                .operations(finding)
-                .filter_map(|one| one.error.as_deref())
-                .collect()
-        }
+        // Verdicts of earlier versions have only a few examples of the failed operations.
+        Anomaly::Unavailable | Anomaly::MajorityUnserved => context
+            .operations(finding)
+            .filter_map(|one| one.error.as_deref())
+            .collect(),
         // The final check of the members has no time.
         Anomaly::MemberUnserved if finding.time_ns.is_none() => {
             let mut members = evidence?.settled.as_ref()?.nodes.iter();
@@ -79,21 +77,28 @@ fn error_class(
         }
         _ => return None,
     };
-    let is_specific = |class: &&str| match *class {
-        // Every node of a cluster without a leader returns this error.
-        "not-leader" => node.is_some(),
-        "missing-key" | "sealed" => true,
-        "unknown" => false,
-        other => REJECTION_CLASSES.contains(&other),
-    };
     let classes = errors.iter().filter_map(|error| error.split(':').next());
     let is_majority =
         |class: &&str| 2 * classes.clone().filter(|other| other == class).count() > errors.len();
-    classes
-        .clone()
-        .filter(is_specific)
-        .find(is_majority)
-        .map(str::to_owned)
+    classes.clone().find(is_majority).map(str::to_owned)
+}
+
+/// Returns the error class of an outage, unless any outage can have it, such as `timeout`.
+fn specific_class(finding: &Finding) -> Option<&str> {
+    // An outage of a single command is already specific.
+    let is_catch_all = finding.is_any(&[
+        Anomaly::Unavailable,
+        Anomaly::MajorityUnserved,
+        Anomaly::MemberUnserved,
+    ]) && matches!(finding.about.as_deref(), None | Some("reads" | "writes"));
+    let class = finding.error_class.as_deref().filter(|_| is_catch_all);
+    class.filter(|class| match *class {
+        // Every node of a cluster without a leader returns this error.
+        "not-leader" => finding.location.node.is_some(),
+        "missing-key" | "sealed" => true,
+        "unknown" => false,
+        other => REJECTION_CLASSES.contains(&other),
+    })
 }
 
 /// Replaces a catch-all name if the violation has the store's error.
@@ -104,7 +109,7 @@ pub fn narrow(defect: &mut Defect<'_>) {
     }
     let (finding, name) = (defect.finding, &mut defect.name);
     let logged = finding.start_error.as_deref().and_then(error_message);
-    let (signature, title) = match (logged, &finding.error_class) {
+    let (signature, title) = match (logged, specific_class(finding)) {
         (Some(error), _) => exits::of_start_error(&error),
         (None, Some(class)) => (
             format!("{}: {class}", name.signature),

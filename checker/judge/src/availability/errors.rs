@@ -59,6 +59,14 @@ impl ErrorTally {
         self.are_mostly(|class| class == "not-leader")
     }
 
+    /// Returns the class that most errors have, if there is one.
+    pub fn majority_class(&self) -> Option<String> {
+        let mut classes = self.0.values().filter_map(|error| class(&error.message));
+        classes
+            .find(|one| self.are_mostly(|other| other == *one))
+            .map(str::to_owned)
+    }
+
     fn are_mostly(&self, is_counted: impl Fn(&str) -> bool) -> bool {
         let is_rejection = |error: &&TalliedError| class(&error.message).is_some_and(&is_counted);
         let rejected: u64 = self

@@ -91,6 +91,7 @@ fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
         ops,
         history,
         about: about.map(str::to_owned),
+        error_class: outage.errors().majority_class(),
         time_ns: Some(outage.first.required.span().start),
         ..Finding::of_node(anomaly, scope.node, explanation(run, outage, bound_ns))
     }
