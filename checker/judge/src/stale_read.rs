@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use elle_rs::history::{Action, Event, FaultStep, Key, Value, words};
+use elle_rs::history::{Action, FaultStep, Key, Value, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{FindingFacts, Leadership, ReaderRole, changes, counted};
+use keyquake_record::{FindingFacts, Leadership, ReaderRole, Timeline, changes, counted};
+use keyquake_rollout::Outcome;
 
 use crate::finding::{Finding, Location};
 use crate::run::{Operation, Run, seconds};
 
 /// How long after its election a leader is considered new, and how long after its healing a fault is considered recent.
 const NEW_NS: u64 = 2_000_000_000;
+/// The name of the step that calls the admin API.
+const ADMIN_STEP: &str = "admin";
 /// The maximum lag of a healthy follower.
 const LAG_NS: u64 = 50_000_000;
 const LAG_WRITES: usize = 2;
@@ -65,7 +68,7 @@ pub(crate) fn find(
     }
     let found = of_keys.iter().filter_map(|(key, operations)| {
         let read = StaleRead::among(operations, stale.get(key)?)?;
-        let faults = active_faults(run.events, read.responded_ns);
+        let faults = active_faults(run.timeline, read.responded_ns);
         Some((*key, StaleRead { faults, ..read }))
     });
     found.collect()
@@ -91,20 +94,31 @@ fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
 }
 
 /// Returns the names of the faults that were active at this time or shortly before, in the order in which they
-/// started.
-fn active_faults(events: &[Event], time_ns: u64) -> Vec<String> {
-    let mut faults: BTreeMap<u32, &str> = BTreeMap::new();
-    for event in events.iter().take_while(|event| event.time_ns() <= time_ns) {
-        let Event::Fault(fault) = event else { continue };
-        match fault.step {
-            FaultStep::Armed => drop(faults.insert(fault.fault, &fault.name)),
-            FaultStep::Healed if fault.time_ns + NEW_NS < time_ns => {
-                faults.remove(&fault.fault);
-            }
-            _ => {}
-        }
-    }
-    faults.into_values().map(str::to_owned).collect()
+/// started. An admin call is a fault only if it halts a node.
+fn active_faults(timeline: &Timeline, time_ns: u64) -> Vec<String> {
+    let halts = |position| {
+        let mut outcomes = timeline.outcomes.iter();
+        outcomes.any(|one| {
+            one.event.fault == position && matches!(one.observed, Some(Outcome::Halts(_)))
+        })
+    };
+    let mut faults = Vec::from_iter(timeline.faults.values());
+    faults.sort_by_key(|fault| fault.start_ns());
+    faults
+        .into_iter()
+        .filter(|fault| fault.facts.kind != ADMIN_STEP || halts(fault.position))
+        .filter(|fault| {
+            fault
+                .time_of(FaultStep::Armed)
+                .is_some_and(|armed_ns| armed_ns <= time_ns)
+        })
+        .filter(|fault| {
+            fault
+                .time_of(FaultStep::Healed)
+                .is_none_or(|healed_ns| time_ns <= healed_ns + NEW_NS)
+        })
+        .map(|fault| fault.title.clone())
+        .collect()
 }
 
 /// Returns a value that the register held during an operation, or `None` if the operation does not reveal one.

@@ -244,6 +244,7 @@ fn a_stale_read_reports_the_active_faults() {
         .fault_of("pause", 7, Healed)
         .wait(2_500);
     history.fault_of("partition-one", 8, Armed);
+    history.fault_of("admin", 9, Armed);
     // This read goes to n1, the former leader.
     history
         .ok(read(1, Some(10)))
