@@ -237,7 +237,9 @@ impl TrialRecord {
 
     /// Returns whether the findings are grouped and named by the rules of this version.
     pub fn has_current_ids(&self) -> bool {
-        self.occurrences.is_empty() || self.id_version >= ID_VERSION
+        self.occurrences
+            .iter()
+            .all(|one| self.id_version >= ID_VERSION && one.scope.is_some())
     }
 }
 

@@ -9,6 +9,7 @@ mod exits;
 mod follows;
 mod keyless;
 mod outages;
+mod scopes;
 mod steps;
 mod violations;
 
@@ -205,6 +206,7 @@ impl Group<'_> {
             severity: Some(first.name.severity),
             title: first.name.title.clone(),
             expected: keyless::expectation(first).or_else(|| context.expectation(first.finding)),
+            scope: Some(scopes::scope(self, context)),
             violations: violations::violations(self.all(), context),
             ..FindingOccurrence::of(first.invariant, first.finding)
         }

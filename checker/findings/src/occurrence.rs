@@ -7,6 +7,7 @@ use keyquake_judge::{Finding, Severity};
 use serde::{Deserialize, Serialize};
 
 use crate::anomalies;
+use crate::scope::OccurrenceScope;
 use crate::signature::Signature;
 use crate::text::shortened;
 use crate::violation::{Circumstances, Violation};
@@ -58,6 +59,9 @@ pub struct FindingOccurrence {
     /// The defect's findings, aggregated by kind and circumstances. Empty in records written by earlier versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<Violation>,
+    /// `None` in records written by earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<OccurrenceScope>,
     pub invariant: String,
     pub anomaly: String,
     pub explanation: String,
