@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
-use keyquake_findings::{Circumstances, FindingOccurrence, ID_VERSION, Signature, has};
+use keyquake_findings::{
+    Circumstance, Circumstances, FindingOccurrence, ID_VERSION, Signature, has,
+};
 use keyquake_plan::names::unknown_in_file;
 use keyquake_runner::with_causes;
 use keyquake_systems::text_file;
@@ -16,7 +18,7 @@ use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
 
-use super::tracked::{TrackedFinding, by_store, distinguish_titles, findings_among};
+use super::tracked::{TrackedFinding, by_store, describe, distinguish_titles, findings_among};
 use super::waiver::Waiver;
 
 const FORMAT: u32 = 1;
@@ -267,6 +269,30 @@ impl KnownFindings {
         found
     }
 
+    /// If an entry mentions an open finding, explains why it does not accept these occurrences.
+    pub fn reopening(&self, open: &TrackedFinding) -> Option<String> {
+        let own = self.findings.iter().filter(|known| {
+            has_name(&open.occurrence, |name| known.names(name)) && known.id_version < ID_VERSION
+                || known.names(&open.signature)
+        });
+        let required = BTreeSet::from_iter(own.filter_map(|known| known.circumstances.as_ref()));
+        let Some(circumstances) = describe(required.iter().copied()) else {
+            let cause = self
+                .findings
+                .iter()
+                .find(|known| known.symptoms.contains(&open.id))?;
+            return Some(format!(
+                "accepted only as a consequence of {}; now seen independently",
+                cause.id
+            ));
+        };
+        let now = match Vec::from_iter(required.into_iter().flatten())[..] {
+            [Circumstance::DuringFault] => "without one",
+            _ => "on another node",
+        };
+        Some(format!("accepted only {circumstances}; now seen {now}"))
+    }
+
     /// Returns whether a finding of a trial and all its consequences are accepted on the date `today`.
     pub fn accepts(
         &self,
@@ -353,8 +379,6 @@ impl KnownFindings {
 #[cfg(test)]
 mod tests {
     use std::fs;
-
-    use keyquake_findings::Circumstance;
 
     use super::super::tracked::findings;
     use super::super::tracked::tests::{signature, trial};

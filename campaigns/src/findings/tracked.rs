@@ -58,11 +58,7 @@ impl TrackedFinding {
 
     /// Describes the circumstances common to all occurrences of the finding, if there are any.
     pub fn only_seen(&self) -> Option<String> {
-        let alternatives = self
-            .circumstances
-            .iter()
-            .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(" and "));
-        Some(Vec::from_iter(alternatives).join(", or ")).filter(|text| !text.is_empty())
+        describe(self.circumstances.iter())
     }
 
     /// Fills in the features that all occurrences of the finding share and most other `trials` lack.
@@ -95,6 +91,15 @@ impl TrackedFinding {
         let all = self.symptom_titles.iter().zip(&self.symptoms);
         all.map(|(title, signature)| format!("{title} ({})", signature.id()))
     }
+}
+
+/// Describes alternative combinations of circumstances, unless they are empty.
+pub(super) fn describe<'a>(
+    alternatives: impl Iterator<Item = &'a Circumstances>,
+) -> Option<String> {
+    let texts =
+        alternatives.map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(" and "));
+    Some(Vec::from_iter(texts).join(", or ")).filter(|text| !text.is_empty())
 }
 
 /// The findings that occurred in a trial that ran in isolation, which rules out host load as their cause.

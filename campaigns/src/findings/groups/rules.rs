@@ -1,0 +1,239 @@
+//! The rules that derive the probable cause of one occurrence.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use keyquake_findings::{
+    Circumstance, FindingOccurrence, KeyFailure, OccurrenceScope, Signature, log_template,
+};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::ReaderRole;
+use keyquake_trials::TrialRecord;
+use keyquake_workloads::Protocol;
+
+/// A symptom that this many trials show without a certain fault probably has the same cause with that fault.
+const COMMON: usize = 2;
+/// Smaller log indexes appear in error messages by chance.
+const DISTINCTIVE_INDEX: u64 = 100;
+/// The invariants that a node with the wrong keys or encryption phase goes on to violate.
+const NEED_KEYS: [Invariant; 7] = [
+    Invariant::Conv,
+    Invariant::EncAgree,
+    Invariant::EncBoundary,
+    Invariant::EncNonceForm,
+    Invariant::EncOpen,
+    Invariant::EncPlain,
+    Invariant::RolHalt,
+];
+/// The anomalies of two read-modify-write operations that miss each other.
+const CONFLICTS: [Anomaly; 4] = [
+    Anomaly::LostAppend,
+    Anomaly::WrongTotal,
+    Anomaly::DeliveredWhileHidden,
+    Anomaly::DeliveredAfterDelete,
+];
+/// The same for the anomalies that only `elle-rs` defines. Real-time cycles are omitted, because a stale read suffices.
+const TRANSACTION_CONFLICTS: [&str; 7] = [
+    "lost-update",
+    "incompatible-order",
+    "G0",
+    "G1c",
+    "G-single",
+    "G-nonadjacent",
+    "G2-item",
+];
+/// Disk anomalies that a store may detect itself, each with the word by which its error would refer to the data.
+const DETECTABLE: [(Anomaly, &str); 2] = [
+    (Anomaly::EpochRegressed, "epoch"),
+    (Anomaly::WriterWithoutRow, "row"),
+];
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProbableCause<'a> {
+    /// The finding, with its title, that started the incident. It is the occurrence itself if no rule applies.
+    Finding(&'a Signature, String),
+    /// The stack frame and the start of the error.
+    Crash(&'a str, String),
+    Command(&'a str),
+    Reads(&'a str),
+    Conflicts,
+    Duplicates,
+    DroppedWrites(Option<Protocol>),
+    FollowerReads(Option<Protocol>),
+    DeposedLeader,
+}
+
+/// The number of trials of one store in which a cause appears without the fault that could explain it.
+#[derive(Default)]
+pub struct Background(BTreeMap<ProbableCause<'static>, usize>);
+
+impl Background {
+    pub fn add(&mut self, trial: &TrialRecord) {
+        let mut causes = Vec::from_iter(trial.occurrences.iter().filter_map(|one| {
+            let scope = one.scope.as_ref()?;
+            let is_without_fault = one
+                .violations
+                .iter()
+                .any(|one| one.circumstances.is_empty());
+            match scope.reader {
+                Some(ReaderRole::Follower) if is_without_fault => {
+                    Some(ProbableCause::FollowerReads(scope.protocol))
+                }
+                _ => lost_write(one, scope).filter(|_| !scope.is_after_power_loss),
+            }
+        }));
+        causes.sort();
+        causes.dedup();
+        for cause in causes {
+            *self.0.entry(cause).or_default() += 1;
+        }
+    }
+
+    fn if_common(&self, cause: ProbableCause<'static>) -> Option<ProbableCause<'static>> {
+        (*self.0.get(&cause)? >= COMMON).then_some(cause)
+    }
+}
+
+impl<'a> ProbableCause<'a> {
+    /// Returns the cause of `one`. `trial` contains all occurrences in its trial.
+    pub fn of(
+        one: &'a FindingOccurrence,
+        trial: &[&'a FindingOccurrence],
+        background: &Background,
+    ) -> Self {
+        let one = detected(one, trial).unwrap_or(one);
+        let one = key_failure(one, trial).unwrap_or(one);
+        by_symptom(one, background)
+            .unwrap_or_else(|| ProbableCause::Finding(&one.signature, one.title()))
+    }
+
+    pub fn is_finding(&self, signature: &Signature) -> bool {
+        matches!(self, ProbableCause::Finding(own, _) if *own == signature)
+    }
+}
+
+/// If a process failed, returns the violation on disk that the store's error refers to.
+fn detected<'a>(
+    failure: &FindingOccurrence,
+    trial: &[&'a FindingOccurrence],
+) -> Option<&'a FindingOccurrence> {
+    let is_fatal = failure.violations.iter().any(|one| one.is_fatal);
+    let error = failure.said.as_ref().filter(|_| is_fatal)?.to_lowercase();
+    let nodes = &failure.scope.as_ref()?.nodes;
+    let mentions = |word: &str| {
+        error
+            .split(|ch: char| !ch.is_alphanumeric())
+            .any(|one| one == word)
+    };
+    trial.iter().copied().find(|other| {
+        let Some(scope) = &other.scope else {
+            return false;
+        };
+        let is_same_entry = scope
+            .log_index
+            .is_some_and(|index| index >= DISTINCTIVE_INDEX && mentions(&index.to_string()));
+        let is_same_data = !nodes.is_empty()
+            && nodes.is_subset(&scope.nodes)
+            && DETECTABLE
+                .iter()
+                .any(|(anomaly, word)| other.anomaly == *anomaly && mentions(word));
+        let is_missing_file = scope.key_failure.is_some()
+            && error.contains("no such file")
+            && scope.nodes.iter().any(|node| mentions(node));
+        is_same_entry || is_same_data || is_missing_file
+    })
+}
+
+/// Returns the occurrence that explains why the nodes of `one` had the wrong keys or encryption phase.
+fn key_failure<'a>(
+    one: &FindingOccurrence,
+    trial: &[&'a FindingOccurrence],
+) -> Option<&'a FindingOccurrence> {
+    let own = one
+        .scope
+        .as_ref()
+        .filter(|_| Invariant::is_among(&one.invariant, &NEED_KEYS))?;
+    // This circumstance also covers the entries that such a node has replicated to others.
+    let is_without_keys = one
+        .violations
+        .iter()
+        .any(|one| one.circumstances.contains(&Circumstance::NodeWithoutKeys));
+    let candidates = trial.iter().filter_map(|other| {
+        let scope = other.scope.as_ref()?;
+        let (failure, is_elsewhere) = (scope.key_failure?, own.nodes.is_disjoint(&scope.nodes));
+        let is_related = !is_elsewhere || is_without_keys && failure != KeyFailure::EncryptionOff;
+        is_related.then_some(((is_elsewhere, failure), *other))
+    });
+    candidates
+        .min_by_key(|(order, _)| *order)
+        .map(|(_, other)| other)
+}
+
+fn by_symptom<'a>(
+    one: &'a FindingOccurrence,
+    background: &Background,
+) -> Option<ProbableCause<'a>> {
+    let scope = one.scope.as_ref()?;
+    // Transactions across Raft groups have a commit protocol of their own.
+    if Invariant::is_among(
+        &one.invariant,
+        &[Invariant::GroupAtomic, Invariant::GroupOrder],
+    ) {
+        return None;
+    }
+    if let Some((frame, error)) = scope.frame.as_ref().zip(one.said.as_ref()) {
+        return Some(ProbableCause::Crash(frame, log_template(error)));
+    }
+    if let Some(command) = &scope.command {
+        return Some(ProbableCause::Command(command));
+    }
+    if one.invariant == Invariant::Lin.as_str() && one.anomaly == Anomaly::StaleRead {
+        let deposed = (scope.reader == Some(ReaderRole::FormerLeader))
+            .then_some(ProbableCause::DeposedLeader);
+        return background
+            .if_common(ProbableCause::FollowerReads(scope.protocol))
+            .or(deposed);
+    }
+    if scope.is_duplicate || one.anomaly == Anomaly::ProposedTwice {
+        return Some(ProbableCause::Duplicates);
+    }
+    match lost_write(one, scope) {
+        Some(cause) if scope.is_after_power_loss => background.if_common(cause),
+        Some(cause) => Some(cause),
+        None => scope.misread_type.as_deref().map(ProbableCause::Reads),
+    }
+}
+
+fn lost_write(one: &FindingOccurrence, scope: &OccurrenceScope) -> Option<ProbableCause<'static>> {
+    if Anomaly::is_among(&one.anomaly, &CONFLICTS)
+        || TRANSACTION_CONFLICTS.contains(&one.anomaly.as_str())
+    {
+        return Some(ProbableCause::Conflicts);
+    }
+    (one.anomaly == Anomaly::LostWrite).then_some(ProbableCause::DroppedWrites(scope.protocol))
+}
+
+impl fmt::Display for ProbableCause<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let over = |protocol: &Option<Protocol>| {
+            protocol.map_or(String::new(), |name| format!(" ({name} protocol)"))
+        };
+        match self {
+            Self::Finding(_, title) => f.write_str(title),
+            Self::Crash(frame, _) => write!(f, "A crash in {frame}"),
+            Self::Command(command) => write!(f, "A bug in the handling of {command}"),
+            Self::Reads(data_type) => write!(f, "Reads of {data_type} return wrong results"),
+            Self::Conflicts => f.write_str("Read-modify-write operations miss concurrent writes"),
+            Self::Duplicates => f.write_str("Requests are applied twice"),
+            Self::DroppedWrites(protocol) => write!(
+                f,
+                "Writes are acknowledged but not stored{}",
+                over(protocol)
+            ),
+            Self::FollowerReads(protocol) => {
+                write!(f, "Nodes serve reads from outdated state{}", over(protocol))
+            }
+            Self::DeposedLeader => f.write_str("A deposed leader keeps serving reads"),
+        }
+    }
+}

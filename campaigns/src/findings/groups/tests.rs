@@ -1,0 +1,102 @@
+//! Tests of the rules that group findings.
+
+use keyquake_findings::{KeyFailure, OccurrenceScope};
+use keyquake_record::ReaderRole;
+use keyquake_workloads::Protocol;
+
+use super::*;
+use crate::findings::tracked::findings;
+use crate::findings::tracked::tests::{signature, trial};
+
+/// Builds an occurrence from `NAME INVARIANT ANOMALY NODE`.
+fn found(text: &str, edit: impl Fn(&mut OccurrenceScope)) -> FindingOccurrence {
+    let words = Vec::from_iter(text.split(' '));
+    let mut scope = OccurrenceScope {
+        nodes: [words[3].to_owned()].into(),
+        ..OccurrenceScope::default()
+    };
+    edit(&mut scope);
+    FindingOccurrence {
+        signature: signature(words[0]),
+        invariant: words[1].to_owned(),
+        scope: Some(scope),
+        ..trial("", &[words[2]]).occurrences.remove(0)
+    }
+}
+
+/// Returns the names of the members of each group.
+fn grouped(trials: &[&[&FindingOccurrence]]) -> Vec<String> {
+    let trials = Vec::from_iter(trials.iter().enumerate().map(|(id, all)| {
+        trial(&id.to_string(), &[]).with_occurrences(all.iter().copied().cloned().collect())
+    }));
+    let mut all = findings(trials.iter());
+    all.sort_by_key(|one| one.signature.clone());
+    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (one, group) in all
+        .iter()
+        .zip(groups(&Vec::from_iter(&all), &Vec::from_iter(&trials)))
+    {
+        if let Some(group) = group {
+            members
+                .entry(group.cause)
+                .or_default()
+                .push(one.signature.to_string());
+        }
+    }
+    members.values().map(|names| names.join(" ")).collect()
+}
+
+#[test]
+fn a_symptom_of_two_bugs_does_not_merge_them() {
+    let keyless = found("keyless ENC-OPEN key-missing-here n4", |one| {
+        one.key_failure = Some(KeyFailure::MissingKeys)
+    });
+    let off = found("off ENC-SIDECAR-MONO phase-1-off n4", |one| {
+        one.key_failure = Some(KeyFailure::EncryptionOff)
+    });
+    let leak = found("leak ENC-PLAIN clear-value n4", |_| ());
+    let elsewhere = found("differs CONV row-missing n1", |_| ());
+    assert_eq!(
+        grouped(&[
+            &[&keyless, &leak, &elsewhere],
+            &[&keyless, &leak],
+            &[&off, &leak]
+        ]),
+        ["keyless leak"]
+    );
+    assert!(grouped(&[&[&keyless, &leak], &[&leak]]).is_empty());
+}
+
+#[test]
+fn a_crash_joins_the_violation_whose_log_entry_it_reports() {
+    let entry = found("entry ENC-BOUNDARY clear-above-cutover n1", |one| {
+        one.log_index = Some(4499)
+    });
+    let mut crash = found("crash ROL-RESTART exit n1", |_| ());
+    crash.violations[0].is_fatal = true;
+    crash.said = Some("cannot decode index=4499".to_owned());
+    assert_eq!(grouped(&[&[&entry, &crash]]), ["crash entry"]);
+    crash.said = Some("cannot decode index=44990".to_owned());
+    assert!(grouped(&[&[&entry, &crash]]).is_empty());
+}
+
+#[test]
+fn a_fault_is_the_cause_unless_the_symptom_is_common_without_it() {
+    let lost = found("lost DUR lost-append n1", |_| ());
+    let power = found("power DUR lost-append n1", |one| {
+        one.is_after_power_loss = true
+    });
+    assert!(grouped(&[&[&lost], &[&power]]).is_empty());
+    assert_eq!(grouped(&[&[&lost], &[&lost], &[&power]]), ["lost power"]);
+
+    let stale = |name: &str, role, protocol| {
+        found(&format!("{name} LIN stale-read n1"), |one| {
+            (one.reader, one.protocol) = (Some(role), protocol)
+        })
+    };
+    let a = stale("a", ReaderRole::FormerLeader, None);
+    let b = stale("b", ReaderRole::FormerLeader, Some(Protocol::Grpc));
+    let c = stale("c", ReaderRole::Follower, Some(Protocol::Grpc));
+    assert_eq!(grouped(&[&[&a, &b]]), ["a b"]);
+    assert_eq!(grouped(&[&[&a, &b, &c], &[&c]]), ["b c"]);
+}
