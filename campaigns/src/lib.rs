@@ -2,6 +2,7 @@
 //!
 //! [`campaign`], [`gate`], [`repeat`], [`matrix`] and [`crash_points`] each provide a queue of trials for
 //! `keyquake-trials`. [`findings`] tracks findings across trials, and [`share`] distributes a job over several hosts.
+//! [`regressions`] compares a campaign's build with the last one.
 
 #[macro_use]
 extern crate keyquake_terminal;
@@ -11,5 +12,6 @@ pub mod crash_points;
 pub mod findings;
 pub mod gate;
 pub mod matrix;
+pub mod regressions;
 pub mod repeat;
 pub mod share;

@@ -89,6 +89,9 @@ pub struct FindingsAcceptArgs {
     /// Accept every finding in the results
     #[arg(long, conflicts_with = "id")]
     pub all: bool,
+    /// Also accept the findings that `keyquake findings` lists under the same probable cause
+    #[arg(long, conflicts_with = "all")]
+    pub group: bool,
     /// The reason for accepting the finding, such as a link to an issue
     #[arg(long = "reason", alias = "because", value_name = "TEXT")]
     pub because: String,

@@ -22,9 +22,11 @@ use keyquake_campaigns::campaign::on_new::OnNew;
 use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
 use keyquake_campaigns::campaign::shared::OpenShare;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
-use keyquake_campaigns::campaign::{page, reach};
+use keyquake_campaigns::campaign::{history, output, page, reach};
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
+use keyquake_campaigns::regressions::ComparingQueue;
+use keyquake_campaigns::regressions::builds::KeptBuilds;
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_cluster::{NetworkMode, can_lose_power};
 use keyquake_nemesis::FaultKind;
@@ -118,6 +120,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         may_mount(&file.combine, power) || fixed.iter().any(|one| one.plan.mounts_disks());
     let mut setup = open_setup(results, binaries.clone(), mounts_disks)?;
     let mut store = TrialStore::open(results, &setup.work_dir)?;
+    let builds = KeptBuilds::open(results, &file, &binaries)?;
     let part = job.as_ref().map(|job| job.part.clone());
     let of_job = part.as_ref().map(|part| part.shard);
     let shard = of_job.or(args.share.shard).unwrap_or(Shard::UNSHARDED);
@@ -177,7 +180,8 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         })),
         until_found: args.until_found,
         has_found: false,
-        open: 0,
+        open: Vec::new(),
+        previous: history::read(results).into_iter().next(),
         avoidance: Avoidance::default(),
         command,
         store,
@@ -199,7 +203,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         part,
         uploads,
     };
-    let (summary, upload_result) = run_trials(nightly, args.side_by_side, setup)?;
+    let (summary, upload_result) = run_trials(nightly, builds, args.side_by_side, setup)?;
     print_summary(results, &summary, args.json)?;
     upload_result?;
     Ok(Done::Stored(summary.verdict))
@@ -222,16 +226,18 @@ fn open_setup(
 /// could not be uploaded to the `--share` location.
 fn run_trials(
     mut nightly: CampaignQueue<'_>,
+    builds: KeptBuilds,
     parallel: Option<u32>,
     setup: TrialSetup,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
     nightly.resume_repeats()?;
-    nightly.write_page();
+    let mut queue = ComparingQueue::new(nightly, builds);
     let width = match parallel {
         None => Width::measured(),
         given => Width::fixed(given),
     };
-    let ran = run_all(&mut nightly, width, &setup.options, &setup.progress);
+    let ran = run_all(&mut queue, width, &setup.options, &setup.progress);
+    let mut nightly = queue.end();
     nightly.new_findings.end();
     let is_stopped = setup.options.stop.is_stopped() && !nightly.has_found;
     let is_done = ran.is_ok() && !is_stopped;
@@ -243,7 +249,7 @@ fn run_trials(
 }
 
 fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> anyhow::Result<()> {
-    let page = page::write(results, summary)?;
+    let page = output::write(results, summary)?;
     if is_json {
         println!("{}", serde_json::to_string_pretty(summary)?)
     } else {

@@ -1,10 +1,16 @@
 //! `keyquake findings`: lists the findings of all stored runs, grouped by cause.
 
-use keyquake_campaigns::campaign::bug_report;
+use std::path::Path;
+
 use keyquake_campaigns::campaign::page::minute;
+use keyquake_campaigns::campaign::{bug_report, history};
 use keyquake_campaigns::findings::evidence::Evidence;
 use keyquake_campaigns::findings::find::{find, find_among};
+use keyquake_campaigns::findings::groups::FindingGroup;
 use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
+use keyquake_campaigns::findings::listed::{
+    self, CampaignScope, ListedFinding, ListedGroup, without_duplicates,
+};
 use keyquake_campaigns::findings::masking::unmasking_advice;
 use keyquake_campaigns::findings::store;
 use keyquake_campaigns::findings::tracked::{self, TrackedFinding};
@@ -15,13 +21,23 @@ use keyquake_judge::Verdict;
 use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
 use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
-use keyquake_trials::clock;
+use keyquake_trials::TrialRecord;
+use serde::Serialize;
 
 use crate::cli::{
     FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs, FindingsPinArgs,
     FindingsShowArgs,
 };
 use crate::exit::{Done, Failure, input};
+
+/// An element of the output of `keyquake findings --json`.
+#[derive(Serialize)]
+struct GroupedFinding<'a> {
+    #[serde(flatten)]
+    finding: &'a TrackedFinding,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a FindingGroup>,
+}
 
 pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
     match args.command {
@@ -35,14 +51,17 @@ pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
 fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
     let (trials, earlier) = store::read_and_upgrade(&args.results.root)?;
-    let findings = known.findings(trials.iter());
+    let findings = listing(&args.results.root, &trials, &known);
     if args.json {
-        let findings: Vec<&TrackedFinding> = findings.iter().map(|(finding, _)| finding).collect();
+        let findings = Vec::from_iter(findings.iter().map(|one| GroupedFinding {
+            finding: &one.finding,
+            group: one.group.as_ref(),
+        }));
         println!("{}", serde_json::to_string_pretty(&findings)?);
         return Ok(Done::Fine);
     }
     // Whoever used this directory before an upgrade knows its findings by these IDs.
-    let is_unlisted = |name: &&Signature| findings.iter().all(|(one, _)| one.signature != **name);
+    let is_unlisted = |name: &&Signature| !trials.iter().any(|trial| trial.shows(name));
     let changed = Vec::from_iter(earlier.iter().filter(is_unlisted).map(Signature::id)).join(", ");
     if !changed.is_empty() {
         eprintln!(
@@ -52,59 +71,106 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     if findings.is_empty() {
         println!("no findings in {}", args.results.root.display());
     }
+    let groups = ListedGroup::all(without_duplicates(findings.iter()));
     if let Some(mut screen) = Screen::of_output().filter(|_| !findings.is_empty()) {
-        let heads = ["finding", "severity", "title", "trials", "rate", "accepted"];
-        let rows = findings.iter().map(|(finding, entry)| row(finding, *entry));
-        screen.table(0, &heads, &rows.collect::<Vec<_>>());
+        let heads = ["finding", "severity", "title", "trials", "rate", "status"];
+        screen.table(0, &heads, &Vec::from_iter(groups.iter().flat_map(rows)));
         screen.print();
         return Ok(Done::Fine);
     }
-    for (finding, entry) in &findings {
-        println!("{}", line(finding, *entry));
+    // Scripts rely on one line for each finding, which starts with its ID.
+    for one in groups.iter().flat_map(|group| &group.members) {
+        let group = one
+            .group
+            .as_ref()
+            .map(|group| format!("probable cause: {}", group.cause));
+        let notes = [one.status()]
+            .into_iter()
+            .chain(group)
+            .filter(|note| !note.is_empty());
+        println!(
+            "{}{}",
+            line(&one.finding),
+            String::from_iter(notes.map(|note| format!("  ({note})")))
+        );
     }
     Ok(Done::Fine)
 }
 
-/// Returns the table row of a finding, for a terminal.
-fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText> {
-    let is_over = entry.is_some_and(|entry| entry.is_over(clock::local().date()));
-    let accepted = match entry {
-        Some(entry) if is_over => format!("{} (expired)", entry.reason()),
-        Some(entry) => entry.reason(),
-        None => String::new(),
+/// Lists the findings of all trials, with the regressions of the latest campaign.
+fn listing(results: &Path, trials: &[TrialRecord], known: &KnownFindings) -> Vec<ListedFinding> {
+    let latest = history::read(results).into_iter().next();
+    let scope = CampaignScope {
+        comparisons: latest.map(|one| one.comparisons).unwrap_or_default(),
+        ..CampaignScope::default()
     };
-    let tone = match entry {
-        Some(_) if !is_over => Tone::Faint,
-        _ => Tone::Verdict(Verdict::Violated),
-    };
-    vec![
-        TonedText::new(&finding.id, tone),
-        finding.severity.to_string().into(),
-        finding.title.clone().into(),
-        finding.trials.len().to_string().into(),
-        format!("{:.0} %", finding.rate * 100.0).into(),
-        accepted.into(),
-    ]
+    listed::list(&Vec::from_iter(trials), known, &scope)
 }
 
-fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
-    let accepted = match known {
-        Some(known) if known.is_over(clock::local().date()) => "  (acceptance expired)".to_owned(),
-        Some(known) => format!("  (accepted: {})", known.reason()),
-        None => String::new(),
-    };
+/// Returns the table rows of a group, for a terminal.
+fn rows(group: &ListedGroup<'_>) -> Vec<Vec<TonedText>> {
+    let heading = group.heading().map(|text| {
+        ["group", "", &text, "", "", ""]
+            .map(|cell| TonedText::new(cell, Tone::Bold))
+            .into()
+    });
+    let members = group.labelled().map(|(label, one)| {
+        let finding = &one.finding;
+        let tone = if one.is_open() {
+            Tone::Verdict(Verdict::Violated)
+        } else {
+            Tone::Faint
+        };
+        vec![
+            TonedText::new(label, tone),
+            finding.severity.to_string().into(),
+            finding.title.clone().into(),
+            finding.trials.len().to_string().into(),
+            format!("{:.0} %", finding.rate * 100.0).into(),
+            one.status().into(),
+        ]
+    });
+    heading.into_iter().chain(members).collect()
+}
+
+fn line(finding: &TrackedFinding) -> String {
     let trials = counted(finding.trials.len() as u64, "trial");
     let rate = finding.rate * 100.0;
     format!(
-        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}",
+        "{}  {:<12}  {}  ({trials}, {rate:.0} %)",
         finding.id, finding.severity, finding.title
     )
+}
+
+/// Returns the other members of a finding's group. For a reopened finding, its open occurrences determine the group.
+fn others_in_group<'a>(
+    finding: &TrackedFinding,
+    all: &'a [ListedFinding],
+) -> Vec<&'a ListedFinding> {
+    let is_own = |one: &&ListedFinding| one.finding.signature == finding.signature;
+    ListedGroup::all(without_duplicates(all.iter()))
+        .into_iter()
+        .filter(|group| group.members.iter().any(is_own))
+        .flat_map(|group| group.members)
+        .filter(|one| !is_own(one))
+        .collect()
 }
 
 fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     let trials = store::read(&args.results.root)?;
     let mut found = find_among(trials.clone(), &args.results.root, &args.id).map_err(input)?;
-    let finding = found.remove(0).with_common(trials.iter());
+    let mut finding = found.remove(0).with_common(trials.iter());
+    let known = KnownFindings::read(&args.known).map_err(input)?;
+    let all = listing(&args.results.root, &trials, &known);
+    let parts = Vec::from_iter(
+        all.iter()
+            .filter(|one| one.finding.signature == finding.signature),
+    );
+    let open = parts.iter().find(|one| one.is_open());
+    if let Some(reopened) = open.filter(|one| one.reopened.is_some()) {
+        finding.occurrence.clone_from(&reopened.finding.occurrence);
+        finding.shortest.clone_from(&reopened.finding.shortest);
+    }
     for other in &found {
         eprintln!(
             "note: {} also refers to {}: {}",
@@ -138,14 +204,18 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     add("only", Vec::from_iter(finding.only_seen()));
     add("common", Vec::from_iter(finding.in_common()));
     add("leads to", finding.consequences().collect());
-    let known = KnownFindings::read(&args.known).map_err(input)?;
-    let listed = known
-        .findings(trials.iter())
-        .into_iter()
-        .filter(|(one, _)| one.id == finding.id);
-    let accepted = listed.filter_map(|(one, entry)| {
-        let trials = counted(one.trials.len() as u64, "trial");
-        Some(format!("{} ({trials})", entry?.reason()))
+    let others = others_in_group(&finding, &all);
+    if let Some(group) = others.first().and_then(|one| one.group.as_ref()) {
+        let ids = Vec::from_iter(others.iter().map(|one| one.finding.id.as_str())).join(", ");
+        add("group", vec![format!("{} (with {ids})", group.cause)]);
+    }
+    add(
+        "status",
+        Vec::from_iter(open.map(|one| one.status()).filter(|text| !text.is_empty())),
+    );
+    let accepted = parts.iter().filter_map(|one| {
+        let trials = counted(one.finding.trials.len() as u64, "trial");
+        Some(format!("{} ({trials})", one.accepted.as_ref()?.reason()))
     });
     add("accepted", accepted.collect());
     add("first", vec![minute(finding.first)]);
@@ -177,7 +247,7 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         screen.print();
         return Ok(Done::Fine);
     }
-    println!("{}\n", line(&finding, None));
+    println!("{}\n", line(&finding));
     for (name, text) in about.iter().chain(&to_copy) {
         println!("{name:<9} {text}");
     }
@@ -187,10 +257,24 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
 fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
     let results = &args.results.root;
     let trials = store::read(results)?;
-    let findings = match &args.id {
+    let mut findings = match &args.id {
         Some(id) => find_among(trials.clone(), results, id).map_err(input)?,
         None => tracked::findings(trials.iter()),
     };
+    if args.group {
+        let all = listing(
+            results,
+            &trials,
+            &KnownFindings::read(&args.known).map_err(input)?,
+        );
+        let others = Vec::from_iter(findings.iter().flat_map(|one| others_in_group(one, &all)));
+        findings.extend(
+            others
+                .into_iter()
+                .filter(|one| one.is_open())
+                .map(|one| one.finding.clone()),
+        );
+    }
     if findings.is_empty() {
         println!("no findings in {}", results.display());
     }

@@ -4,9 +4,9 @@ use anyhow::anyhow;
 use keyquake_campaigns::campaign::merge::{
     deciding, fetch_runs, free_space, join_records, summaries,
 };
-use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::session::CampaignResults;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
+use keyquake_campaigns::campaign::{output, page};
 use keyquake_campaigns::findings::known::KnownFindings;
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_campaigns::share::kind::JobKind;
@@ -94,7 +94,7 @@ fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, F
     let summaries = summaries(&found, &known, clock::timestamp());
     let mut pages = Vec::new();
     for (_, summary) in &summaries {
-        pages.push((&summary.job, page::write(results, summary)?));
+        pages.push((&summary.job, output::write(results, summary)?));
     }
     if let Err(error) = free_space(share_store, &found) {
         eprintln!("warning: {}", keyquake_runner::with_causes(&error));

@@ -10,6 +10,7 @@ mod fake_cli;
 mod gate;
 mod new_findings;
 mod previous_release;
+mod regressions;
 mod repeat;
 mod samples;
 mod shards;
@@ -78,6 +79,12 @@ fn main() -> ExitCode {
         blind_spots::without_a_previous_release_only_accepted_findings_weaken,
         blind_spots::harm_under_another_form_is_not_forgotten,
         blind_spots::a_plan_that_misses_its_situation_does_not_count,
+        regressions::a_third_bug_is_listed_first_as_a_regression,
+        regressions::an_unchanged_build_has_no_regressions,
+        regressions::a_missed_bug_is_found_in_the_previous_build,
+        regressions::the_previous_binary_survives_an_overwrite_and_an_interruption,
+        regressions::replays_are_limited_to_a_third_of_the_time_and_are_merged,
+        regressions::a_group_is_accepted_only_on_request,
         repeat::shrink_keeps_the_fault_that_the_bug_needs,
         repeat::shrink_stops_at_its_time_limit,
         repeat::replay_counts_the_trials_that_reproduce_the_finding,

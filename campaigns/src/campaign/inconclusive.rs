@@ -8,8 +8,10 @@ use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
 use super::avoidance::AvoidedCombination;
+use super::build_change::BuildChange;
 use super::named::Untried;
 use super::reach::Applicable;
+use crate::findings::origin::BuildComparisons;
 
 /// A campaign is inconclusive if the fraction of trials that failed to run is at least `1 / FAILED`.
 const FAILED: usize = 10;
@@ -36,6 +38,8 @@ pub struct CampaignNotes {
     pub unused: BTreeMap<String, Vec<String>>,
     pub situations: Applicable,
     pub avoided: BTreeSet<AvoidedCombination>,
+    pub build: Option<BuildChange>,
+    pub comparisons: BuildComparisons,
 }
 
 /// Returns the trials without duplicates, so that a trial and its repetition count as one. The repetition is kept if

@@ -93,6 +93,7 @@ pub fn summaries(
     let mut trials: Vec<&TrialRecord> = found.trials.values().collect();
     trials.sort_by_key(|trial| (trial.started, &trial.id));
     let mut coverages: BTreeMap<String, (Coverage, usize)> = BTreeMap::new();
+    let mut last_jobs: BTreeMap<String, Vec<&TrialRecord>> = BTreeMap::new();
     let jobs = Job::all(&found.sessions);
     let summary = |job: &CampaignJob<'_>| {
         let latest = &job.latest().work;
@@ -122,8 +123,18 @@ pub fn summaries(
         }
         let notes = session::notes(job, &shards, found);
         let coverage = session::coverage(job, coverage.summary());
-        let mut summary =
-            CampaignSummary::of(&of_store, &own, job.began(), &notes, known, coverage);
+        let previous = last_jobs
+            .insert(latest.campaign.clone(), own.clone())
+            .unwrap_or_default();
+        let mut summary = CampaignSummary::of(
+            &of_store,
+            &own,
+            &previous,
+            job.began(),
+            &notes,
+            known,
+            coverage,
+        );
         summary.more_trials = summary.all_trials.len().saturating_sub(LISTED);
         summary.all_trials.truncate(LISTED);
         let summary = CampaignSummary {

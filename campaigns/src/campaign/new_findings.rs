@@ -36,10 +36,14 @@ impl NewFindings {
             is_any = true;
             let one = &finding.occurrence;
             let sentence = format!("{} {}: {}", one.invariant, one.anomaly, one.explanation);
-            print_timestamped(format_args!(
-                "new finding {}: {} ({})",
+            let name = format!(
+                "finding {}: {} ({})",
                 finding.id, finding.title, finding.severity
-            ));
+            );
+            match &listed.reopened {
+                Some(reason) => print_timestamped(format_args!("reopened {name}: {reason}")),
+                None => print_timestamped(format_args!("new {name}")),
+            }
             let run = Runs::at(results).find(&finding.shortest);
             if let (Some(command), Ok(run)) = (&self.command, run) {
                 let path = std::path::absolute(run.path());

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use keyquake_plan::Plan;
 use keyquake_plan::generate::TrialKind;
 use keyquake_results::counted;
 use keyquake_runner::{StopToken, with_causes};
@@ -23,16 +24,18 @@ use super::batches::RepeatBatches;
 use super::chooser::Chooser;
 use super::file::CampaignFile;
 use super::fixed::FixedTrials;
+use super::history::StoredCampaign;
 use super::inconclusive::CampaignNotes;
 use super::named::{Named, NamedKind};
 use super::new_findings::NewFindings;
-use super::page;
+use super::output;
 use super::progress::how;
 use super::session::CampaignWork;
 use super::summary::CampaignSummary;
 use crate::findings::known::KnownFile;
 use crate::findings::masking::companion;
 use crate::findings::store::{TrialStore, of_system};
+use crate::findings::tracked::TrackedFinding;
 use crate::share::uploads::Uploads;
 
 /// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
@@ -41,7 +44,7 @@ pub const TRIAL_OVERHEAD: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The reason why a trial was scheduled.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct TrialReason {
     /// The faults and settings from the campaign file that the trial was generated from.
     pub named: BTreeSet<Named>,
@@ -75,8 +78,9 @@ pub struct CampaignQueue<'a> {
     pub until_found: bool,
     /// Whether a new finding has stopped the campaign.
     pub has_found: bool,
-    /// The number of findings that are not accepted.
-    pub open: usize,
+    /// The findings of this campaign that are not accepted.
+    pub open: Vec<TrackedFinding>,
+    pub previous: Option<StoredCampaign>,
     pub avoidance: Avoidance,
     /// The command line that started the campaign.
     pub command: String,
@@ -104,11 +108,24 @@ impl CampaignQueue<'_> {
             .filter(|one| one.started >= self.began)
             .copied()
             .collect();
+        let is_previous = |trial: &&TrialRecord| {
+            self.previous
+                .as_ref()
+                .is_some_and(|one| one.contains(trial))
+        };
+        let previous = Vec::from_iter(trials.iter().copied().filter(is_previous));
         let coverage = self.coverage.summary();
         self.notes.waiting = self.waiting().cloned().collect();
         let known = self.known.read();
-        let summary =
-            CampaignSummary::of(&trials, &tonight, self.began, &self.notes, known, coverage);
+        let summary = CampaignSummary::of(
+            &trials,
+            &tonight,
+            &previous,
+            self.began,
+            &self.notes,
+            known,
+            coverage,
+        );
         CampaignSummary {
             command: self.command.clone(),
             part: self.part.clone(),
@@ -123,7 +140,7 @@ impl CampaignQueue<'_> {
             in_progress: true,
             ..self.summary()
         };
-        if let Err(error) = page::write(self.results, &summary) {
+        if let Err(error) = output::write(self.results, &summary) {
             print_timestamped(format_args!("warning: {}", with_causes(&error)));
         }
         if let Some(uploads) = &mut self.uploads {
@@ -132,7 +149,7 @@ impl CampaignQueue<'_> {
                 work.coverage.clone_from(&summary.coverage);
             });
         }
-        self.open = summary.open.len();
+        self.open = summary.open.iter().map(|one| one.finding.clone()).collect();
         let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
         let known = summary.known.iter();
         let companions = known.filter_map(|one| companion(&one.finding, &trials));
@@ -141,6 +158,12 @@ impl CampaignQueue<'_> {
             self.has_found = true;
             self.stop.stop("a new finding");
         }
+    }
+
+    /// Registers a trial whose result will be passed to [`TrialQueue::done`].
+    pub fn start(&mut self, plan: &Plan) {
+        self.running += 1;
+        self.coverage.start(&features(plan));
     }
 
     /// Records a trial that failed to run. Aborts the campaign after too many consecutive failures.
@@ -173,7 +196,7 @@ impl CampaignQueue<'_> {
         let slots = left.div_duration_f64(one) as usize;
         if self
             .batches
-            .is_due(self.repeats.len(), slots, self.open > 0)
+            .is_due(self.repeats.len(), slots, !self.open.is_empty())
         {
             let next = self.repeats.pop_front();
             return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
@@ -213,8 +236,7 @@ impl TrialQueue for CampaignQueue<'_> {
         }
         let next = self.choose()?;
         if let NextTrial::Concurrent(trial) | NextTrial::Alone(trial) = &next {
-            self.running += 1;
-            self.coverage.start(&features(&trial.plan));
+            self.start(&trial.plan);
         }
         Ok(next)
     }
@@ -260,7 +282,7 @@ impl TrialQueue for CampaignQueue<'_> {
         let (reached, all) = self.chooser.agenda.progress();
         format!(
             "{done} done, {}, {reached} of {all} situations reached, ends at {}",
-            counted(self.open as u64, "open finding"),
+            counted(self.open.len() as u64, "open finding"),
             (clock::local() + self.time_left()).strftime("%H:%M")
         )
     }

@@ -1,34 +1,28 @@
-//! Renders the summary of a campaign as Markdown, HTML and JSON.
+//! Renders the summary of a campaign as lines and tables, and as Markdown.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use jiff::Timestamp;
-use keyquake_findings::shortened;
 use keyquake_invariants::label_leading;
 use keyquake_judge::Verdict;
 use keyquake_results::counted;
 use keyquake_results::escape::markdown::inline;
 use keyquake_trials::{CoverageSummary, FeatureKind, Gap};
-use maud::html;
 
 use super::progress::percent;
 use super::reach;
-use super::section::{LinkedText, Section, page};
-use super::stored::StoredSummary;
-use super::summary::{CampaignSummary, ListedFinding, ListedShard, ListedTrial};
+use super::section::{LinkedText, Section};
+use super::summary::{CampaignSummary, ListedShard, ListedTrial};
+use crate::findings::listed::{ListedFinding, ListedGroup, without_duplicates};
+use crate::findings::origin::FindingOrigin;
 
-/// The maximum length of an explanation in a table, in characters.
-const SHOWN: usize = 240;
 /// The length of an abbreviated digest: `sha256:` and 12 digits.
 const DIGEST: usize = 19;
 /// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// Returns the tables that describe the campaign as a whole. This excludes the lists of findings and trials.
-pub fn circumstances(summary: &CampaignSummary) -> [Section; 9] {
+/// Returns the tables that describe the campaign as a whole. This excludes the lists of findings.
+pub fn circumstances(summary: &CampaignSummary) -> [Section; 10] {
     let gaps = summary.gaps.iter().map(|why| vec![why.clone()]);
     let [missed, reached] = reach::sections(&summary.situations);
     let avoided = summary
@@ -74,6 +68,17 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 9] {
             inconclusive,
         ),
         Section::new("Time per phase", &["phase", "mean"], phases),
+        Section::new(
+            if summary.more_trials == 0 {
+                "Trials"
+            } else {
+                "Latest trials"
+            },
+            &[
+                "run", "started", "verdict", "plan", "release", "findings", "duration",
+            ],
+            summary.all_trials.iter().map(trial_row),
+        ),
     ]
 }
 
@@ -87,37 +92,33 @@ fn phase_label(phase: &str) -> &str {
     }
 }
 
+/// Divides the findings that occurred in a campaign into lists, each with its title.
+pub(super) fn seen_lists<'a>(
+    seen: impl Iterator<Item = &'a ListedFinding> + Clone,
+) -> [(&'static str, Vec<&'a ListedFinding>); 3] {
+    let (open, known): (Vec<_>, _) = without_duplicates(seen)
+        .into_iter()
+        .partition(|one| one.is_open());
+    let (regressions, others) = open.into_iter().partition(|one| one.is_regression());
+    [
+        ("Regressions", regressions),
+        ("Findings", others),
+        ("Known findings", known),
+    ]
+}
+
 fn sections(summary: &CampaignSummary) -> Vec<Section> {
-    let findings = |title, listed: &[ListedFinding]| {
-        let heads = &[
-            "finding",
-            "severity",
-            "description",
-            "seen in",
-            "first seen",
-            "release",
-            "shortest run",
-        ];
-        Section::new(title, heads, listed.iter().map(finding_row))
-    };
-    let trials = summary.all_trials.iter().map(trial_row);
-    let heads = &[
-        "run", "started", "verdict", "plan", "release", "findings", "duration",
-    ];
-    let [gaps, others @ ..] = circumstances(summary);
-    let title = match summary.more_trials {
-        0 => "Trials",
-        _ => "Latest trials",
-    };
-    let mut all = vec![
-        gaps,
-        findings("Findings", &summary.open),
-        findings("Known findings", &summary.known),
-        findings("No longer seen", &summary.gone),
-    ];
-    all.extend(others);
-    all.push(Section::new(title, heads, trials));
-    all
+    let lists = seen_lists(summary.open.iter().chain(&summary.known));
+    let gone = ("No longer seen", summary.gone.iter().collect());
+    let findings = lists.into_iter().chain([gone]).map(|(title, findings)| {
+        let heads = &["finding", "severity", "title", "trials", "status"];
+        Section::new(
+            title,
+            heads,
+            ListedGroup::all(findings).iter().flat_map(group_rows),
+        )
+    });
+    findings.chain(circumstances(summary)).collect()
 }
 
 fn shard_row(shard: &ListedShard) -> Vec<String> {
@@ -197,59 +198,72 @@ fn feature_name(feature: &str) -> String {
     }
 }
 
-fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
-    let ListedFinding { finding, .. } = listed;
-    let occurrence = &finding.occurrence;
-    let mut id = finding.id.clone();
-    if listed.is_new {
-        id += " (new)";
-    }
-    let mut what = format!(
-        "{} — {}",
-        finding.title,
-        shortened(&occurrence.explanation, SHOWN)
-    );
-    if let Some(accepted) = &listed.accepted {
-        what += &format!(" — accepted: {}", accepted.reason());
-        if listed.is_over {
-            what += ", expired";
-        }
-    }
-    if !finding.symptoms.is_empty() {
-        let symptoms: Vec<String> = finding.consequences().collect();
-        what += &format!(" — followed by {}", symptoms.join(", "));
-    }
-    let builds = finding.builds.iter();
-    let releases: BTreeSet<&str> = builds.filter_map(|build| build.split(' ').next()).collect();
-    let releases: Vec<&str> = releases.into_iter().collect();
-    let (all, rate) = (finding.trials.len(), finding.rate * 100.0);
-    let tonight = counted(listed.tonight as u64, "trial");
-    vec![
-        id.into(),
-        finding.severity.to_string().into(),
-        what.into(),
-        format!("{tonight} in this campaign, {all} in total ({rate:.1} %)").into(),
-        minute(finding.first).into(),
-        releases.join(", ").into(),
-        LinkedText::run(&finding.shortest),
-    ]
+fn group_rows(group: &ListedGroup<'_>) -> Vec<Vec<String>> {
+    let heading = group
+        .heading()
+        .map(|text| ["group", "", &text, "", ""].map(str::to_owned).into());
+    let members = group.labelled().map(|(label, one)| {
+        let finding = &one.finding;
+        vec![
+            label,
+            finding.severity.to_string(),
+            finding.title.clone(),
+            one.tonight.to_string(),
+            one.status(),
+        ]
+    });
+    heading.into_iter().chain(members).collect()
 }
 
 /// Returns the reason for the verdict.
 fn reason(summary: &CampaignSummary) -> String {
-    let new = summary.open.iter().filter(|one| one.is_new).count();
-    match (summary.verdict, summary.gaps.first()) {
-        (Verdict::Violated, _) => match summary.open.len() {
-            1 => format!("1 open finding{}", if new == 1 { " (new)" } else { "" }),
-            open => format!("{open} open findings, {new} of them new"),
-        },
+    let findings = match (summary.verdict, summary.gaps.first()) {
+        (Verdict::Violated, _) => open_findings(&summary.open),
         (Verdict::Inconclusive, Some(why)) => why.clone(),
         _ => "no open findings".to_owned(),
+    };
+    match summary.build {
+        Some(change) => format!("{findings}; {change}"),
+        None => findings,
     }
 }
 
+fn open_findings(open: &[ListedFinding]) -> String {
+    let count = |is_counted: fn(&ListedFinding) -> bool| {
+        open.iter().filter(|one| is_counted(one)).count() as u64
+    };
+    let mut text = counted(open.len() as u64, "open finding");
+    if let regressions @ 1.. = count(ListedFinding::is_regression) {
+        text = format!("{} among {text}", counted(regressions, "regression"));
+    }
+    let groups = ListedGroup::all(open).len();
+    if groups < open.len() {
+        text += &format!(" in {}", counted(groups as u64, "group"));
+    }
+    text += &format!(", {} first seen", count(ListedFinding::is_first_seen));
+    if let reopened @ 1.. = count(|one| one.reopened.is_some()) {
+        text += &format!(", {reopened} reopened");
+    }
+    if let undecided @ 1.. = count(|one| {
+        one.comparison
+            .as_ref()
+            .is_some_and(|one| one.result == FindingOrigin::Undecided)
+    }) {
+        text += &format!(", {}", counted(undecided, "possible regression"));
+    }
+    text
+}
+
+/// Returns the lines below the headline.
+pub(super) fn outlook(summary: &CampaignSummary) -> impl Iterator<Item = String> {
+    let forecast = summary.forecast.map(|one| one.to_string());
+    reach::headline(&summary.situations)
+        .into_iter()
+        .chain(forecast)
+}
+
 /// Returns the two lines at the top of a summary: the verdict with its reason, and the trial counts.
-fn headline(summary: &CampaignSummary) -> [String; 2] {
+pub(super) fn headline(summary: &CampaignSummary) -> [String; 2] {
     let what = reason(summary);
     let so_far = if summary.in_progress { " so far" } else { "" };
     let trials = &summary.trials;
@@ -297,7 +311,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
     let [verdict, counts] = headline(summary).map(|line| inline(&line));
     let name = inline(&name(summary).replacen('c', "C", 1));
     let mut text = format!("# {name}\n\n**{verdict}**\n\n{counts}\n");
-    if let Some(line) = reach::headline(&summary.situations) {
+    for line in outlook(summary) {
         text += &format!("\n{line}\n");
     }
     if let Some(system) = &summary.system {
@@ -307,56 +321,6 @@ pub fn markdown(summary: &CampaignSummary) -> String {
         text += &section.markdown();
     }
     text
-}
-
-fn html(summary: &CampaignSummary, results: &Path) -> String {
-    let [verdict, counts] = headline(summary);
-    let heading = format!("keyquake {}", name(summary));
-    let finished = if summary.in_progress {
-        "Still running at"
-    } else {
-        "Finished at"
-    };
-    let lines = html! {
-        p { (reason(summary)) }
-        p { (counts) }
-        @if let Some(line) = reach::headline(&summary.situations) { p { (line) } }
-        @if let Some(system) = &summary.system { p { (tested(system, &summary.builds)) } }
-        p { (finished) " " (minute(summary.ended)) "." }
-        p { code { (summary.command) } }
-    };
-    let mut sections = sections(summary);
-    let has_report = |id: &str| results.join(id).join("report.html").is_file();
-    sections
-        .iter_mut()
-        .for_each(|section| section.unlink(has_report));
-    page((&verdict, &heading), summary.verdict, &lines, &sections)
-}
-
-/// Writes the summary in all formats, each atomically. Returns the path of the HTML page.
-pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBuf> {
-    let dir = results.join(SUMMARIES);
-    let name = match &summary.job {
-        Some(job) => format!("job-{job}"),
-        None => summary.began.strftime("%Y%m%dT%H%M%SZ").to_string(),
-    };
-    let write = |extension: &str, text: String| {
-        let path = dir.join(format!("{name}.{extension}"));
-        let part = dir.join(format!(".{name}.{extension}"));
-        let written = fs::create_dir_all(&dir)
-            .and_then(|()| fs::write(&part, text))
-            .and_then(|()| fs::rename(&part, &path));
-        if written.is_err() {
-            // A partial file is useless and wastes disk space.
-            let _ = fs::remove_file(&part);
-        }
-        written.with_context(|| format!("failed to write {}", path.display()))?;
-        anyhow::Ok(path)
-    };
-    write("md", markdown(summary))?;
-    let stored = StoredSummary::new(headline(summary), summary);
-    write("json", serde_json::to_string(&stored)?)?;
-    write("html", html(summary, results))
 }
 
 /// Formats a timestamp as `2026-12-01 22:04 UTC`.

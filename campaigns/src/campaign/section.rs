@@ -5,7 +5,7 @@ use std::fmt::Write;
 use keyquake_judge::Verdict;
 use keyquake_results::document;
 use keyquake_results::escape::markdown::inline;
-use maud::{Markup, html};
+use maud::{Markup, Render, html};
 
 /// A table with a heading. An empty table is not rendered.
 pub struct Section {
@@ -36,19 +36,7 @@ impl<T: Into<String>> From<T> for LinkedText {
     }
 }
 
-/// Renders an HTML page with the verdict, `lines` and the tables. Its links assume that it is stored in a directory
-/// next to the runs.
-pub fn page(
-    titles: (&str, &str),
-    verdict: Verdict,
-    lines: &Markup,
-    sections: &[Section],
-) -> String {
-    let main = html! { @for section in sections { (section.html()) } };
-    page_with(titles, verdict, lines, &main)
-}
-
-/// Like [`page`], but with any content below the verdict.
+/// Renders an HTML page with the verdict, `lines` and `main`.
 pub fn page_with(
     (title, heading): (&str, &str),
     verdict: Verdict,
@@ -68,11 +56,20 @@ pub fn page_with(
     document(title, &body)
 }
 
+/// Returns the URL of a run's report, for a page in a directory next to the runs.
+pub fn report_url(run: &str) -> String {
+    format!("../{run}/report.html")
+}
+
 impl LinkedText {
     pub fn html(&self) -> Markup {
-        html! {
-            @if self.is_run { a href={ "../" (self.text) "/report.html" } { (self.text) } }
-            @else { (self.text) }
+        self.linked(&|run| Some(report_url(run)))
+    }
+
+    fn linked(&self, run_url: &dyn Fn(&str) -> Option<String>) -> Markup {
+        match self.is_run.then(|| run_url(&self.text)).flatten() {
+            Some(url) => html! { a href=(url) { (self.text) } },
+            None => html! { (self.text) },
         }
     }
 }
@@ -111,17 +108,29 @@ impl Section {
     }
 
     pub fn html(&self) -> Markup {
-        html! {
-            @if !self.rows.is_empty() {
-                h2 { (self.title) }
-                table class="rows" {
-                    thead { tr { @for head in self.heads { th scope="col" { (head) } } } }
-                    tbody {
-                        @for row in &self.rows {
-                            tr {
-                                @for (at, (head, cell)) in self.heads.iter().zip(row).enumerate() {
-                                    td class=[(at == 0 && row.len() > 1).then_some("id")] data-name=[(at > 0).then_some(head)] { (cell.html()) }
-                                }
+        table(self.title, self.heads, &self.rows, &|run| {
+            Some(report_url(run))
+        })
+    }
+}
+
+/// Renders a table with its heading, unless it is empty.
+pub fn table(
+    title: &str,
+    heads: &[impl Render],
+    rows: &[Vec<LinkedText>],
+    run_url: &dyn Fn(&str) -> Option<String>,
+) -> Markup {
+    html! {
+        @if !rows.is_empty() {
+            h2 { (title) }
+            table class="rows" {
+                thead { tr { @for head in heads { th scope="col" { (head) } } } }
+                tbody {
+                    @for row in rows {
+                        tr {
+                            @for (at, (head, cell)) in heads.iter().zip(row).enumerate() {
+                                td class=[(at == 0 && row.len() > 1).then_some("id")] data-name=[(at > 0).then_some(head)] { (cell.linked(run_url)) }
                             }
                         }
                     }

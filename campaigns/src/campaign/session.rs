@@ -69,7 +69,12 @@ pub fn notes(
 ) -> CampaignNotes {
     let work = || job.sessions.iter().map(|session| &session.work);
     let notes = || work().map(|work| &work.notes);
+    // Of several results for one finding, the map keeps the last.
+    let mut comparisons = Vec::from_iter(notes().flat_map(|notes| notes.comparisons.clone()));
+    comparisons.sort();
     CampaignNotes {
+        build: notes().filter_map(|notes| notes.build).max(),
+        comparisons: comparisons.into_iter().collect(),
         missing: missing(job, shards, results),
         failures: notes().flat_map(|notes| notes.failures.clone()).collect(),
         gave_up: notes().find_map(|notes| notes.gave_up.clone()),

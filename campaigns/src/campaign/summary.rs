@@ -1,6 +1,6 @@
 //! Summarizes the results of a campaign.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use keyquake_judge::Verdict;
@@ -9,10 +9,13 @@ use keyquake_trials::{CoverageSummary, JobShard, TrialRecord, clock};
 use serde::{Deserialize, Serialize};
 
 use super::avoidance::AvoidedCombination;
+use super::build_change::BuildChange;
+use super::forecast::FindingForecast;
 use super::inconclusive::{CampaignNotes, inconclusive_reasons, once};
 use super::reach::{ListedSituation, situations};
-use crate::findings::known::{KnownFinding, KnownFindings};
-use crate::findings::tracked::TrackedFinding;
+use crate::findings::known::KnownFindings;
+use crate::findings::listed::{CampaignScope, ListedFinding, list};
+use crate::findings::origin::BuildComparisons;
 use crate::share::jobs::ShardState;
 
 /// An earlier finding is reported as gone if it did not occur in a campaign, although its past rate predicts at least
@@ -38,6 +41,12 @@ pub struct CampaignSummary {
     /// The binaries and images that the trials ran, as release and digest.
     #[serde(default)]
     pub builds: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<BuildChange>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub comparisons: BuildComparisons,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<FindingForecast>,
     pub began: Timestamp,
     pub ended: Timestamp,
     pub trials: TrialCounts,
@@ -50,6 +59,12 @@ pub struct CampaignSummary {
     /// Earlier findings that were expected to recur in this campaign, but did not.
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
+    /// The other findings that did not occur in this campaign.
+    #[serde(skip)]
+    pub earlier: Vec<ListedFinding>,
+    /// The number of trials that count toward rates, in this campaign and in the previous one.
+    #[serde(skip)]
+    pub counted: [usize; 2],
     /// The situations that apply to the store, with their counts in this campaign.
     #[serde(default)]
     pub situations: Vec<ListedSituation>,
@@ -139,24 +154,13 @@ pub struct TrialCounts {
     pub parallel: u32,
 }
 
-/// A finding with its entry in the known-findings file.
-#[derive(Debug, Serialize)]
-pub struct ListedFinding {
-    #[serde(flatten)]
-    pub finding: TrackedFinding,
-    pub is_new: bool,
-    /// The number of trials in this campaign that show the finding.
-    pub tonight: usize,
-    pub accepted: Option<KnownFinding>,
-    /// Whether the entry in `accepted` has expired.
-    pub is_over: bool,
-}
-
 impl CampaignSummary {
-    /// Builds the summary. `trials` contains all trials on one store, and `tonight` the trials of this campaign.
+    /// Builds the summary. `trials` contains all trials on one store, `tonight` those of this campaign, and
+    /// `previous` those of the one before.
     pub fn of(
         trials: &[&TrialRecord],
         tonight: &[&TrialRecord],
+        previous: &[&TrialRecord],
         started: Timestamp,
         notes: &CampaignNotes,
         known: &KnownFindings,
@@ -164,27 +168,24 @@ impl CampaignSummary {
     ) -> CampaignSummary {
         let counting = once(tonight);
         let decided = counting.iter().filter(|one| one.tried().is_some()).count();
-        let today = clock::local().date();
-        let (mut open, mut accepted, mut resolved) = (Vec::new(), Vec::new(), Vec::new());
-        let ids: HashSet<&str> = tonight.iter().map(|trial| trial.id.as_str()).collect();
-        for (finding, entry) in known.findings(trials.iter().copied()) {
-            let shown = finding.trials.iter();
-            let seen = shown.filter(|id| ids.contains(id.as_str())).count();
-            let is_over = entry.is_some_and(|entry| entry.is_over(today));
-            let listed = ListedFinding {
-                is_new: finding.first >= started,
-                tonight: seen,
-                is_over,
-                accepted: entry.cloned(),
-                finding,
-            };
-            match (seen, &listed.accepted) {
-                (0, _) if listed.finding.rate * decided as f64 >= DUE => resolved.push(listed),
-                (0, _) => {}
-                (_, Some(_)) if !is_over => accepted.push(listed),
-                _ => open.push(listed),
-            }
-        }
+        let scope = CampaignScope {
+            began: Some(started),
+            trials: tonight,
+            previous,
+            comparisons: notes.comparisons.clone(),
+        };
+        let findings = list(trials, known, &scope);
+        let counted = |all: &[&TrialRecord]| all.iter().filter(|one| one.note.counts).count();
+        let forecast = FindingForecast::of(&findings, counted(trials), counted(tonight));
+        let (seen, unseen): (Vec<_>, Vec<_>) =
+            findings.into_iter().partition(|one| one.tonight > 0);
+        let (resolved, earlier) = unseen.into_iter().partition(|one| {
+            one.finding.rate * decided as f64 >= DUE
+                && seen
+                    .iter()
+                    .all(|other| other.finding.signature != one.finding.signature)
+        });
+        let (open, accepted): (Vec<_>, Vec<_>) = seen.into_iter().partition(ListedFinding::is_open);
         let gaps = inconclusive_reasons(&counting, notes);
         let valid = (tonight.iter()).filter(|one| one.verdict == Some(Verdict::Valid));
         CampaignSummary {
@@ -207,6 +208,11 @@ impl CampaignSummary {
             open,
             known: accepted,
             gone: resolved,
+            earlier,
+            counted: [tonight, previous].map(counted),
+            build: notes.build,
+            comparisons: scope.comparisons,
+            forecast,
             situations: situations(&notes.situations, &counting),
             avoided: notes.avoided.clone(),
             coverage,
@@ -322,7 +328,7 @@ mod tests {
             let coverage = Coverage::default().summary();
             let trials: Vec<&TrialRecord> = trials.iter().collect();
             let summary =
-                CampaignSummary::of(&trials, &trials[10..], later, &notes, &known, coverage);
+                CampaignSummary::of(&trials, &trials[10..], &[], later, &notes, &known, coverage);
             (summary.verdict, summary.gone.len(), summary.gaps.len())
         };
         assert_eq!(night(Some(Verdict::Valid)), (Verdict::Valid, 1, 0));

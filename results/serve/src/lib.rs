@@ -8,7 +8,6 @@
 extern crate keyquake_terminal;
 
 mod active;
-mod campaigns;
 pub mod comparison;
 pub mod export;
 mod facet;

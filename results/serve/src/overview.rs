@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
-use jiff::{Timestamp, ZonedDateTime};
+use keyquake_campaigns::campaign::history::{self, StoredCampaign};
 use keyquake_campaigns::campaign::page::tested;
-use keyquake_campaigns::campaign::summary::ListedFinding;
 use keyquake_campaigns::findings::known::KnownFindings;
+use keyquake_campaigns::findings::listed::{CampaignScope, ListedFinding, list};
 use keyquake_runner::with_causes;
 use keyquake_trials::TrialRecord;
 
-use super::campaigns::{self, StoredCampaign};
 use super::facet::{Facet, FacetCounts};
 use super::index::{IndexedRun, RunIndex};
 
@@ -22,7 +21,7 @@ pub struct Overview {
     pub runs: Vec<Arc<IndexedRun>>,
     /// The campaigns, newest first.
     pub campaigns: Vec<CampaignTrials>,
-    /// The findings, most frequent first.
+    /// The findings, in the order in which they are listed.
     pub findings: Vec<FindingHistory>,
     pub facets: FacetCounts,
     /// The number of runs whose findings have not been loaded yet.
@@ -53,12 +52,6 @@ impl FindingHistory {
     pub fn id(&self) -> &str {
         &self.listed.finding.id
     }
-
-    /// Returns the number of trials that hit the finding in the campaign at this index. Index 0 is the latest
-    /// campaign.
-    pub fn in_campaign(&self, at: usize) -> usize {
-        self.shown.get(at).copied().unwrap_or_default()
-    }
 }
 
 impl Overview {
@@ -71,10 +64,10 @@ impl Overview {
             Ok(known) => (known, None),
             Err(error) => (KnownFindings::default(), Some(with_causes(&error))),
         };
-        let campaigns = campaigns::read(results);
+        let campaigns = history::read(results);
         let trials = Trials::new(&trials, &campaigns);
         Overview {
-            findings: trials.findings(&known),
+            findings: trials.findings(&known, campaigns.first()),
             campaigns: campaigns
                 .into_iter()
                 .enumerate()
@@ -122,8 +115,6 @@ struct Trials<'a> {
     counted: Vec<usize>,
     /// The store and the builds of each campaign. Summaries of earlier versions do not record them.
     tested: Vec<Option<(&'a str, BTreeSet<&'a String>)>>,
-    /// The start time of the latest campaign.
-    latest: Timestamp,
 }
 
 impl<'a> Trials<'a> {
@@ -137,12 +128,9 @@ impl<'a> Trials<'a> {
             .filter_map(|(at, one)| Some((one.job.as_deref()?, at)))
             .collect();
         for trial in trials {
-            let is_of = |one: &StoredCampaign| {
-                one.job.is_none() && (one.started..=one.finished).contains(&trial.started)
-            };
             let part = trial.note.part.as_ref();
             let job = part.and_then(|part| jobs.get(part.job.as_str()).copied());
-            let campaign = job.or_else(|| campaigns.iter().position(is_of));
+            let campaign = job.or_else(|| campaigns.iter().position(|one| one.contains(trial)));
             if let Some(campaign) = campaign.filter(|_| trial.note.counts) {
                 counted[campaign] += 1;
                 let (_, builds) = tested[campaign].get_or_insert((&*trial.system, BTreeSet::new()));
@@ -155,19 +143,34 @@ impl<'a> Trials<'a> {
             by_id,
             counted,
             tested,
-            latest: campaigns.first().map_or(Timestamp::MAX, |one| one.started),
         }
     }
 
-    fn findings(&self, known: &KnownFindings) -> Vec<FindingHistory> {
-        let today = ZonedDateTime::now().date();
+    fn findings(
+        &self,
+        known: &KnownFindings,
+        latest: Option<&StoredCampaign>,
+    ) -> Vec<FindingHistory> {
         let all = self.releases(self.trials.iter().copied());
-        let found = known.findings(self.trials.iter().copied());
-        let history = |(finding, entry): (
-            keyquake_campaigns::findings::tracked::TrackedFinding,
-            Option<_>,
-        )| {
-            let entry: Option<&keyquake_campaigns::findings::known::KnownFinding> = entry;
+        let [trials, previous] = [0, 1].map(|at| {
+            Vec::from_iter(
+                self.by_id
+                    .values()
+                    .filter(|(_, campaign)| *campaign == Some(at))
+                    .map(|(trial, _)| *trial),
+            )
+        });
+        let scope = CampaignScope {
+            began: latest.map(|one| one.started),
+            trials: &trials,
+            previous: &previous,
+            comparisons: latest
+                .map(|one| one.comparisons.clone())
+                .unwrap_or_default(),
+        };
+        let found = list(self.trials, known, &scope);
+        let history = |listed: ListedFinding| {
+            let finding = listed.finding;
             let of_it: Vec<_> = finding
                 .trials
                 .iter()
@@ -188,11 +191,8 @@ impl<'a> Trials<'a> {
                     .map(|(release, count)| of_all(release, count))
                     .collect(),
                 listed: ListedFinding {
-                    is_new: finding.first >= self.latest,
-                    tonight: shown.first().copied().unwrap_or_default(),
-                    is_over: entry.is_some_and(|entry| entry.is_over(today)),
-                    accepted: entry.cloned(),
                     finding: finding.with_common(self.trials.iter().copied()),
+                    ..listed
                 },
                 shown,
             }
@@ -235,7 +235,7 @@ mod tests {
             ..TrialRecord::default()
         });
         let all = records.each_ref();
-        let trials = Trials::new(&all, &campaigns::read(dir.path()));
+        let trials = Trials::new(&all, &history::read(dir.path()));
         assert_eq!(
             (trials.counted[0], trials.releases(records.iter())["3.6"]),
             (2, 2)

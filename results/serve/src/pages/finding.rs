@@ -2,14 +2,14 @@
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::findings::evidence::{Evidence, finding_of};
+use keyquake_campaigns::findings::listed::without_duplicates;
 use maud::{Markup, html};
 
 use super::super::layout::{Page, command, minute, up};
 use super::super::log_lines;
 use super::super::overview::{FindingHistory, Overview};
 use super::super::site::{OpenRun, Site};
-use super::latest::acceptance;
-use super::{notes, run_link};
+use super::{finding_link, notes, run_link};
 
 const DEPTH: usize = 1;
 /// The maximum number of trials listed, newest first.
@@ -17,7 +17,7 @@ const TRIALS: usize = 20;
 
 /// Renders the page of a finding. If two findings share the ID, the page shows both.
 pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option<Page>> {
-    let all: Vec<&FindingHistory> = overview
+    let mut all: Vec<&FindingHistory> = overview
         .findings
         .iter()
         .filter(|one| one.id() == id)
@@ -25,6 +25,8 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
     if all.is_empty() {
         return Ok(None);
     }
+    // Start with the occurrence that reopened the finding.
+    all.sort_by_key(|one| !one.listed.is_open());
     let mut body = notes(overview);
     for one in all {
         let shortest = overview
@@ -54,7 +56,8 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 p { strong { "Observed: " } (explanation) }
                 @if let Some(circumstances) = finding.only_seen() { p { "Seen only " (circumstances) "." } }
                 @if let Some(common) = finding.in_common() { p { (common.replace('`', "\"")) "." } }
-                p.soft { (acceptance(one)) }
+                @let status = one.listed.status();
+                @if !status.is_empty() { p { strong { "Status: " } (status) } }
             }
             dl.figures {
                 div { dt { "Affected trials" } dd { (finding.trials.len()) small { (format!("{:.1} %", finding.rate * 100.0)) " of all trials" } } }
@@ -65,6 +68,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
         main {
             @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.faults)) }
             @else if let Some(excerpt) = &occurrence.said { h2 { "Log" } pre { (excerpt) } }
+            (group(overview, one))
             (history(overview, one))
             @if !finding.symptoms.is_empty() {
                 h2 { "Consequences" }
@@ -94,6 +98,21 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             @if let Some(more @ 1..) = finding.trials.len().checked_sub(TRIALS) {
                 p.soft { "Earlier trials not shown: " (more) "." }
             }
+        }
+    }
+}
+
+/// Renders the other findings with the same probable cause.
+fn group(overview: &Overview, one: &FindingHistory) -> Markup {
+    let all = overview.findings.iter().map(|other| &other.listed);
+    let others =
+        all.filter(|other| other.group == one.listed.group && other.finding.id != one.id());
+    html! {
+        @if let Some(group) = &one.listed.group {
+            h2 { "Probable cause" }
+            p { (group.cause) ". Other findings in this group:" }
+            ul { @for other in without_duplicates(others) { li { (finding_link(&other.finding.id, DEPTH)) " " (other.finding.title) } } }
+            (command(&format!("keyquake findings accept {} --group --reason 'issue 123'", one.id())))
         }
     }
 }

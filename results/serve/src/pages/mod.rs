@@ -61,12 +61,20 @@ pub fn error_page(title: &str, why: &str, depth: usize) -> Page {
     Page::new(title, depth, html! { h1 { (title) } p { (why) } })
 }
 
+fn run_url(id: &str, depth: usize) -> String {
+    format!("{}runs/{}/index.html", up(depth), segment(id))
+}
+
+fn finding_url(id: &str, depth: usize) -> String {
+    format!("{}findings/{}.html", up(depth), segment(id))
+}
+
 fn run_link(id: &str, depth: usize) -> Markup {
-    html! { a href={ (up(depth)) "runs/" (segment(id)) "/index.html" } { (id) } }
+    html! { a href=(run_url(id, depth)) { (id) } }
 }
 
 fn finding_link(id: &str, depth: usize) -> Markup {
-    html! { a.id href={ (up(depth)) "findings/" (segment(id)) ".html" } { (id) } }
+    html! { a.id href=(finding_url(id, depth)) { (id) } }
 }
 
 /// Renders notices if runs are still loading, or if the file of accepted findings could not be read.

@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use keyquake_campaigns::campaign::page::{SUMMARIES, circumstances};
-use keyquake_campaigns::campaign::reach;
-use keyquake_campaigns::campaign::section::Section;
-use keyquake_campaigns::campaign::stored::StoredSummary;
-use keyquake_campaigns::campaign::summary::CampaignSummary;
 use keyquake_judge::Verdict;
+use keyquake_trials::TrialRecord;
+
+use super::page::{SUMMARIES, circumstances, minute, outlook};
+use super::section::{LinkedText, Section};
+use super::stored::StoredSummary;
+use super::summary::CampaignSummary;
+use crate::findings::origin::BuildComparisons;
 
 /// A campaign, as recorded in its summary.
 pub struct StoredCampaign {
@@ -26,6 +28,8 @@ pub struct StoredCampaign {
     pub verdict: Verdict,
     /// The verdict with its reason, and the trial counts.
     pub headline: Vec<String>,
+    pub command: String,
+    pub comparisons: BuildComparisons,
     /// All tables of the summary except those that list findings.
     pub tables: Vec<StoredTable>,
 }
@@ -33,7 +37,7 @@ pub struct StoredCampaign {
 pub struct StoredTable {
     pub title: String,
     pub heads: Vec<String>,
-    pub rows: Vec<Vec<String>>,
+    pub rows: Vec<Vec<LinkedText>>,
 }
 
 /// Returns all campaigns, newest first.
@@ -51,7 +55,7 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
     let campaign = |name: &PathBuf| {
         let stored = StoredSummary::read(&name.with_extension("json"));
         match stored {
-            Ok(stored) => Some(of_data(stored)),
+            Ok(stored) => Some(StoredCampaign::of(stored.headline, &stored.summary)),
             Err(_) => of_markdown(&name.with_extension("md")),
         }
     };
@@ -76,29 +80,43 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
     campaigns
 }
 
-fn of_data(stored: StoredSummary<CampaignSummary>) -> StoredCampaign {
-    let table = |section: Section| StoredTable {
-        title: section.title.to_owned(),
-        heads: section.heads.iter().map(ToString::to_string).collect(),
-        rows: (section.rows.into_iter())
-            .map(|row| row.into_iter().map(|cell| cell.text).collect())
-            .collect(),
-    };
-    let tables = circumstances(&stored.summary).into_iter().map(table);
-    StoredCampaign {
-        started: stored.summary.began,
-        job: stored.summary.job,
-        of_job: stored.summary.part.map(|part| part.job),
-        finished: stored.summary.ended,
-        verdict: stored.summary.verdict,
-        headline: (stored.headline.into_iter())
-            .chain(reach::headline(&stored.summary.situations))
-            .collect(),
-        tables: tables.filter(|table| !table.rows.is_empty()).collect(),
+impl StoredCampaign {
+    pub(super) fn of(headline: Vec<String>, summary: &CampaignSummary) -> StoredCampaign {
+        let table = |section: Section| StoredTable {
+            title: section.title.to_owned(),
+            heads: section.heads.iter().map(ToString::to_string).collect(),
+            rows: section.rows,
+        };
+        StoredCampaign {
+            started: summary.began,
+            job: summary.job.clone(),
+            of_job: summary.part.as_ref().map(|part| part.job.clone()),
+            finished: summary.ended,
+            verdict: summary.verdict,
+            headline: headline.into_iter().chain(outlook(summary)).collect(),
+            command: summary.command.clone(),
+            comparisons: summary.comparisons.clone(),
+            tables: circumstances(summary).map(table).into(),
+        }
+    }
+
+    pub fn title(&self) -> String {
+        format!("{}, campaign of {}", self.verdict, minute(self.started))
+    }
+
+    pub fn contains(&self, trial: &TrialRecord) -> bool {
+        match &self.job {
+            Some(job) => trial
+                .note
+                .part
+                .as_ref()
+                .is_some_and(|part| part.job == *job),
+            None => (self.started..self.finished).contains(&trial.started),
+        }
     }
 }
 
-/// Reads a summary from a version that stored only Markdown. This is the only code in `serve` that parses prose.
+/// Reads a summary from a version that stored only Markdown.
 fn of_markdown(path: &Path) -> Option<StoredCampaign> {
     let name = path.file_name()?.to_str()?.strip_suffix(".md")?;
     let started = DateTime::strptime("%Y%m%dT%H%M%SZ", name).ok()?;
@@ -125,6 +143,8 @@ fn of_markdown(path: &Path) -> Option<StoredCampaign> {
         finished: Timestamp::try_from(written).ok()?,
         verdict: verdict.unwrap_or(Verdict::Inconclusive),
         headline,
+        command: String::new(),
+        comparisons: BuildComparisons::new(),
         tables: tables
             .filter(|table| table.heads.first().is_none_or(|head| head != "finding"))
             .collect(),
@@ -142,10 +162,10 @@ fn table(section: &str) -> Option<StoredTable> {
 }
 
 /// Splits a Markdown table row such as `| a | b \| c |` into its cells.
-fn cells(line: &str) -> Vec<String> {
+fn cells<T: From<String>>(line: &str) -> Vec<T> {
     let line = line.trim_start_matches("| ").trim_end_matches(" |");
     let cells = line.split(" | ").map(|cell| cell.replace("\\|", "|"));
-    cells.collect()
+    cells.map(T::from).collect()
 }
 
 #[cfg(test)]
@@ -153,9 +173,9 @@ mod tests {
     use keyquake_trials::Coverage;
 
     use super::*;
-    use keyquake_campaigns::campaign::inconclusive::CampaignNotes;
-    use keyquake_campaigns::campaign::page;
-    use keyquake_campaigns::findings::known::KnownFindings;
+    use crate::campaign::inconclusive::CampaignNotes;
+    use crate::campaign::output;
+    use crate::findings::known::KnownFindings;
 
     #[test]
     fn reads_markdown_summaries() {
@@ -179,7 +199,7 @@ mod tests {
         assert_eq!(read[1].finished, read[0].started);
         assert_eq!(read[1].headline[1], "3 trials");
         assert_eq!(read[1].tables.len(), 1);
-        assert_eq!(read[1].tables[0].rows, [["1 | 2"]]);
+        assert_eq!(read[1].tables[0].rows[0][0].text, "1 | 2");
     }
 
     #[test]
@@ -188,9 +208,9 @@ mod tests {
         let started = "2026-12-01T22:04:00Z".parse().unwrap();
         let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
         let coverage = Coverage::default().summary();
-        let mut summary = CampaignSummary::of(&[], &[], started, &notes, &known, coverage);
+        let mut summary = CampaignSummary::of(&[], &[], &[], started, &notes, &known, coverage);
         summary.verdict = Verdict::Violated;
-        let json = page::write(dir.path(), &summary)
+        let json = output::write(dir.path(), &summary)
             .unwrap()
             .with_extension("json");
         let reworded = StoredSummary::new(["valid".to_owned(), String::new()], &summary);
@@ -206,8 +226,8 @@ mod tests {
         let started = "2026-12-01T22:04:00Z".parse().unwrap();
         let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
         let coverage = Coverage::default().summary();
-        let summary = CampaignSummary::of(&[], &[], started, &notes, &known, coverage);
-        page::write(dir.path(), &summary).unwrap();
+        let summary = CampaignSummary::of(&[], &[], &[], started, &notes, &known, coverage);
+        output::write(dir.path(), &summary).unwrap();
         let file = |extension| {
             dir.path()
                 .join("campaigns/20261201T220400Z")
@@ -217,7 +237,7 @@ mod tests {
         let campaign = &read(dir.path())[0];
         assert_eq!(campaign.finished, summary.ended);
         assert_eq!(campaign.headline[0], "inconclusive: no trial was run");
-        assert_eq!(campaign.tables[0].rows, [["no trial was run"]]);
+        assert_eq!(campaign.tables[0].rows[0][0].text, "no trial was run");
         // JSON in a newer format is ignored.
         fs::write(file("json"), "{\"format\": 2}").unwrap();
         assert_eq!(read(dir.path())[0].headline, ["torn"]);

@@ -1,0 +1,74 @@
+//! Writes the summary of a campaign to the results directory.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use keyquake_results::document;
+use maud::Markup;
+
+use super::history::StoredCampaign;
+use super::html::CampaignPage;
+use super::page::{SUMMARIES, headline, markdown, tested};
+use super::section::report_url;
+use super::stored::StoredSummary;
+use super::summary::CampaignSummary;
+
+/// Writes the summary in all formats, each atomically. Returns the path of the HTML page.
+pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBuf> {
+    let dir = results.join(SUMMARIES);
+    let name = match &summary.job {
+        Some(job) => format!("job-{job}"),
+        None => summary.began.strftime("%Y%m%dT%H%M%SZ").to_string(),
+    };
+    let write = |extension: &str, text: String| {
+        let path = dir.join(format!("{name}.{extension}"));
+        let part = dir.join(format!(".{name}.{extension}"));
+        let written = fs::create_dir_all(&dir)
+            .and_then(|()| fs::write(&part, text))
+            .and_then(|()| fs::rename(&part, &path));
+        if written.is_err() {
+            // A partial file is useless and wastes disk space.
+            let _ = fs::remove_file(&part);
+        }
+        written.with_context(|| format!("failed to write {}", path.display()))?;
+        anyhow::Ok(path)
+    };
+    write("md", markdown(summary))?;
+    let stored = StoredSummary::new(headline(summary), summary);
+    write("json", serde_json::to_string(&stored)?)?;
+    write("html", html(summary, results))
+}
+
+fn html(summary: &CampaignSummary, results: &Path) -> String {
+    let run_url = |run: &str| {
+        results
+            .join(run)
+            .join("report.html")
+            .is_file()
+            .then(|| report_url(run))
+    };
+    let page = CampaignPage {
+        findings: [
+            &summary.open,
+            &summary.known,
+            &summary.gone,
+            &summary.earlier,
+        ]
+        .into_iter()
+        .flatten()
+        .collect(),
+        trials: summary.counted,
+        finding_url: &|one| run_url(&one.finding.shortest),
+        run_url: &run_url,
+    };
+    let campaign = StoredCampaign::of(headline(summary).into(), summary);
+    let tested = summary
+        .system
+        .as_ref()
+        .map(|system| tested(system, &summary.builds));
+    document(
+        &campaign.title(),
+        &page.body(&campaign, tested.as_deref(), &Markup::default()),
+    )
+}

@@ -1,0 +1,208 @@
+//! The findings that may be regressions, and the trials that compare them between two builds.
+
+use keyquake_findings::{FindingOccurrence, Severity, Violation};
+use keyquake_plan::Plan;
+use keyquake_trials::TrialRecord;
+
+use crate::findings::origin::{BuildComparison, BuildComparisons, FindingOrigin};
+use crate::gate::comparison::{ComparisonResult, SymptomComparison};
+use crate::gate::evidence::GateEvidence;
+use crate::gate::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
+
+/// The limit on the trials of one plan on each build. It suffices for most bugs that occur in every second trial.
+const TRIALS_MAX: usize = 30;
+/// A comparison is abandoned once the current build has this many clean trials for each occurrence.
+const MISSES_MAX: usize = 8;
+
+struct Suspect {
+    id: String,
+    severity: Severity,
+    violations: Vec<Violation>,
+    /// The position of the plan. The findings of one trial share its replays.
+    plan: usize,
+}
+
+struct ReplayedPlan {
+    plan: Plan,
+    /// The number of trials that have started on the current and on the previous build, including the original one.
+    started: [usize; 2],
+    /// Why the plan cannot be replayed.
+    failure: Option<String>,
+}
+
+/// A trial that a comparison needs.
+#[derive(Clone, Copy)]
+pub struct ComparisonTrial {
+    plan: usize,
+    pub side: BuildSide,
+    pub needs_isolation: bool,
+}
+
+pub struct Suspects {
+    all: Vec<Suspect>,
+    plans: Vec<ReplayedPlan>,
+    evidence: GateEvidence,
+}
+
+impl Suspects {
+    pub fn new() -> Suspects {
+        // The number of plans is not known in advance, so each gets the threshold of the smallest gate.
+        Suspects {
+            all: Vec::new(),
+            plans: Vec::new(),
+            evidence: GateEvidence::new(true, 1),
+        }
+    }
+
+    pub fn has(&self, id: &str) -> bool {
+        self.all.iter().any(|one| one.id == id)
+    }
+
+    pub fn add(&mut self, occurrence: &FindingOccurrence, trial: &TrialRecord, plan: Plan) {
+        let known = self
+            .evidence
+            .plans()
+            .iter()
+            .position(|one| one.samples.name == trial.id);
+        let position = known.unwrap_or_else(|| {
+            self.plans.push(ReplayedPlan {
+                plan,
+                started: [1, 0],
+                failure: None,
+            });
+            self.evidence.add_plan(PlanSamples {
+                name: trial.id.clone(),
+                role: PlanRole::Optional,
+                candidate: vec![BuildSample::of(trial)],
+                ..PlanSamples::default()
+            })
+        });
+        self.all.push(Suspect {
+            id: occurrence.signature.id(),
+            severity: occurrence.severity(),
+            violations: occurrence.violations.clone(),
+            plan: position,
+        });
+    }
+
+    /// Returns the comparison that decides a finding: a regression, or else that of its most frequent symptom.
+    fn deciding(&self, suspect: &Suspect) -> Option<&SymptomComparison> {
+        let is_own = |violation: &Violation| {
+            suspect
+                .violations
+                .iter()
+                .any(|own| own.is_same_symptom(violation))
+        };
+        self.evidence.plans()[suspect.plan]
+            .comparisons
+            .iter()
+            .filter(|one| one.violation.as_ref().is_some_and(is_own))
+            .max_by_key(|one| {
+                (
+                    one.result == ComparisonResult::Regression,
+                    one.candidate.shown,
+                    one.previous.shown,
+                )
+            })
+    }
+
+    /// Starts a trial for the most severe undecided finding whose ID and plan `is_wanted` accepts.
+    pub fn next(
+        &mut self,
+        is_wanted: impl Fn(&str, &Plan) -> bool,
+    ) -> Option<(ComparisonTrial, Plan)> {
+        let undecided = self.all.iter().filter_map(|suspect| {
+            let (one, replayed) = (self.deciding(suspect)?, &self.plans[suspect.plan]);
+            let samples = &self.evidence.plans()[suspect.plan].samples;
+            let [current, previous] = replayed.started;
+            let running = current + previous - samples.candidate.len() - samples.previous.len();
+            // One trial of the previous build settles most old bugs, so concurrency grows with the results.
+            let is_due = origin(one) == FindingOrigin::Undecided
+                && running <= samples.previous.len()
+                && previous < TRIALS_MAX
+                && obstacle(one, replayed).is_none()
+                && is_wanted(&suspect.id, &replayed.plan);
+            is_due.then_some((suspect, one))
+        });
+        // A severe finding that does not reproduce must not use up the time of the others.
+        let (suspect, one) =
+            undecided.min_by_key(|(suspect, one)| (misses(one) / 2, suspect.severity))?;
+        let (plan, needs_isolation) = (suspect.plan, one.needs_isolation);
+        let replayed = &mut self.plans[plan];
+        let is_previous = replayed.started[1] < replayed.started[0];
+        replayed.started[usize::from(is_previous)] += 1;
+        let side = if is_previous {
+            BuildSide::Previous
+        } else {
+            BuildSide::Candidate
+        };
+        Some((
+            ComparisonTrial {
+                plan,
+                side,
+                needs_isolation: needs_isolation && !is_previous,
+            },
+            replayed.plan.clone(),
+        ))
+    }
+
+    pub fn record(&mut self, trial: ComparisonTrial, record: &TrialRecord) {
+        self.evidence
+            .add_trial(trial.plan, trial.side, BuildSample::of(record));
+    }
+
+    pub fn abandon(&mut self, trial: ComparisonTrial, reason: String) {
+        self.plans[trial.plan].failure = Some(reason);
+    }
+
+    /// Returns the results so far. Unless `is_exact`, the trials of the previous build may have run the current one.
+    pub fn comparisons(&self, is_exact: bool) -> BuildComparisons {
+        let comparison = |suspect: &Suspect| {
+            let one = self.deciding(suspect)?;
+            let (result, reason) = match origin(one) {
+                FindingOrigin::PreExisting if !is_exact => (
+                    FindingOrigin::Undecided,
+                    Some("also in the copy of the previous build, which may depend on files that have changed".to_owned()),
+                ),
+                FindingOrigin::Undecided => (FindingOrigin::Undecided, obstacle(one, &self.plans[suspect.plan])),
+                result => (result, None),
+            };
+            let [current, previous] =
+                [one.candidate, one.previous].map(|count| (count.shown, count.trials));
+            Some((
+                suspect.id.clone(),
+                BuildComparison {
+                    result,
+                    current,
+                    previous,
+                    reason,
+                },
+            ))
+        };
+        self.all.iter().filter_map(comparison).collect()
+    }
+}
+
+/// Unlike a gate, a campaign spends no trials on whether an old bug has become more frequent.
+fn origin(one: &SymptomComparison) -> FindingOrigin {
+    match one.result {
+        ComparisonResult::Regression => FindingOrigin::Regression,
+        _ if one.previous.shown > 0 => FindingOrigin::PreExisting,
+        _ => FindingOrigin::Undecided,
+    }
+}
+
+fn misses(one: &SymptomComparison) -> usize {
+    (one.candidate.trials - one.candidate.shown) / one.candidate.shown.max(1)
+}
+
+/// Returns why more trials would not decide a comparison.
+fn obstacle(one: &SymptomComparison, plan: &ReplayedPlan) -> Option<String> {
+    let rare = (misses(one) >= MISSES_MAX).then(|| {
+        format!(
+            "too rare to compare ({} of {} runs)",
+            one.candidate.shown, one.candidate.trials
+        )
+    });
+    plan.failure.clone().or(one.failure.clone()).or(rare)
+}
