@@ -65,6 +65,12 @@ jobs:
       # Partitions need unprivileged user namespaces, which Ubuntu restricts by default.
       - name: Allow unprivileged user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # Keep the tested build, so that the next night can tell regressions from old bugs.
+      - uses: actions/cache@v5
+        with:
+          path: results/runs/.builds
+          key: keyquake-builds-${{ matrix.shard }}-${{ github.run_id }}
+          restore-keys: keyquake-builds-${{ matrix.shard }}-
       # A shard that finishes succeeds regardless of its findings. The merge job reports the verdict.
       - name: Run a shard
         run: |

@@ -51,6 +51,11 @@ nightly shard:
   timeout: 9 hours
   # A shard that died is rerun, and resumes with its remaining time.
   retry: 2
+  # Keep the tested build, so that the next night can tell regressions from old bugs.
+  cache:
+    key: keyquake-builds-$CI_NODE_INDEX
+    paths:
+      - results/runs/.builds
   script:
     # A shard that finishes succeeds regardless of its findings. The merge job reports the verdict.
     - bin/keyquake campaign nightly.toml --time 8h --share "$SHARE" || case $? in 1 | 3) ;; *) exit 4 ;; esac
