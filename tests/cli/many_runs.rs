@@ -102,7 +102,7 @@ fn filters_shows_completes_and_deletes_runs() {
     assert_eq!(scene.run(&because).code, 0);
     let listed = on_terminal(&scene, &["findings"]);
     assert!(
-        listed.contains("issue 123, until") && listed.contains("2999-01-01"),
+        listed.contains("accepted: issue 123") && listed.contains("2999-01-01"),
         "{listed}"
     );
 
