@@ -97,6 +97,7 @@ impl Fault for FileDamage {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let (node, name) = (self.node, context.cluster.id(self.node));
+        check_majority(context, node)?;
         let killed = match kill_all(context, &[node]).await {
             Err(_) if context.active.is_damaged(node) && !context.cluster.status(node).is_up() => {
                 format!("{name} was already down because of earlier file damage")
@@ -159,6 +160,32 @@ impl Fault for FileDamage {
         let second = serve_or_stop(context, node).await?;
         Ok(format!("{first}; the file was repaired; {second}"))
     }
+}
+
+/// Checks that a majority remains if `target` never starts again. The plan guarantees this only as long as the store
+/// loses no node by itself.
+fn check_majority(context: &Context<'_>, target: u16) -> Result<(), String> {
+    let members = context.members();
+    let is_lost = |node: &u16| {
+        // A node that another fault took down is restarted when that fault is healed.
+        let is_down = !context.cluster.status(*node).is_up() && !context.is_held_by_another(*node);
+        *node != target && (is_down || context.active.is_damaged(*node))
+    };
+    let lost = Vec::from_iter(
+        members
+            .iter()
+            .copied()
+            .filter(is_lost)
+            .map(|node| context.cluster.id(node)),
+    );
+    if 2 * (lost.len() + 1) < members.len() {
+        return Ok(());
+    }
+    Err(format!(
+        "skipped, because damaging {} could cost the cluster its majority (already down or damaged: {})",
+        context.cluster.id(target),
+        lost.join(", ")
+    ))
 }
 
 /// Starts a damaged node if it is down, and stops it again if it does not serve requests. Both outcomes are allowed.

@@ -32,3 +32,13 @@ pub fn no_file() {
         assert!(fixture.cluster.status(1).is_up());
     });
 }
+
+pub fn keeps_majority() {
+    loopback::play(3, async |fixture| {
+        fixture.cluster.kill(0).await.unwrap();
+        let before = fixture.cluster.status(1);
+        let reason = never(fixture, fault(&FILE_DAMAGE, Target::Leader, LONG)).await;
+        assert!(reason.contains("already down or damaged: n1"), "{reason}");
+        assert_eq!(fixture.cluster.status(1), before);
+    });
+}

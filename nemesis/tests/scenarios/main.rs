@@ -58,6 +58,7 @@ const ANYWHERE: &[Scenario] = &[
     ("detects_interrupted_crash_loop", downs::crash_loop_broken),
     ("file_damage_takes_effect", file_damage::takes_effect),
     ("detects_file_damage_without_a_file", file_damage::no_file),
+    ("file_damage_keeps_a_majority", file_damage::keeps_majority),
     ("detects_limits_without_cgroups", limits::without_groups),
     ("full_disk_takes_effect", disks::full_disk),
     ("full_disk_restarts_node_that_exited", disks::full_disk_ends),
