@@ -238,6 +238,9 @@ impl DeletedKey {
                 .count() as u64;
             let text = match operation.observation {
                 _ if surely <= most && least <= possibly => return None,
+                KeyObservation::Size(size) if surely == possibly => {
+                    format!("a request counted {}, but the correct count is {surely}", counted(size, "element"))
+                }
                 KeyObservation::Size(size) => format!(
                     "a request counted {}, but the correct count is between {surely} and {possibly}",
                     counted(size, "element")
@@ -294,13 +297,26 @@ fn explain(
             vec![added, read.start],
             format!("a read did not find element {element}, which was added and not deleted"),
         ),
-        Contradiction::Returned(absence, read) => (
-            Anomaly::DeletedValue,
-            vec![added, absence.start, read.start],
-            format!(
-                "a read returned element {element}, although an earlier request showed that it was gone"
-            ),
-        ),
+        Contradiction::Returned(absence, read) => {
+            let may_precede =
+                |deletion: &Span| deletion.end > added && deletion.start < absence.end;
+            let text = if lifetime.deletions.contains(&absence) {
+                format!("a read returned element {element} after it was deleted or overwritten")
+            } else if lifetime.deletions.iter().any(may_precede) {
+                format!(
+                    "a request did not find element {element}, which may have been deleted, but a later read did"
+                )
+            } else {
+                format!(
+                    "a request did not find element {element}, which nothing had deleted, but a later read did"
+                )
+            };
+            (
+                Anomaly::DeletedValue,
+                vec![added, absence.start, read.start],
+                text,
+            )
+        }
     }
 }
 
@@ -346,4 +362,36 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
         ),
     }
     .exercised_by(observations as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claims_a_deletion_only_if_there_was_one() {
+        let [added, earlier, absence, read] = [0, 2, 4, 6].map(|start| Span {
+            start,
+            end: start + 1,
+        });
+        let indeterminate = Span {
+            end: u64::MAX,
+            ..earlier
+        };
+        for (deletions, expected) in [
+            (vec![], "nothing had deleted"),
+            (vec![indeterminate], "may have been deleted"),
+            (vec![absence], "after it was deleted"),
+        ] {
+            let lifetime = Lifetime {
+                added,
+                is_certain: true,
+                found: vec![read],
+                missing: vec![absence],
+                deletions,
+            };
+            let (.., text) = explain(1, &lifetime, lifetime.presence().unwrap_err());
+            assert!(text.contains(expected), "{text}");
+        }
+    }
 }

@@ -10,7 +10,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_record::legacy;
+use keyquake_record::{ObjectEntry, legacy};
 use serde_json::Value;
 
 use crate::finding::Finding;
@@ -28,11 +28,7 @@ pub(crate) struct Duplicates {
 impl Duplicates {
     /// Records a finding if a client's note on a response reports a duplicate. Returns whether the note reports one.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
-        let tagged = note.split_once(": ").and_then(|(class, what)| {
-            let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;
-            Some((element, what))
-        });
-        let Some((element, what)) = tagged.or_else(|| legacy::duplicate_element(note)) else {
+        let Some((element, what)) = parse_note(note) else {
             return false;
         };
         let new = || Finding {
@@ -63,6 +59,21 @@ impl Duplicates {
             |value: &Value| value["f"] == "size" && keys.contains(&value["key"].as_u64());
         discard_responses(history, is_length)
     }
+}
+
+/// Splits a note about a duplicate into the element and the description.
+fn parse_note(note: &str) -> Option<(&str, &str)> {
+    let tagged = note.split_once(": ").and_then(|(class, what)| {
+        let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;
+        Some((element, what))
+    });
+    tagged.or_else(|| legacy::duplicate_element(note))
+}
+
+/// Returns the element that a response contained several times. The history lists each element only once.
+pub fn duplicate_element(response: &ObjectEntry) -> Option<u64> {
+    let (element, _) = parse_note(response.error.as_ref()?)?;
+    element.parse().ok()
 }
 
 /// Returns an object history in which the selected operations are marked as failed, so that checkers ignore their

@@ -71,6 +71,7 @@ mod wellformed;
 pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts};
 pub use certified::{Certified, Judged};
 pub use duplicate_writes::WrittenTwice;
+pub use duplicates::duplicate_element;
 pub use expectations::{
     Expectations, FaultEffect, KeyGroups, MemberChange, Promises, TerminatingFaults, WrongClock,
 };
@@ -82,6 +83,6 @@ pub use judgement::{
 pub use objects::{ObjectHistory, ObjectVerdicts};
 pub use pipeline::{DiskResults, check, check_events, check_file, check_objects, recovery_starts};
 pub use place::Place;
-pub use rollout::intended_outcome;
+pub use rollout::{intended_outcome, step_subject};
 pub use severity::Severity;
 pub use stale_read::REPLICA_LAG;

@@ -3,8 +3,11 @@
 //! The history records the allowed outcomes and the observed outcome of each step. This module checks that the observed
 //! outcome is among the allowed ones.
 
+use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{FindingFacts, StarvedTime, StepOutcome, SubjectKind, counted, fault_number};
+use keyquake_record::{
+    FindingFacts, StarvedTime, StepOutcome, StepSubject, SubjectKind, counted, fault_number,
+};
 use keyquake_rollout::Outcome;
 
 use crate::finding::Finding;
@@ -138,7 +141,7 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
     });
     let explanation = format!(
         "{} (step {} of the plan, at {}): it should {} ({}), but the outcome was `{}`; {}",
-        event.subject,
+        step_subject(outcome),
         fault_number(event.fault),
         seconds(event.time_ns),
         intended_outcome(outcome),
@@ -153,6 +156,13 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
         facts,
         ..Finding::of_node(Anomaly::UnexpectedOutcome, event.node, explanation)
     }
+}
+
+/// Names what an outcome refers to. The stored subject of an affected member is a frozen key that is unfit for display.
+pub fn step_subject(step: &StepOutcome) -> String {
+    let node = step.event.node.map(|node| words::node(node).to_string());
+    node.filter(|node| step.facts.subject == StepSubject::affected_member(node))
+        .unwrap_or_else(|| step.event.subject.clone())
 }
 
 /// Describes what a step should have done, in a phrase that follows "should", such as "be rejected with key-active".

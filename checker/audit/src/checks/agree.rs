@@ -288,7 +288,10 @@ impl Agreed {
     fn difference(&self, other: &Agreed) -> Option<&'static str> {
         [
             (self.active != other.active, "active keys"),
-            (self.storage_active != other.storage_active, "flags"),
+            (
+                self.storage_active != other.storage_active,
+                "encryption flags (`storage_envelope_active`)",
+            ),
             (self.cutovers != other.cutovers, "cutover indexes"),
             (self.keys != other.keys, "keys"),
         ]

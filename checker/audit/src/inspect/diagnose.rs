@@ -161,7 +161,7 @@ fn key_unknown<B: Binding>(
         Some((node, _)) => Diagnosis::new(
             Anomaly::KeyMissingHere,
             format!(
-                "key {key_id} is missing from this node's sidecar; the envelope decrypts with the sidecar of {node}"
+                "this node does not have key {key_id}; the envelope decrypts with the sidecar of {node}"
             ),
         ),
         None => Diagnosis::new(

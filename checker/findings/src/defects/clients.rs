@@ -222,7 +222,7 @@ fn of_object(finding: &Finding, context: &FindingContext) -> Name {
             Anomaly::RepeatedEvent.as_str(),
         ),
         (_, Some(Anomaly::DeletedValue)) => {
-            let mut name = specific("Deleted values reappear");
+            let mut name = specific("Deleted or missing values reappear");
             // A store deletes each data type in different code.
             if let Some(collections) = context.collection_type(finding) {
                 name.signature += &format!(" in {collections}");
