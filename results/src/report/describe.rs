@@ -1,5 +1,7 @@
 //! Formats operations, times and numbers for display.
 
+use std::collections::BTreeSet;
+
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
 pub use keyquake_findings::shortened;
 use keyquake_judge::RootCause;
@@ -47,8 +49,22 @@ fn step(step: &Step, done: bool) -> String {
         Step::Read {
             key,
             list: Some(list),
-        } if done => format!("read key {key} → {}", words::list(list)),
+        } if done => format!("read key {key} → {}", elements(list)),
         Step::Read { key, .. } => format!("read key {key}"),
+    }
+}
+
+/// Formats a list. Any element may be the wrong one, so only a very long list is abbreviated, and its first duplicate is
+/// still named.
+fn elements(list: &[u64]) -> String {
+    const IN_FULL_MAX: usize = 64;
+    if list.len() <= IN_FULL_MAX {
+        return format!("{list:?}");
+    }
+    let mut seen = BTreeSet::new();
+    match list.iter().find(|element| !seen.insert(**element)) {
+        Some(duplicate) => format!("{}, with {duplicate} repeated", words::list(list)),
+        None => words::list(list),
     }
 }
 
@@ -203,6 +219,13 @@ pub fn fault_status(fault: &FaultInterval) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lists_show_their_duplicates() {
+        let list = |last| elements(&Vec::from_iter((1..=10).chain(10..=last)));
+        assert!(list(30).contains("9, 10, 10, 11"));
+        assert!(list(99).ends_with("99], with 10 repeated"));
+    }
 
     #[test]
     fn formats_numbers() {

@@ -3,7 +3,7 @@
 use std::io;
 
 use elle_rs::history::Kind;
-use keyquake_judge::ObjectHistory;
+use keyquake_judge::{ObjectHistory, duplicate_element};
 use keyquake_record::{ObjectEntry, node_position, object_entries};
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ pub(super) fn read(
     Ok(())
 }
 
-/// Describes an invocation: "add 3 to key 20000004".
+/// Describes an invocation: "SADD: add 3 to key 20000004".
 fn describe_invocation(entry: &ObjectEntry, value: &Value) -> String {
     let key = entry.key.map(|key| format!("key {key}"));
     let (key, steps) = (key.unwrap_or_default(), value);
@@ -50,6 +50,8 @@ fn describe_invocation(entry: &ObjectEntry, value: &Value) -> String {
         "read" if key.is_empty() => "read all accounts".to_owned(),
         "read" => format!("read {key}"),
         "write" => format!("write {key} = {value}"),
+        "renew" => format!("delete {key}, then add {value}"),
+        "delete" => format!("delete {key}"),
         "txn" => transaction(steps, false),
         "transfer" => transfer(steps),
         "send" => format!("send message {} to {key}", steps["message"]),
@@ -60,22 +62,31 @@ fn describe_invocation(entry: &ObjectEntry, value: &Value) -> String {
         "acknowledge" => format!("acknowledge message {} of {key}", steps["message"]),
         other => format!("{other} {key} {value}"),
     };
-    text.trim_end().to_owned()
+    match &entry.command {
+        Some(command) => format!("{command}: {}", text.trim_end()),
+        None => text.trim_end().to_owned(),
+    }
 }
 
 /// Describes a successful completion, including its result. `invocation` is the description of the invocation.
 fn describe_completion(entry: &ObjectEntry, invocation: Option<&str>) -> String {
-    let value = entry.value();
+    let mut value = entry.value();
     // The completions of these functions repeat the whole request.
     match entry.function.as_str() {
         "txn" => return transaction(&value, true),
-        "transfer" => return transfer(&value),
+        "transfer" if invocation.is_none() => return transfer(&value),
         _ => {}
+    }
+    if let (Some(duplicate), Some(elements)) = (duplicate_element(entry), value.as_array_mut())
+        && let Some(element) = elements.iter_mut().find(|one| **one == duplicate)
+    {
+        *element = format!("{duplicate} (repeated)").into();
     }
     let invocation =
         invocation.map_or_else(|| describe_invocation(entry, &Value::Null), str::to_owned);
     match (&value, entry.function.as_str()) {
-        (Value::Null, "add" | "remove" | "write") | (_, "send" | "acknowledge") => invocation,
+        (Value::Null, "add" | "remove" | "write")
+        | (_, "send" | "acknowledge" | "renew" | "transfer") => invocation,
         (Value::Array(deliveries), "receive") => {
             let messages = deliveries.iter().map(|one| one["message"].clone());
             format!("{invocation} → {}", format_value(&messages.collect()))
@@ -135,6 +146,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let file = dir.path().join("1.jsonl");
         let lines = [
+            (
+                r#""f":"read","command":"XRANGE","key":2,"value":null"#,
+                r#""value":[1,2,3],"error":"duplicate-elements 2: twice""#,
+                "XRANGE: read key 2 → [1 2 (repeated) 3]",
+            ),
             (
                 r#""f":"add-and-get","key":1,"value":1"#,
                 r#""value":5"#,
