@@ -198,7 +198,7 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         |name, texts: Vec<String>| about.extend(texts.into_iter().map(|text| (name, text)));
     add(
         "evidence",
-        [evidence.counterexample, evidence.faults].concat(),
+        [evidence.counterexample, evidence.background].concat(),
     );
     add("log", Vec::from_iter(occurrence.said.clone()));
     add("only", Vec::from_iter(finding.only_seen()));

@@ -34,7 +34,7 @@ fn lost_writes_cite_the_power_loss_that_discarded_them() {
     let scene = with_recording("log-dir-not-synced");
     let details = scene.run(&["findings", "show", "F-dt5a"]).stdout;
     assert!(details.starts_with("F-dt5a"), "{details}");
-    assert!(details.contains("Preceded by fault"), "{details}");
+    assert!(details.contains(" (power-loss"), "{details}");
 }
 
 #[test]

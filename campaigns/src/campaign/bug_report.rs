@@ -27,7 +27,7 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
         observed,
         node,
         counterexample,
-        faults,
+        background,
     } = Evidence::read(run, occurrence);
     let prose = |text: &str| inline(&without_paths(text, run.id()));
     let block = |language: &str, text: &str| code_block(language, &without_paths(text, run.id()));
@@ -35,7 +35,7 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
     let _ = writeln!(text, "**Severity:** {}\n", finding.severity);
     let _ = writeln!(text, "**Expected:** {}\n", prose(&occurrence.expectation()));
     let _ = writeln!(text, "**Observed:** {}\n", prose(&observed));
-    let evidence = [counterexample, faults].concat().join("\n");
+    let evidence = [counterexample, background].concat().join("\n");
     if !evidence.is_empty() {
         let _ = writeln!(text, "**Evidence**\n\n{}\n", block("text", &evidence));
     }

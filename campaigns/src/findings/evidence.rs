@@ -1,14 +1,11 @@
 //! Reads the counterexample of a finding from its run.
 
-use std::path::Path;
-
-use elle_rs::history::FaultStep;
 use elle_rs::history::file::Reader;
-use keyquake_check::object_histories;
-use keyquake_findings::{FindingContext, FindingOccurrence, power_loss};
+use keyquake_check::{object_histories, with_store};
+use keyquake_findings::{Background, FindingContext, FindingOccurrence};
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
-use keyquake_record::{FaultInterval, RecordedRun, fault_number};
+use keyquake_record::RecordedRun;
 use keyquake_results::{Collected, RunDir, node_name};
 
 /// The number of operations that are listed.
@@ -35,8 +32,8 @@ pub struct Evidence {
     pub node: Option<String>,
     /// One line for each operation in the counterexample, or else its location on disk.
     pub counterexample: Vec<String>,
-    /// One line for each disk fault that preceded the violation and concerns its node or its lost writes.
-    pub faults: Vec<String>,
+    /// One line for the workload, and for each relevant fault, step and log message.
+    pub background: Vec<String>,
 }
 
 impl Evidence {
@@ -50,7 +47,7 @@ impl Evidence {
                 observed: finding.explanation.clone(),
                 node: finding.location.node.clone(),
                 counterexample: counterexample(run, finding).unwrap_or_default(),
-                faults: faults(run, finding).unwrap_or_default(),
+                background: background(run, finding).unwrap_or_default(),
             },
             None => Evidence {
                 observed: occurrence.explanation.clone(),
@@ -60,57 +57,18 @@ impl Evidence {
     }
 }
 
-fn faults(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
+fn background(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
+    let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let recorded = RecordedRun::read_timeline(&run.history()).ok()?;
-    let context = FindingContext::of(&recorded, [finding])?;
-    let faults = match power_loss(finding, &context) {
-        Some(fault) => vec![fault],
-        None => {
-            let last_operation = context.operations(finding).map(|one| one.last_ns()).max();
-            let seen_ns = finding
-                .time_ns
-                .or(last_operation)
-                .or_else(|| copied_at(run, finding))?;
-            context.disk_faults_before(finding, seen_ns)
-        }
-    };
-    let describe = |fault: &FaultInterval| {
-        Some(format!(
-            "Preceded by fault {} ({}) at {:.1} s: {}",
-            fault_number(fault.position),
-            fault.title,
-            fault.start_ns() as f64 / 1e9,
-            fault.at(FaultStep::Effective)?.evidence
-        ))
-    };
-    Some(faults.into_iter().filter_map(describe).collect())
-}
-
-/// Returns when the file of a finding was copied, or `u64::MAX` if the finding concerns the final state of a node.
-fn copied_at(run: &RunDir, finding: &Finding) -> Option<u64> {
-    let index = run.read_evidence().ok()??;
-    let file = Path::new(finding.location.file.as_deref().unwrap_or_default());
-    let sidecars = index
-        .sidecars
-        .iter()
-        .filter_map(|copy| Some((copy.file.as_ref()?, copy.time_ns)));
-    let disks = index
-        .collections
-        .iter()
-        .map(|copy| (&copy.folder, copy.time_ns));
-    let copy = sidecars
-        .chain(disks)
-        .find(|(path, _)| file.starts_with(path));
-    Some(copy.map_or(u64::MAX, |(_, time_ns)| time_ns))
+    let context = with_store(FindingContext::of(&recorded, [finding])?, &plan);
+    Some(Background::read(&recorded, &context, &run.logs()).describe(finding))
 }
 
 fn counterexample(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
     if finding.ops.is_empty() {
-        return finding
-            .location
-            .file
-            .as_ref()
-            .map(|_| vec![finding.whereabouts()]);
+        let location = finding.whereabouts();
+        let is_new = finding.location.file.is_some() && !finding.explanation.contains(&location);
+        return is_new.then(|| vec![location]);
     }
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let events = Reader::open(&run.history()).ok()?.map_while(Result::ok);

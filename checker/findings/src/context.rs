@@ -1,15 +1,14 @@
 //! The parts of a recorded run that determine the identity of its findings.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
 use elle_rs::history::{FaultStep, Key, Kind};
 use keyquake_judge::{Finding, Judgement};
-use keyquake_nemesis::{DISK_SLOW, FAULTS, FILE_DAMAGE, FaultKind};
+use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind};
 use keyquake_record::{
-    FaultInterval, Leadership, RecordedOperation, RecordedRun, StepOutcome, Timeline, node_position,
+    FaultInterval, Leadership, ProbeLog, RecordedOperation, RecordedRun, StepOutcome, Timeline,
 };
 use keyquake_rollout::Outcome;
 use keyquake_workloads::generator::KEYS_PER_WORKLOAD;
@@ -21,6 +20,8 @@ use crate::faults::Faults;
 const MEMBER_STEP: &str = "member";
 /// The name of the step that changes a node's build.
 const ROLL_STEP: &str = "roll";
+/// How long the probe may take to notice that a process has started or exited.
+const PROBE_LAG_NS: u64 = 1_000_000_000;
 
 /// The timeline of a run, and the operations that its findings refer to.
 #[derive(Debug, Default)]
@@ -29,6 +30,7 @@ pub struct FindingContext {
     /// The name of the store, if it is part of the signatures.
     pub store: Option<String>,
     pub(crate) leaders: Vec<Leadership>,
+    pub(crate) probes: Option<ProbeLog>,
     /// The indexes of the nodes that ran without a sidecar while the cluster had keys.
     pub(crate) without_keys: Vec<u16>,
     pub(crate) faults: Faults,
@@ -87,6 +89,7 @@ impl FindingContext {
         Some(FindingContext {
             timeline: run.timeline.clone(),
             leaders: run.observations.leaders.clone(),
+            probes: run.observations.probes.clone(),
             without_keys: run.observations.without_keys.clone(),
             faults: Faults::of(faults()),
             released_faults: Faults::of(faults().filter(|fault| !fault.facts.has_options)),
@@ -151,23 +154,23 @@ impl FindingContext {
         finding.key.into_iter().chain(accessed)
     }
 
-    /// Returns the latest fault of each kind that altered the disk of a finding's node by `seen_ns`, oldest first.
-    pub fn disk_faults_before(&self, finding: &Finding, seen_ns: u64) -> Vec<&FaultInterval> {
-        let Some(node) = finding.location.node.as_deref().and_then(node_position) else {
-            return Vec::new();
+    /// Returns whether `file-damage` had hit a node by `time_ns`, and kept it down beyond both that time and the fault.
+    /// A damaged node that runs still counts toward the majority, so that it cannot excuse an outage.
+    pub(crate) fn is_down_from_damage(&self, node: u16, time_ns: u64) -> bool {
+        let Some(probes) = &self.probes else {
+            return false;
         };
-        let alters_disk = |kind: &FaultKind| {
-            kind.needs_power && kind.name != DISK_SLOW.name || kind.name == FILE_DAMAGE.name
-        };
-        let mut faults = Vec::from_iter(self.faults_on(node, alters_disk));
-        faults.retain(|fault| {
-            fault.start_ns() <= seen_ns && fault.at(FaultStep::Effective).is_some()
-        });
-        faults.sort_by_key(|fault| Reverse(fault.start_ns()));
-        let mut kinds = BTreeSet::new();
-        faults.retain(|fault| kinds.insert(&fault.facts.kind));
-        faults.reverse();
-        faults
+        self.faults_on(node, |kind| *kind == FILE_DAMAGE)
+            .filter(|fault| fault.at(FaultStep::Effective).is_some() && fault.start_ns() <= time_ns)
+            .any(|fault| {
+                let healed_ns = fault
+                    .end_ns()
+                    .map_or(u64::MAX, |end_ns| end_ns + PROBE_LAG_NS);
+                let at_ns = healed_ns.max(time_ns).min(probes.until_ns);
+                probes.downtimes.iter().any(|down| {
+                    down.node == node && (down.from_ns..=down.until_ns).contains(&at_ns)
+                })
+            })
     }
 
     fn faults_on(
@@ -226,7 +229,8 @@ impl FindingContext {
         let (event, intended) = (&step.event, keyquake_judge::intended_outcome(step));
         Some(format!(
             "{} should {intended} ({})",
-            event.subject, event.because
+            keyquake_judge::step_subject(step),
+            event.because
         ))
     }
 
@@ -264,7 +268,7 @@ impl FindingContext {
 }
 
 /// Returns the name of the object history that contains a finding's operations, or `None` for `history.kqh`.
-fn history_of(finding: &Finding) -> Option<String> {
+pub(crate) fn history_of(finding: &Finding) -> Option<String> {
     // Verdicts written by earlier versions identify the history by file name only.
     let file = finding.history.as_ref().or(finding.location.file.as_ref());
     file.filter(|file| file.ends_with(".jsonl")).cloned()

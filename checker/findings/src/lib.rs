@@ -5,6 +5,7 @@
 //! signatures must never change, even those that read like prose.
 
 mod anomalies;
+mod background;
 mod causes;
 mod context;
 mod crash_frames;
@@ -20,10 +21,11 @@ mod start_errors;
 mod text;
 mod violation;
 
+pub use background::Background;
 pub use causes::root_causes;
 pub use context::FindingContext;
 pub use crash_frames::{add_crash_frames, is_crash};
-pub use defects::{add_store_errors, defects, power_loss, startup_exit};
+pub use defects::{add_store_errors, defects, startup_exit};
 pub use keyquake_judge::Severity;
 pub use log_template::log_template;
 pub use occurrence::{FindingOccurrence, has, is_timing_related};

@@ -142,7 +142,7 @@ pub fn error_message(line: &str) -> Option<String> {
 }
 
 #[derive(PartialEq)]
-enum Level {
+pub enum Level {
     Info,
     Warning,
     Error,
@@ -162,7 +162,7 @@ impl Level {
     }
 }
 
-fn level_and_message(line: &str) -> Option<(Level, String)> {
+pub fn level_and_message(line: &str) -> Option<(Level, String)> {
     if let Some(message) = json_message(line) {
         let fields: serde_json::Value = serde_json::from_str(line).ok()?;
         return Some((Level::parse(fields["level"].as_str()?)?, message));

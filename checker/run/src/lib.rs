@@ -34,7 +34,7 @@ pub use self::expectations::{general_expectations, object_histories, run_expecta
 pub use self::history::History;
 use self::integrity::Integrity;
 use self::manifest::Manifest;
-pub use self::names::{name_findings, plan_context, read_verdict};
+pub use self::names::{name_findings, plan_context, read_verdict, with_store};
 pub use self::subject::canaries;
 use keyquake_plan::Plan;
 

@@ -49,7 +49,7 @@ pub fn plan_context(plan: &Plan) -> FindingContext {
 
 /// Adds the plan and its store, so that the findings of different stores are never merged. Stores that support the
 /// staged encryption rollout share their IDs, because they have one design and can have the same bugs.
-fn with_store(mut context: FindingContext, plan: &Plan) -> FindingContext {
+pub fn with_store(mut context: FindingContext, plan: &Plan) -> FindingContext {
     let system = plan.cluster.system;
     context.store = (!keyquake_systems::facts(system).has_rollout).then(|| system.to_string());
     context.with_plan(plan.cluster.nodes, &plan.workloads)

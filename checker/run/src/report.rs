@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::Context;
 use elle_rs::history::Event;
 use elle_rs::history::file::Reader;
+use keyquake_findings::{Background, FindingContext};
 use keyquake_invariants::Invariant;
 use keyquake_judge::Judgement;
 use keyquake_nemesis::{PlannedFault, RESTART};
@@ -13,7 +14,7 @@ use keyquake_operator::{CallRequest, Member, MemberChange, ROTATE_KEY, Roll};
 use keyquake_plan::Plan;
 use keyquake_results::{PlannedEffect, Report, ReportSources, RunDir, RunInfo, Summary};
 
-use super::{History, JudgedRun, StoredRun, object_histories, read_verdict, written};
+use super::{History, JudgedRun, StoredRun, object_histories, read_verdict, with_store, written};
 
 /// The invariants whose verdicts have certificates.
 const CERTIFIED: [Invariant; 2] = [Invariant::Lin, Invariant::Sser];
@@ -98,6 +99,7 @@ pub fn build(
     let system = keyquake_systems::facts(plan.cluster.configured_system());
     let rotates_online = system.rotates_online();
     let sources = ReportSources {
+        backgrounds: backgrounds(dir, &history, plan, judgement).unwrap_or_default(),
         objects: object_histories(dir, plan),
         // The verdict already reports unreadable evidence, and the rest of the report is still useful.
         evidence: history.0.evidence.take().unwrap_or_default(),
@@ -128,6 +130,33 @@ pub fn build(
         Some(error) => Err(error.into()),
         None => Ok(report),
     }
+}
+
+/// Returns the background of the violation that represents each cause.
+fn backgrounds(
+    dir: &RunDir,
+    history: &History,
+    plan: &Plan,
+    judgement: &Judgement,
+) -> Option<Vec<Vec<String>>> {
+    if judgement.causes.is_empty() {
+        return None;
+    }
+    let findings = Vec::from_iter(judgement.causes.iter().map(|cause| {
+        let all = &judgement.invariant(&cause.invariant)?.findings;
+        all.iter().find(|one| one.explanation == cause.explanation)
+    }));
+    let context = with_store(
+        FindingContext::of(history, findings.iter().copied().flatten())?,
+        plan,
+    );
+    let background = Background::read(history, &context, &dir.logs());
+    Some(
+        findings
+            .into_iter()
+            .map(|one| one.map(|one| background.describe(one)).unwrap_or_default())
+            .collect(),
+    )
 }
 
 /// Classifies an entry of the schedule for the report's timeline.

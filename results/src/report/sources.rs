@@ -16,6 +16,8 @@ pub struct ReportSources {
     pub effects: Vec<PlannedEffect>,
     /// The number of nodes that run only after a step has added them. They are the last nodes of the run.
     pub spares: u16,
+    /// The lines of background for each of the verdict's causes.
+    pub backgrounds: Vec<Vec<String>>,
 }
 
 /// What a fault or an operator step does to its nodes.

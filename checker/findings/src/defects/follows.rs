@@ -153,7 +153,8 @@ fn reads_from_stale_node(finding: &Finding, stale: &Finding, context: &FindingCo
 }
 
 /// Returns whether a node, or the cluster, did not serve because the failures in `causes` had left it down. The cluster
-/// must survive the failure of a minority, so such an outage is a separate bug.
+/// must survive the failure of a minority, so such an outage is a separate bug, unless keyquake took the rest of the
+/// majority down by damaging files.
 fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &FindingContext) -> bool {
     let is_still_down = one.finding.anomaly == Anomaly::MemberDown && one.finding.said.is_none();
     if one.name.kind != Kind::Service && !is_still_down {
@@ -187,9 +188,12 @@ fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &Findin
         .node()
         .and_then(node_position)
         .is_some_and(|node| down.contains(&node));
-    let has_no_majority = context
-        .nodes
-        .is_some_and(|nodes| 2 * down.len() >= usize::from(nodes));
+    let start_ns = one.time_ns().saturating_add(RECORDED_LATE_NS);
+    let is_lost = |node: &u16| !down.contains(node) && context.is_down_from_damage(*node, start_ns);
+    // A plan damages only a minority, so this never holds unless `causes` took a node down.
+    let has_no_majority = context.nodes.is_some_and(|nodes| {
+        2 * (down.len() + (0..nodes).filter(is_lost).count()) >= usize::from(nodes)
+    });
     is_node_down || has_no_majority && !is_still_down
 }
 

@@ -106,6 +106,29 @@ fn with_faults(faults: &[(&str, u16, u64)]) -> FindingContext {
     FindingContext::of(&run, []).unwrap().with_plan(3, &[])
 }
 
+#[test]
+fn the_background_of_a_crash_has_the_faults_and_tasks_of_its_node() {
+    let context = with_faults(&[
+        ("kill", 1, 1),
+        ("full-disk", 0, 3),
+        ("task", 0, 9),
+        ("pause", 0, 12),
+    ]);
+    let run = RecordedRun::default();
+    let lines = crate::Background::read(&run, &context, "".as_ref()).describe(&finding(
+        "exit",
+        Some("n1"),
+        Some(9),
+    ));
+    assert_eq!(
+        lines,
+        [
+            "Fault 2 (full-disk) on n1 from 3.0 s to 4.0 s: ",
+            "Step 3 (task) on n1 from 9.0 s to 10.0 s"
+        ]
+    );
+}
+
 fn with_workloads(workloads: &[(&str, Protocol)]) -> FindingContext {
     let options = workloads.iter().map(|&(name, protocol)| WorkloadOptions {
         protocol,

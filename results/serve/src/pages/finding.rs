@@ -66,7 +66,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             }
         }
         main {
-            @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.faults)) }
+            @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.background)) }
             @else if let Some(excerpt) = &occurrence.said { h2 { "Log" } pre { (excerpt) } }
             (group(overview, one))
             (history(overview, one))
@@ -118,7 +118,7 @@ fn group(overview: &Overview, one: &FindingHistory) -> Markup {
 }
 
 /// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
-fn evidence(one: &FindingHistory, open: &OpenRun, faults: &[String]) -> Markup {
+fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Markup {
     let occurrence = &one.listed.finding.occurrence;
     let finding = open
         .judgement
@@ -131,7 +131,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun, faults: &[String]) -> Markup {
                 // A finding about an operator step has no operations or file to show, so show its explanation.
                 @if finding.ops.is_empty() && finding.location.file.is_none() { p.wrap { (finding.explanation) } }
                 (super::run::evidence_of(open, finding))
-                @for fault in faults { p { (fault) } }
+                @for line in background { p.wrap { (line) } }
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
             }
         }

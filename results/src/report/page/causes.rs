@@ -17,7 +17,14 @@ pub fn list(view: &View) -> Markup {
     html! {
         @if !causes.is_empty() {
             ol.causes {
-                @for cause in causes { li { (entry(cause)) } }
+                @for (index, cause) in causes.iter().enumerate() {
+                    li {
+                        (entry(cause))
+                        @if let Some(lines) = view.sources.backgrounds.get(index).filter(|lines| !lines.is_empty()) {
+                            ul.soft { @for line in lines { li.wrap { (line) } } }
+                        }
+                    }
+                }
             }
         }
     }

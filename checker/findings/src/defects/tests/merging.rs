@@ -67,6 +67,28 @@ fn an_outage_follows_only_from_nodes_that_are_still_down() {
 }
 
 #[test]
+fn a_damaged_node_costs_the_majority_only_while_it_stays_down() {
+    let count = |fault, damaged, down_until: u64| {
+        let mut context = with_faults(&[(fault, damaged, 9)]);
+        context.probes = Some(keyquake_record::ProbeLog {
+            until_ns: 30 * SECOND,
+            downtimes: vec![keyquake_record::Downtime {
+                node: damaged,
+                from_ns: 9 * SECOND,
+                until_ns: down_until * SECOND,
+            }],
+            ..Default::default()
+        });
+        let outage = ("AVAIL", finding("unavailable", None, Some(9)));
+        titles(&[exit("n1", 3, "log is corrupt"), outage], &context).len()
+    };
+    assert_eq!(count("file-damage", 1, 30), 1);
+    assert_eq!(count("file-damage", 1, 10), 2);
+    assert_eq!(count("file-damage", 0, 30), 2);
+    assert_eq!(count("kill", 1, 30), 2);
+}
+
+#[test]
 fn one_outage_does_not_explain_another() {
     let found = [
         ("AVAIL", finding("unavailable", Some("n2"), Some(1))),

@@ -1,4 +1,4 @@
-//! Tests that IDs, titles, severities and cited faults are true.
+//! Tests that IDs, titles and severities are true.
 
 use keyquake_invariants::Anomaly;
 use keyquake_record::RecordedOperation;
@@ -147,22 +147,6 @@ fn a_power_loss_does_not_explain_an_earlier_or_later_loss() {
     ] {
         assert!(found.has_current_id("F-m7fm") && found.has_id("F-dt5a"));
     }
-}
-
-#[test]
-fn only_earlier_disk_faults_on_the_same_node_are_cited() {
-    let context = with_faults(&[
-        ("bit-flip in keys.json", 2, 1),
-        ("power-loss", 0, 3),
-        ("pause", 2, 5),
-        ("disk-slow", 2, 6),
-        ("power-loss", 2, 9),
-    ]);
-    let cited = context.disk_faults_before(&finding("phase-1-off", Some("n3"), None), 7 * SECOND);
-    assert_eq!(
-        Vec::from_iter(cited.iter().map(|fault| fault.position)),
-        [0]
-    );
 }
 
 #[test]
