@@ -213,7 +213,7 @@ fn advice(gate: &GateInput<'_>, cache: &GateCache) -> String {
 
 /// Writes the report to the results directory and prints it.
 pub fn print_report(results: &Path, report: &mut GateReport, is_json: bool) -> anyhow::Result<()> {
-    page::add_commands(results, report);
+    page::add_run_details(results, report);
     let page = page::write(results, report)?;
     if is_json {
         println!("{}", serde_json::to_string_pretty(report)?);

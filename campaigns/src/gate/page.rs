@@ -10,15 +10,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use keyquake_judge::Verdict;
-use keyquake_results::escape::markdown::inline;
+use keyquake_results::escape::markdown::{code_block, inline};
 use keyquake_results::{Runs, counted};
 use keyquake_terminal::annotate;
+use keyquake_trials::read::read_trial;
 use maud::html;
 
 use super::ci_output::junit;
 use super::comparison::ComparisonResult;
 use super::report::{GateReport, Problem, ProblemKind};
 use crate::campaign::section::{LinkedText, Section, page_with};
+use crate::findings::evidence::Evidence;
 
 /// The directory of the latest report, within the results directory.
 const REPORT_DIR: &str = "gate";
@@ -200,6 +202,12 @@ pub fn markdown(report: &GateReport) -> String {
             "\n## {label} {}: {title}\n\n{evidence}.\n\n{details}\n",
             problem.name
         );
+        if !problem.observations.is_empty() {
+            text += &format!(
+                "\n{}\n",
+                code_block("text", &problem.observations.join("\n"))
+            );
+        }
         if let Some(command) = &problem.reproduce {
             text += &format!("\n    {command}\n");
         }
@@ -231,6 +239,9 @@ fn html(results: &Path, report: &GateReport) -> String {
             h2 { (label) " " (problem.name) ": " (title) }
             p { (evidence) "." }
             p class="wrap" { (details) }
+            @if !problem.observations.is_empty() {
+                ul { @for line in &problem.observations { li class="wrap" { (line) } } }
+            }
             @if let Some(command) = &problem.reproduce { p class="wrap" { code { (command) } } }
             @if let Some(run) = problem.run.as_deref().filter(|run| has_report(run)) {
                 p { "Run " (LinkedText::run(run).html()) }
@@ -242,11 +253,24 @@ fn html(results: &Path, report: &GateReport) -> String {
     page_with((&headline, "keyquake gate"), report.verdict, &lines, &main)
 }
 
-/// Adds the commands that repeat the runs of the problems, where those runs are in the results directory.
-pub fn add_commands(results: &Path, report: &mut GateReport) {
-    let command = |run: &str| Some(Runs::at(results).find(run).ok()?.read_run().ok()?.command);
+/// Adds the evidence of each problem and the command that repeats its run, if that run is in the results directory.
+pub fn add_run_details(results: &Path, report: &mut GateReport) {
     for problem in &mut report.problems {
-        problem.reproduce = problem.run.as_deref().and_then(command);
+        let Some(run) = problem
+            .run
+            .as_ref()
+            .and_then(|run| Runs::at(results).find(run).ok())
+        else {
+            continue;
+        };
+        problem.reproduce = run.read_run().ok().map(|info| info.command);
+        if tables::section_label(problem).is_some()
+            && let Ok(Some(trial)) = read_trial(&run)
+            && let Some(occurrence) = trial.find(&problem.name)
+        {
+            let evidence = Evidence::read(&run, occurrence);
+            problem.observations = [evidence.counterexample, evidence.background].concat();
+        }
     }
 }
 

@@ -150,6 +150,9 @@ pub struct Problem {
     /// A command that repeats that run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reproduce: Option<String>,
+    /// The counterexample and the background of a finding in that run.
+    #[serde(skip)]
+    pub observations: Vec<String>,
     /// The entry that would waive the problem.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiver: Option<Waiver>,
@@ -208,6 +211,7 @@ impl Problem {
             run: run.map(str::to_owned),
             parts: Default::default(),
             reproduce: None,
+            observations: Vec::new(),
             waiver: None,
             needs_time: false,
         }
