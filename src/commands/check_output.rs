@@ -84,7 +84,7 @@ fn render_svg(
 }
 
 /// Prints a verdict. `more` holds extra fields for the JSON output, and `lines` holds extra lines to print below the
-/// findings in the text output. `keys` gives each finding's key as EDN, because [`Finding`](keyquake_judge::Finding)
+/// findings in the text output. `keys` gives each finding's key as EDN, because [`Violation`](keyquake_judge::Violation)
 /// can hold only numeric keys.
 pub fn print_verdict(
     verdict: &InvariantVerdict,

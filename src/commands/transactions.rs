@@ -8,7 +8,7 @@ use elle_rs::history::stream::Format;
 use elle_rs::levels::Level;
 use elle_rs::transactions::{self, Model, Options};
 use elle_rs::txn::TransactionsError;
-use keyquake_judge::{Finding, by_model};
+use keyquake_judge::{Violation, by_model};
 use serde_json::json;
 
 use super::check_output;
@@ -120,8 +120,8 @@ pub fn reject_bank_options(args: &HistoryArgs, model: &str) -> Result<(), Failur
 }
 
 /// Merges findings on the same operations into one, which names all their anomalies.
-fn merge_same_operations(findings: Vec<Finding>) -> Vec<Finding> {
-    let mut merged: Vec<(Finding, Vec<String>)> = Vec::new();
+fn merge_same_operations(findings: Vec<Violation>) -> Vec<Violation> {
+    let mut merged: Vec<(Violation, Vec<String>)> = Vec::new();
     for finding in findings {
         match merged.iter_mut().find(|(one, _)| one.ops == finding.ops) {
             Some((_, names)) => names.push(finding.anomaly),

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The type names that may be reused, each with the reason.
-const SHARED_NAMES: [(&str, &str); 2] = [
-    ("Finding", "each checker has its own kind of locations"),
-    ("Entry", "the `raft` crate uses this name for log entries"),
-];
+const SHARED_NAMES: [(&str, &str); 1] =
+    [("Entry", "the `raft` crate uses this name for log entries")];
 
 /// The published library. It may reuse a name in several modules, because its API is stable.
 const API: &str = "checker/elle-rs";

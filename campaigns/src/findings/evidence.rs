@@ -3,7 +3,7 @@
 use elle_rs::history::file::Reader;
 use keyquake_check::{object_histories, with_store};
 use keyquake_findings::{Background, FindingContext, FindingOccurrence};
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Judgement, Violation};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
 use keyquake_results::{Collected, RunDir, node_name};
@@ -15,7 +15,7 @@ const OPERATIONS: usize = 12;
 pub fn finding_of<'a>(
     check_result: &'a Judgement,
     occurrence: &FindingOccurrence,
-) -> Option<&'a Finding> {
+) -> Option<&'a Violation> {
     let findings = &check_result.invariant(&occurrence.invariant)?.findings;
     // The occurrence may have a shortened copy of the explanation.
     let start = occurrence.explanation.trim_end_matches('…');
@@ -57,14 +57,14 @@ impl Evidence {
     }
 }
 
-fn background(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
+fn background(run: &RunDir, finding: &Violation) -> Option<Vec<String>> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let recorded = RecordedRun::read_timeline(&run.history()).ok()?;
     let context = with_store(FindingContext::of(&recorded, [finding])?, &plan);
     Some(Background::read(&recorded, &context, &run.logs()).describe(finding))
 }
 
-fn counterexample(run: &RunDir, finding: &Finding) -> Option<Vec<String>> {
+fn counterexample(run: &RunDir, finding: &Violation) -> Option<Vec<String>> {
     if finding.ops.is_empty() {
         let location = finding.whereabouts();
         let is_new = finding.location.file.is_some() && !finding.explanation.contains(&location);

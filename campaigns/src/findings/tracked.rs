@@ -271,7 +271,7 @@ fn tracked(
 
 #[cfg(test)]
 pub mod tests {
-    use keyquake_findings::Violation;
+    use keyquake_findings::ViolationGroup;
     use keyquake_judge::Verdict;
 
     use super::*;
@@ -284,7 +284,7 @@ pub mod tests {
             anomaly: (*name).to_owned(),
             explanation: format!("{name} in {id}"),
             former: Some(Vec::new()),
-            violations: vec![Violation {
+            violations: vec![ViolationGroup {
                 kind: (*name).to_owned(),
                 circumstances: Circumstances::new(),
                 extent: 1,

@@ -1,6 +1,6 @@
 //! Counts how often each build showed a symptom under one plan. [`super::evidence`] decides the result.
 
-use keyquake_findings::{FindingOccurrence, Violation};
+use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use serde::Serialize;
 
 use super::odds::{PairEvidence, rank_odds, suspicion};
@@ -58,7 +58,7 @@ impl Occurrences {
 #[derive(Debug)]
 pub struct SymptomComparison {
     /// The violation, or `None` if the symptom is that the plan does not complete.
-    pub violation: Option<Violation>,
+    pub violation: Option<ViolationGroup>,
     /// Whether the symptom is data loss, exposure, a crash or a lasting outage.
     pub is_harmful: bool,
     pub waiver: Option<Waiver>,
@@ -117,7 +117,7 @@ pub fn comparisons(plan: &PlanSamples) -> Vec<SymptomComparison> {
 fn of_violation(
     plan: &PlanSamples,
     occurrence: &FindingOccurrence,
-    violation: &Violation,
+    violation: &ViolationGroup,
 ) -> Option<SymptomComparison> {
     // If another bug always stops the plan, there are no complete trials to compare. Trials that a bug has stopped then
     // count as clean, provided that the violation can occur in such a trial.

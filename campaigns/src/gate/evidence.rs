@@ -4,7 +4,7 @@
 //! and gets more trials while there is time. Blocking on every open comparison would reject most builds of a store
 //! that has many intermittent bugs. [New harm](SymptomComparison::is_new_harm) is the exception, and always blocks.
 
-use keyquake_findings::Violation;
+use keyquake_findings::ViolationGroup;
 
 use super::comparison::{ComparisonResult, SymptomComparison, comparisons};
 use super::odds::PairEvidence;
@@ -33,7 +33,7 @@ pub struct GateEvidence {
     /// The number of plans in all shards.
     total_plans: usize,
     /// The distinct violations of the previous release under any plan.
-    on_previous: Vec<Violation>,
+    on_previous: Vec<ViolationGroup>,
 }
 
 pub struct PlanEvidence {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use keyquake_findings::Violation;
+use keyquake_findings::ViolationGroup;
 
 use super::samples::{BuildSample, PlanSamples};
 
@@ -23,7 +23,7 @@ pub(super) enum Preemption<'a> {
 }
 
 impl<'a> ViolationStep<'a> {
-    pub fn of(plan: &'a PlanSamples, violation: &Violation) -> Self {
+    pub fn of(plan: &'a PlanSamples, violation: &ViolationGroup) -> Self {
         let affected = plan
             .candidate
             .iter()

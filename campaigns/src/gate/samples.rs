@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Not;
 
-use keyquake_findings::{Circumstances, FindingOccurrence, Violation};
+use keyquake_findings::{Circumstances, FindingOccurrence, ViolationGroup};
 use keyquake_invariants::{Invariant, label};
 use keyquake_judge::Verdict;
 use keyquake_trials::TrialRecord;
@@ -30,7 +30,7 @@ impl fmt::Display for BuildSide {
 
 /// Returns whether a finding with these violations is data loss, exposure, a crash or a lasting outage. Records of
 /// earlier versions have no violations.
-pub fn is_harm(finding: &FindingOccurrence, violations: &[Violation]) -> bool {
+pub fn is_harm(finding: &FindingOccurrence, violations: &[ViolationGroup]) -> bool {
     finding.severity().is_critical() || violations.iter().any(|one| one.is_fatal)
 }
 
@@ -126,7 +126,7 @@ impl BuildSample {
             .iter_mut()
             .filter(|one| one.violations.is_empty())
         {
-            one.violations.push(Violation {
+            one.violations.push(ViolationGroup {
                 kind: one.signature.to_string(),
                 circumstances: Circumstances::new(),
                 extent: 1,
@@ -147,7 +147,7 @@ impl BuildSample {
 
     /// Returns all violations, including those that are consequences of another finding. Otherwise, a new consequence
     /// of an accepted or pre-existing finding would go unnoticed.
-    pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &Violation)> {
+    pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &ViolationGroup)> {
         (self.occurrences.iter())
             .flat_map(FindingOccurrence::with_consequences)
             .flat_map(|one| one.violations.iter().map(move |violation| (one, violation)))
@@ -155,7 +155,7 @@ impl BuildSample {
 
     /// Returns the number of locations, writes or keys that a violation affected in this trial, or 0 if it did not
     /// occur.
-    pub fn extent(&self, violation: &Violation) -> u64 {
+    pub fn extent(&self, violation: &ViolationGroup) -> u64 {
         let same = self.violations().filter(|(_, one)| one.covers(violation));
         same.map(|(_, one)| one.extent.max(1)).sum()
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_findings::{FindingOccurrence, Violation};
+use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_plan::Plan;
 
 use super::samples::{BuildSample, is_harm};
@@ -22,7 +22,7 @@ const TRIALS_MAX: usize = 4;
 pub struct Obstacle {
     /// The ID and title of the finding that causes it.
     pub finding: (String, String),
-    violation: Violation,
+    violation: ViolationGroup,
     /// Whether it has occurred twice, or is harm, which is slow to compare unless it is frequent.
     justifies_removal: bool,
     /// Whether repeated trials have all shown it.
@@ -107,7 +107,9 @@ fn with(form: &PlanForm, weakening: &Weakening) -> PlanForm {
 /// Returns the violations that at least half of the trials show. A rarer one is left to the comparison.
 fn obstacles(trials: &[BuildSample]) -> Vec<Obstacle> {
     let mut all: Vec<Obstacle> = Vec::new();
-    let mut add = |cause: &FindingOccurrence, found: &FindingOccurrence, violation: &Violation| {
+    let mut add = |cause: &FindingOccurrence,
+                   found: &FindingOccurrence,
+                   violation: &ViolationGroup| {
         let affected = Vec::from_iter(trials.iter().filter(|one| {
             one.violations()
                 .any(|(_, other)| other.kind == violation.kind)

@@ -7,17 +7,17 @@
 use elle_rs::history::FaultStep;
 use keyquake_findings::FindingContext;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, InvariantVerdict};
+use keyquake_judge::{InvariantVerdict, Violation};
 use keyquake_record::Timeline;
 
 /// Returns the seconds from the start of the workloads to the first evidence, or `None` if the histories have no
 /// evidence.
 pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f64> {
-    let is_on_disk = |finding: &Finding| {
+    let is_on_disk = |finding: &Violation| {
         let file = finding.location.file.as_ref();
         file.is_some_and(|file| !file.ends_with(".jsonl"))
     };
-    let complete = |finding: &Finding| context.operations(finding).map(|one| one.last_ns()).max();
+    let complete = |finding: &Violation| context.operations(finding).map(|one| one.last_ns()).max();
     // Skip findings about unavailability, because the operations that they cite do not prove the outage by themselves.
     let present = broken
         .findings
@@ -109,11 +109,11 @@ mod tests {
     }
 
     fn found(run: &Path, id: &str, anomaly: &str, ops: &[u64], file: Option<&str>) -> Option<f64> {
-        let finding = Finding {
+        let finding = Violation {
             anomaly: anomaly.to_owned(),
             ops: ops.to_vec(),
             history: file.map(str::to_owned),
-            ..Finding::default()
+            ..Violation::default()
         };
         let broken = InvariantVerdict {
             id: id.to_owned(),

@@ -1,6 +1,6 @@
 //! The findings that may be regressions, and the trials that compare them between two builds.
 
-use keyquake_findings::{FindingOccurrence, Severity, Violation};
+use keyquake_findings::{FindingOccurrence, Severity, ViolationGroup};
 use keyquake_plan::Plan;
 use keyquake_trials::TrialRecord;
 
@@ -17,7 +17,7 @@ const MISSES_MAX: usize = 8;
 struct Suspect {
     id: String,
     severity: Severity,
-    violations: Vec<Violation>,
+    violations: Vec<ViolationGroup>,
     /// The position of the plan. The findings of one trial share its replays.
     plan: usize,
 }
@@ -87,7 +87,7 @@ impl Suspects {
 
     /// Returns the comparison that decides a finding: a regression, or else that of its most frequent symptom.
     fn deciding(&self, suspect: &Suspect) -> Option<&SymptomComparison> {
-        let is_own = |violation: &Violation| {
+        let is_own = |violation: &ViolationGroup| {
             suspect
                 .violations
                 .iter()

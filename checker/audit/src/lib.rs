@@ -25,7 +25,6 @@ mod decompress;
 mod disk;
 mod envelope;
 mod evidence;
-mod finding;
 mod inspect;
 mod keyring;
 mod listing;
@@ -35,6 +34,7 @@ mod scan;
 mod secrets;
 mod snappy;
 mod subject;
+mod violation;
 mod wording;
 
 pub use canaries::{Canaries, Carrier, ClearAllowed};
@@ -49,7 +49,7 @@ pub use evidence::{
     RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
-pub use keyquake_judge::{Finding, Location, Place, Verdict};
+pub use keyquake_judge::{Location, Place, Verdict, Violation};
 pub use listing::ListedEnvelope;
 pub use report::{
     Audit, CanaryCounts, EnvelopeCounts, EvidenceCounts, NeverStored, NodeAudit, Scanned,

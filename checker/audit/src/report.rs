@@ -5,15 +5,15 @@ use std::fmt;
 
 use elle_rs::history::{Key, Value};
 use keyquake_invariants::Invariant;
-use keyquake_judge::{Finding, InvariantVerdict, Location, Place, Verdict, WrittenTwice};
+use keyquake_judge::{InvariantVerdict, Location, Place, Verdict, Violation, WrittenTwice};
 use keyquake_record::{counted, grouped};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use crate::finding::is_first_in_scope;
+use crate::violation::is_first_in_scope;
 
-/// The number of findings per invariant after which the text format omits those that resemble an earlier one.
+/// The number of violations per invariant after which the text format omits those that resemble an earlier one.
 const SHOWN_MAX: usize = 5;
 
 /// The envelope counts for one [`Place`] on one node.
@@ -105,7 +105,7 @@ pub struct Audit {
     pub verdict: Verdict,
     /// A verdict for each invariant that applies to these disks.
     pub invariants: Vec<InvariantVerdict>,
-    /// The total number of findings for each invariant. An invariant's verdict keeps only the first few.
+    /// The total number of violations for each invariant. An invariant's verdict keeps only the first few.
     pub findings_total: BTreeMap<&'static str, u64>,
     pub nodes: Vec<NodeAudit>,
     /// Where the canaries were found, or `None` if the written values are unknown.
@@ -189,7 +189,7 @@ impl Serialize for Audit {
     }
 }
 
-fn stored_finding(invariant: &str, found: &Finding) -> serde_json::Value {
+fn stored_finding(invariant: &str, found: &Violation) -> serde_json::Value {
     let mut stored = json!({
         "invariant": invariant,
         "anomaly": found.anomaly,
@@ -234,7 +234,7 @@ pub(crate) fn total(nodes: &[NodeAudit], place: Place) -> EnvelopeCounts {
     total
 }
 
-/// Formats a table of counts, then each invariant with its first findings, and finally the overall verdict.
+/// Formats a table of counts, then each invariant with its first violations, and finally the overall verdict.
 impl fmt::Display for Audit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.nodes.is_empty() {
@@ -315,9 +315,9 @@ impl fmt::Display for Audit {
                 writeln!(f, "  Not checked: {item}")?;
             }
             let mut shown = 0;
-            for (index, finding) in invariant.findings.iter().enumerate() {
-                if index < SHOWN_MAX || is_first_in_scope(&invariant.findings[..index], finding) {
-                    writeln!(f, "  {finding}")?;
+            for (index, violation) in invariant.findings.iter().enumerate() {
+                if index < SHOWN_MAX || is_first_in_scope(&invariant.findings[..index], violation) {
+                    writeln!(f, "  {violation}")?;
                     shown += 1;
                 }
             }

@@ -20,9 +20,9 @@ pub fn root_causes(judgement: &Judgement, context: Option<&FindingContext>) -> V
 fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
     let first = &cause.root.first;
     let is_alike = |one: &&Defect<'_>| {
-        (one.invariant, &one.finding.anomaly) == (first.invariant, &first.finding.anomaly)
+        (one.invariant, &one.violation.anomaly) == (first.invariant, &first.violation.anomaly)
     };
-    let count = |one: &Defect<'_>| one.finding.places.unwrap_or(1);
+    let count = |one: &Defect<'_>| one.violation.places.unwrap_or(1);
 
     let mut consequences: Vec<Consequence> = Vec::new();
     let symptoms = cause
@@ -35,7 +35,7 @@ fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
         .iter()
         .flat_map(|group| group.all().map(|one| (Some(group.name(context)), one)));
     for (name, one) in symptoms.chain(named) {
-        let (invariant, anomaly) = (one.invariant, &one.finding.anomaly);
+        let (invariant, anomaly) = (one.invariant, &one.violation.anomaly);
         let known = consequences.iter_mut().find(|known| {
             (known.invariant.as_str(), &known.anomaly) == (invariant, anomaly) && known.name == name
         });
@@ -54,11 +54,15 @@ fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
     RootCause {
         name: Some(cause.root.name(context)),
         invariant: first.invariant.to_owned(),
-        anomaly: first.finding.anomaly.clone(),
-        explanation: first.finding.explanation.clone(),
+        anomaly: first.violation.anomaly.clone(),
+        explanation: first.violation.explanation.clone(),
         count: alike().map(count).sum(),
         nodes: nodes.into_iter().map(str::to_owned).collect(),
-        time_ns: cause.root.all().filter_map(|one| one.finding.time_ns).min(),
+        time_ns: cause
+            .root
+            .all()
+            .filter_map(|one| one.violation.time_ns)
+            .min(),
         said: cause.root.log_line(),
         about: alike().filter_map(Defect::about).min(),
         consequences,
@@ -68,7 +72,7 @@ fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
 #[cfg(test)]
 mod tests {
     use keyquake_invariants::Anomaly;
-    use keyquake_judge::{Finding, InvariantVerdict, Location, Stats, Verdict};
+    use keyquake_judge::{InvariantVerdict, Location, Stats, Verdict, Violation};
 
     use super::*;
 
@@ -82,7 +86,7 @@ mod tests {
         super::root_causes(&judgement, None)
     }
 
-    fn broken(id: &str, findings: Vec<Finding>) -> InvariantVerdict {
+    fn broken(id: &str, findings: Vec<Violation>) -> InvariantVerdict {
         InvariantVerdict {
             id: id.into(),
             verdict: Verdict::Violated,
@@ -93,8 +97,8 @@ mod tests {
         }
     }
 
-    fn finding(anomaly: &str, node: Option<&str>, second: u64, count: u64) -> Finding {
-        Finding {
+    fn violation(anomaly: &str, node: Option<&str>, second: u64, count: u64) -> Violation {
+        Violation {
             anomaly: anomaly.into(),
             explanation: format!("{anomaly} at {second} s"),
             location: Location {
@@ -103,7 +107,7 @@ mod tests {
             },
             places: (count > 0).then_some(count),
             time_ns: (second > 0).then_some(second * 1_000_000_000),
-            ..Finding::default()
+            ..Violation::default()
         }
     }
 
@@ -122,26 +126,26 @@ mod tests {
 
     #[test]
     fn findings_that_share_only_a_node_are_separate_causes() {
-        let halted = Finding {
+        let halted = Violation {
             said: Some("open n4.keys/sidecar.json: no such file".to_owned()),
-            ..finding("exit", Some("n4"), 33, 0)
+            ..violation("exit", Some("n4"), 33, 0)
         };
         let causes = root_causes(&[
             broken(
                 "SSER",
-                vec![finding("G0", None, 0, 0), finding("G1c", None, 0, 0)],
+                vec![violation("G0", None, 0, 0), violation("G1c", None, 0, 0)],
             ),
             broken("ROL-RESTART", vec![halted]),
             broken(
                 "ENC-PLAIN",
                 vec![
-                    finding("clear-value", Some("n4"), 0, 6200),
-                    finding("clear-value", Some("n4"), 0, 800),
+                    violation("clear-value", Some("n4"), 0, 6200),
+                    violation("clear-value", Some("n4"), 0, 800),
                 ],
             ),
             broken(
                 "ENC-OPEN",
-                vec![finding("key-missing-here", Some("n4"), 0, 2976)],
+                vec![violation("key-missing-here", Some("n4"), 0, 2976)],
             ),
         ]);
         assert_eq!(
@@ -160,12 +164,12 @@ mod tests {
     #[test]
     fn halting_call_is_the_cause_of_unavailability() {
         let causes = root_causes(&[
-            broken("AVAIL", vec![finding("unavailable", Some("n1"), 12, 0)]),
+            broken("AVAIL", vec![violation("unavailable", Some("n1"), 12, 0)]),
             broken(
                 "ROL-IDEMPOTENT",
-                vec![Finding {
+                vec![Violation {
                     about: Some("bootstrap: halts".to_owned()),
-                    ..finding("unexpected-outcome", None, 11, 0)
+                    ..violation("unexpected-outcome", None, 11, 0)
                 }],
             ),
         ]);
@@ -177,9 +181,9 @@ mod tests {
 
     #[test]
     fn duplicate_write_is_the_cause_of_reads_that_saw_it() {
-        let findings = ["duplicate-write", "stale-read"].map(|anomaly| Finding {
+        let findings = ["duplicate-write", "stale-read"].map(|anomaly| Violation {
             about: Some(Anomaly::DuplicateWrite.into()),
-            ..finding(anomaly, None, 0, 0)
+            ..violation(anomaly, None, 0, 0)
         });
         let causes = root_causes(&[broken("LIN", findings.to_vec())]);
         assert_eq!(describe(&causes), ["duplicate-write 1 []: stale-read 1"]);
@@ -187,9 +191,9 @@ mod tests {
 
     #[test]
     fn one_defect_on_several_nodes_or_keys_is_one_cause() {
-        let of_key = |anomaly: &str, key| Finding {
+        let of_key = |anomaly: &str, key| Violation {
             key: Some(key),
-            ..finding(anomaly, None, 0, 0)
+            ..violation(anomaly, None, 0, 0)
         };
         let causes = root_causes(&[
             broken(
@@ -200,8 +204,8 @@ mod tests {
             broken(
                 "CONV",
                 vec![
-                    finding("replica-behind", Some("n2"), 0, 1),
-                    finding("replica-behind", Some("n3"), 0, 1),
+                    violation("replica-behind", Some("n2"), 0, 1),
+                    violation("replica-behind", Some("n3"), 0, 1),
                 ],
             ),
         ]);

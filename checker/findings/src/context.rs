@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use elle_rs::history::{FaultStep, Key, Kind};
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Judgement, Violation};
 use keyquake_nemesis::{FAULTS, FILE_DAMAGE, FaultKind};
 use keyquake_record::{
     FaultInterval, Leadership, ProbeLog, RecordedOperation, RecordedRun, StepOutcome, Timeline,
@@ -55,16 +55,16 @@ impl FindingContext {
 
     pub fn of<'a>(
         run: &RecordedRun,
-        findings: impl IntoIterator<Item = &'a Finding>,
+        findings: impl IntoIterator<Item = &'a Violation>,
     ) -> Option<FindingContext> {
         let mut wanted: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
         let mut writes = BTreeMap::new();
-        for finding in findings.into_iter().filter(|one| !one.ops.is_empty()) {
-            writes.extend(finding.key.map(|key| (key, Vec::new())));
+        for violation in findings.into_iter().filter(|one| !one.ops.is_empty()) {
+            writes.extend(violation.key.map(|key| (key, Vec::new())));
             wanted
-                .entry(history_of(finding))
+                .entry(history_of(violation))
                 .or_default()
-                .extend(&finding.ops);
+                .extend(&violation.ops);
         }
         let mut operations = BTreeMap::new();
         for (history, indexes) in &wanted {
@@ -110,29 +110,29 @@ impl FindingContext {
     }
 
     /// Returns the protocol of a finding's operations, unless it is the default of their workload.
-    pub(crate) fn protocol(&self, finding: &Finding) -> Option<Protocol> {
-        let workload = self.workload(finding)?;
+    pub(crate) fn protocol(&self, violation: &Violation) -> Option<Protocol> {
+        let workload = self.workload(violation)?;
         (workload.protocol != workload.name.protocol).then_some(workload.protocol)
     }
 
     /// Returns the workload that sent a finding's operations.
-    pub(crate) fn workload(&self, finding: &Finding) -> Option<&WorkloadOptions> {
-        let position: usize = match history_of(finding) {
+    pub(crate) fn workload(&self, violation: &Violation) -> Option<&WorkloadOptions> {
+        let position: usize = match history_of(violation) {
             // An object history is named after the position of its workload in the plan.
             Some(file) => Path::new(&file).file_stem()?.to_str()?.parse().ok()?,
-            None => usize::try_from(self.keys(finding).next()? / KEYS_PER_WORKLOAD).ok()?,
+            None => usize::try_from(self.keys(violation).next()? / KEYS_PER_WORKLOAD).ok()?,
         };
         self.workloads.get(position)
     }
 
     /// Returns the data type of a finding's key, if the key holds a collection. It can be part of finding IDs.
-    pub(crate) fn collection_type(&self, finding: &Finding) -> Option<&'static str> {
-        let workload = self.workload(finding)?;
+    pub(crate) fn collection_type(&self, violation: &Violation) -> Option<&'static str> {
+        let workload = self.workload(violation)?;
         let Operation::Object(
             ObjectAction::Size { of, .. }
             | ObjectAction::Elements { of, .. }
             | ObjectAction::Contains { of, .. },
-        ) = (workload.name.read)(workload, finding.key?, 0)
+        ) = (workload.name.read)(workload, violation.key?, 0)
         else {
             return None;
         };
@@ -147,11 +147,11 @@ impl FindingContext {
     }
 
     /// Returns the keys of a finding and of its operations.
-    pub(crate) fn keys(&self, finding: &Finding) -> impl Iterator<Item = Key> {
+    pub(crate) fn keys(&self, violation: &Violation) -> impl Iterator<Item = Key> {
         let accessed = self
-            .operations(finding)
+            .operations(violation)
             .flat_map(|one| one.keys.iter().copied());
-        finding.key.into_iter().chain(accessed)
+        violation.key.into_iter().chain(accessed)
     }
 
     /// Returns whether `file-damage` had hit a node by `time_ns`, and kept it down beyond both that time and the fault.
@@ -211,8 +211,8 @@ impl FindingContext {
     }
 
     /// Returns the operations that a finding refers to.
-    pub fn operations(&self, finding: &Finding) -> impl Iterator<Item = &RecordedOperation> {
-        let (history, indexes) = (history_of(finding), finding.ops.clone());
+    pub fn operations(&self, violation: &Violation) -> impl Iterator<Item = &RecordedOperation> {
+        let (history, indexes) = (history_of(violation), violation.ops.clone());
         indexes
             .into_iter()
             .filter_map(move |index| self.operations.get(&(history.clone(), index)))
@@ -224,8 +224,8 @@ impl FindingContext {
     }
 
     /// Describes the allowed outcomes of the step that a finding refers to.
-    pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
-        let step = self.violated_step(finding.time_ns?)?;
+    pub(crate) fn expectation(&self, violation: &Violation) -> Option<String> {
+        let step = self.violated_step(violation.time_ns?)?;
         let (event, intended) = (&step.event, keyquake_judge::intended_outcome(step));
         Some(format!(
             "{} should {intended} ({})",
@@ -268,8 +268,11 @@ impl FindingContext {
 }
 
 /// Returns the name of the object history that contains a finding's operations, or `None` for `history.kqh`.
-pub(crate) fn history_of(finding: &Finding) -> Option<String> {
+pub(crate) fn history_of(violation: &Violation) -> Option<String> {
     // Verdicts written by earlier versions identify the history by file name only.
-    let file = finding.history.as_ref().or(finding.location.file.as_ref());
+    let file = violation
+        .history
+        .as_ref()
+        .or(violation.location.file.as_ref());
     file.filter(|file| file.ends_with(".jsonl")).cloned()
 }

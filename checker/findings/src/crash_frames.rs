@@ -27,13 +27,13 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
         .invariants
         .iter_mut()
         .flat_map(|one| &mut one.findings);
-    for finding in findings {
-        let Some(node) = &finding.location.node else {
+    for violation in findings {
+        let Some(node) = &violation.location.node else {
             continue;
         };
-        if let Some(line) = finding.said.as_deref().filter(|line| is_crash(line)) {
+        if let Some(line) = violation.said.as_deref().filter(|line| is_crash(line)) {
             let log = read_node_log(logs, node).ok();
-            finding.mechanism = log.and_then(|log| frame(&log, line));
+            violation.mechanism = log.and_then(|log| frame(&log, line));
         }
     }
 }

@@ -16,7 +16,7 @@ mod violations;
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, FindingName, Judgement, Severity};
+use keyquake_judge::{FindingName, Judgement, Severity, Violation};
 
 use crate::context::FindingContext;
 use crate::occurrence::FindingOccurrence;
@@ -83,25 +83,25 @@ pub(crate) struct Defect<'a> {
     /// For a stale read, the role of the node that served it.
     role: Option<Role>,
     pub invariant: &'a str,
-    pub finding: &'a Finding,
+    pub violation: &'a Violation,
     circumstances: Circumstances,
 }
 
 impl<'a> Defect<'a> {
-    fn of(invariant: &'a str, finding: &'a Finding, context: &FindingContext) -> Defect<'a> {
-        let name = exits::name(finding)
-            .or_else(|| steps::name(invariant, finding, context))
-            .or_else(|| outages::name(invariant, finding, context))
-            .or_else(|| clients::name(invariant, finding, context))
-            .unwrap_or_else(|| disks::name(invariant, finding));
+    fn of(invariant: &'a str, violation: &'a Violation, context: &FindingContext) -> Defect<'a> {
+        let name = exits::name(violation)
+            .or_else(|| steps::name(invariant, violation, context))
+            .or_else(|| outages::name(invariant, violation, context))
+            .or_else(|| clients::name(invariant, violation, context))
+            .unwrap_or_else(|| disks::name(invariant, violation));
         let is_order = name.kind == Kind::Responses(Symptom::Order);
         Defect {
             name,
             catch_all: None,
             is_symptom: false,
-            role: clients::stale_reader(finding, context).filter(|_| is_order),
+            role: clients::stale_reader(violation, context).filter(|_| is_order),
             invariant,
-            finding,
+            violation,
             circumstances: Circumstances::new(),
         }
     }
@@ -123,22 +123,22 @@ impl<'a> Defect<'a> {
     }
 
     fn time_ns(&self) -> u64 {
-        self.finding.time_ns.unwrap_or(u64::MAX)
+        self.violation.time_ns.unwrap_or(u64::MAX)
     }
 
     /// Returns the key that distinguishes this finding from others with the same anomaly.
     pub fn about(&self) -> Option<String> {
-        let file = self.finding.location.file.as_deref();
+        let file = self.violation.location.file.as_deref();
         self.about_file(file.map(disks::significant_part))
     }
 
     fn about_file(&self, file: Option<&str>) -> Option<String> {
         let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
-        self.finding.about.clone().or_else(of_file)
+        self.violation.about.clone().or_else(of_file)
     }
 
     pub fn node(&self) -> Option<&str> {
-        self.finding.location.node.as_deref()
+        self.violation.location.node.as_deref()
     }
 }
 
@@ -174,10 +174,10 @@ impl Group<'_> {
             .all()
             .filter(|one| node.is_none() || one.node() == node);
         of_node.find_map(|one| {
-            one.finding
+            one.violation
                 .start_error
                 .clone()
-                .or_else(|| one.finding.said.clone())
+                .or_else(|| one.violation.said.clone())
         })
     }
 
@@ -205,10 +205,10 @@ impl Group<'_> {
             said: self.log_line(),
             severity: Some(first.name.severity),
             title: first.name.title.clone(),
-            expected: keyless::expectation(first).or_else(|| context.expectation(first.finding)),
+            expected: keyless::expectation(first).or_else(|| context.expectation(first.violation)),
             scope: Some(scopes::scope(self, context)),
             violations: violations::violations(self.all(), context),
-            ..FindingOccurrence::of(first.invariant, first.finding)
+            ..FindingOccurrence::of(first.invariant, first.violation)
         }
     }
 }
@@ -242,13 +242,13 @@ pub fn startup_exit(
     log_line: Option<&str>,
     context: &FindingContext,
 ) -> FindingOccurrence {
-    let finding = Finding {
+    let violation = Violation {
         anomaly: Anomaly::Exit.into(),
         explanation: explanation.to_owned(),
         said: log_line.map(str::to_owned),
-        ..Finding::default()
+        ..Violation::default()
     };
-    let first = Defect::of(Invariant::RolRestart.as_str(), &finding, context);
+    let first = Defect::of(Invariant::RolRestart.as_str(), &violation, context);
     Group {
         first,
         others: Vec::new(),

@@ -33,4 +33,4 @@ pub use scope::{KeyFailure, OccurrenceScope};
 pub use signature::{ID_VERSION, Signature};
 pub use stable_hash::stable_hash;
 pub use text::shortened;
-pub use violation::{Circumstance, Circumstances, Violation};
+pub use violation::{Circumstance, Circumstances, ViolationGroup};

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use keyquake_invariants::{Anomaly, label, meaning};
-use keyquake_judge::{Finding, Severity};
+use keyquake_judge::{Severity, Violation};
 use serde::{Deserialize, Serialize};
 
 use crate::anomalies;
 use crate::scope::OccurrenceScope;
 use crate::signature::Signature;
 use crate::text::shortened;
-use crate::violation::{Circumstances, Violation};
+use crate::violation::{Circumstances, ViolationGroup};
 
 /// The maximum length of a stored explanation, in characters.
 const EXPLANATION: usize = 600;
@@ -58,7 +58,7 @@ pub struct FindingOccurrence {
     pub expected: Option<String>,
     /// The defect's findings, aggregated by kind and circumstances. Empty in records written by earlier versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub violations: Vec<Violation>,
+    pub violations: Vec<ViolationGroup>,
     /// `None` in records written by earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<OccurrenceScope>,
@@ -79,13 +79,13 @@ pub struct FindingOccurrence {
 
 impl FindingOccurrence {
     /// Creates an occurrence that has no signature yet.
-    pub(crate) fn of(invariant: &str, finding: &Finding) -> FindingOccurrence {
+    pub(crate) fn of(invariant: &str, violation: &Violation) -> FindingOccurrence {
         FindingOccurrence {
             invariant: invariant.to_owned(),
-            anomaly: finding.anomaly.clone(),
-            explanation: shortened(&finding.explanation, EXPLANATION),
-            time_ns: finding.time_ns,
-            said: finding.said.clone(),
+            anomaly: violation.anomaly.clone(),
+            explanation: shortened(&violation.explanation, EXPLANATION),
+            time_ns: violation.time_ns,
+            said: violation.said.clone(),
             ..FindingOccurrence::default()
         }
     }

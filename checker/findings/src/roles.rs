@@ -1,6 +1,6 @@
 //! Determines the Raft role of the node that returned an incorrect response.
 
-use keyquake_judge::{Finding, REPLICA_LAG};
+use keyquake_judge::{REPLICA_LAG, Violation};
 use keyquake_record::{FindingFacts, ReaderRole, RecordedOperation};
 
 use crate::context::FindingContext;
@@ -21,12 +21,12 @@ pub enum Role {
 }
 
 /// Returns the role of the node that responded last, or `None` if the leader is unknown.
-pub fn role(finding: &Finding, context: &FindingContext, faults: &Faults) -> Option<Role> {
-    if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
+pub fn role(violation: &Violation, context: &FindingContext, faults: &Faults) -> Option<Role> {
+    if let Some(FindingFacts::StaleRead { role, during_fault }) = violation.circumstances() {
         return Some(match role {
             // If the read is within normal replication lag, the follower was connected even if a fault was active. An
             // isolated node would have kept falling further behind.
-            ReaderRole::Follower if finding.mechanism.as_deref() == Some(REPLICA_LAG) => {
+            ReaderRole::Follower if violation.mechanism.as_deref() == Some(REPLICA_LAG) => {
                 Role::Follower
             }
             _ if during_fault => Role::CutOff,
@@ -35,7 +35,7 @@ pub fn role(finding: &Finding, context: &FindingContext, faults: &Faults) -> Opt
         });
     }
     let last = |changes: bool| {
-        let operations = context.operations(finding);
+        let operations = context.operations(violation);
         let alike = operations.filter(|one| one.changes == changes);
         alike.max_by_key(|one| one.invoked_ns)
     };
@@ -50,7 +50,7 @@ pub fn role(finding: &Finding, context: &FindingContext, faults: &Faults) -> Opt
 }
 
 /// Returns whether a stale read came from a leader that was neither newly elected nor about to be replaced.
-pub fn is_of_stable_leader(finding: &Finding, context: &FindingContext) -> bool {
+pub fn is_of_stable_leader(violation: &Violation, context: &FindingContext) -> bool {
     let is_stable = |time_ns: u64| {
         context
             .leaders
@@ -58,12 +58,12 @@ pub fn is_of_stable_leader(finding: &Finding, context: &FindingContext) -> bool 
             .all(|one| one.since_ns.abs_diff(time_ns) > LEADER_LAG_NS)
     };
     matches!(
-        finding.circumstances(),
+        violation.circumstances(),
         Some(FindingFacts::StaleRead {
             role: ReaderRole::Leader,
             ..
         })
-    ) && finding.time_ns.is_some_and(is_stable)
+    ) && violation.time_ns.is_some_and(is_stable)
 }
 
 /// Returns the role of a node at the time of its response, according to the recorded leaders.

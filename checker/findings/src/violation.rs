@@ -22,7 +22,7 @@ pub type Circumstances = BTreeSet<Circumstance>;
 
 /// The findings of one run that have the same kind and circumstances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Violation {
+pub struct ViolationGroup {
     /// Identifies the symptom and its scope, such as the workload and protocol, the error of an exit, or the kind of
     /// file that leaks. Anomalies that are interchangeable symptoms of one bug share the same kind.
     pub kind: String,
@@ -38,17 +38,17 @@ pub struct Violation {
     pub workload: Option<String>,
 }
 
-impl Violation {
+impl ViolationGroup {
     /// Whether this violation has the same kind as `other`, is at least as fatal, and its circumstances are a subset of
     /// `other`'s.
-    pub fn covers(&self, other: &Violation) -> bool {
+    pub fn covers(&self, other: &ViolationGroup) -> bool {
         self.kind == other.kind
             && self.circumstances.is_subset(&other.circumstances)
             && (self.is_fatal || !other.is_fatal)
     }
 
     /// Whether both violations differ at most in their extent.
-    pub fn is_same_symptom(&self, other: &Violation) -> bool {
+    pub fn is_same_symptom(&self, other: &ViolationGroup) -> bool {
         self.kind == other.kind
             && self.circumstances == other.circumstances
             && self.is_fatal == other.is_fatal

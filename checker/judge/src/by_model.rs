@@ -7,8 +7,8 @@ use elle_rs::txn::Decision;
 use keyquake_invariants::Invariant;
 use keyquake_record::{counted, grouped};
 
-use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
+use crate::violation::Violation;
 
 /// Returns the verdict for a linearizability report. The report splits the history into independent parts, such as one
 /// per key. The verdict is violated if any part is not linearizable, and otherwise inconclusive if any part is
@@ -19,7 +19,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     for part in &report.parts {
         match &part.outcome {
             Outcome::Valid { .. } => {}
-            Outcome::Violated { finding, .. } => findings.push(finding.clone().into()),
+            Outcome::Violated { finding: violation, .. } => findings.push(violation.clone().into()),
             Outcome::Undecided { reason } => undecided.push((part.operations, reason)),
         }
     }
@@ -140,7 +140,7 @@ pub fn of_transactions(report: &transactions::Report) -> InvariantVerdict {
         (Decision::Violated { findings }, _) => (
             Verdict::Violated,
             format!("Violates {level}; checked {summary}"),
-            findings.iter().cloned().map(Finding::from).collect(),
+            findings.iter().cloned().map(Violation::from).collect(),
         ),
     };
     InvariantVerdict {

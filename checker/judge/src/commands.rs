@@ -7,9 +7,9 @@ use elle_rs::history::Kind;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{counted, object_entries};
 
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, valid, violated};
+use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "commands";
@@ -51,14 +51,14 @@ pub(crate) fn check(
             .split_once(": ")
             .map_or(error.as_str(), |(_, text)| text);
         let when = if is_final { "after" } else { "before" };
-        findings.push(Finding {
+        findings.push(Violation {
             anomaly: Anomaly::CorruptValue.into(),
             ops: vec![invocation.index],
             explanation: format!("{when} the faults and steps, `{request}` returned {difference}"),
             mechanism: invocation.command,
             deviation: entry.deviation,
             time_ns: Some(entry.time_ns),
-            ..Finding::default()
+            ..Violation::default()
         });
     }
     if !is_final || pending.is_some() {

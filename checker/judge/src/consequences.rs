@@ -1,6 +1,6 @@
 //! Attributes client-visible anomalies to the operator steps that may have caused them.
 //!
-//! This module finds no new anomalies. It correlates the findings of LIN, SSER, DUR, ERR and AVAIL with the steps
+//! This module finds no new anomalies. It correlates the violations of LIN, SSER, DUR, ERR and AVAIL with the steps
 //! that were in progress, and repeats them under a rollout invariant:
 //!
 //! - ROL-BARRIER covers operations in flight while Raft log encryption was being enabled, and writes that never succeed
@@ -13,11 +13,11 @@ use keyquake_record::{FaultInterval, StepOutcome, SubjectKind, changes, counted}
 use keyquake_rollout::{Call, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Operation, Run, violated};
+use crate::violation::Violation;
 
-/// Copies each finding that a step may have caused into the verdict of the corresponding rollout invariant.
+/// Copies each violation that a step may have caused into the verdict of the corresponding rollout invariant.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     let named = operations(invariants);
     if named.is_empty() {
@@ -32,27 +32,27 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     let barriers = barriers(run);
     let halts = halts(run);
     let (mut at_barriers, mut of_halted) = (Vec::new(), Vec::new());
-    for finding in findings_of(invariants, &Invariant::OF_CLIENTS) {
-        let of_finding = || finding.ops.iter().filter_map(|op| operations.get(op));
+    for violation in findings_of(invariants, &Invariant::OF_CLIENTS) {
+        let of_finding = || violation.ops.iter().filter_map(|op| operations.get(op));
         let overlaps = |barrier: &&Barrier| {
             of_finding().any(|op| barrier.overlaps(run, op))
-                && !occurred_before(run, barrier, &finding.anomaly, invariants, &operations)
+                && !occurred_before(run, barrier, &violation.anomaly, invariants, &operations)
         };
         if let Some(barrier) = barriers.iter().find(overlaps) {
-            at_barriers.push(explained_by(finding, &barrier.describe()));
+            at_barriers.push(explained_by(violation, &barrier.describe()));
         }
         let served = |halt: &&Halt| of_finding().any(|op| halt.served(op));
         if let Some(halt) = halts.iter().find(served) {
-            of_halted.push(explained_by(finding, &halt.describe()));
+            of_halted.push(explained_by(violation, &halt.describe()));
         }
     }
-    for finding in findings_of(invariants, &[Invariant::Avail]) {
-        let first = finding.ops.first().and_then(|op| operations.get(op));
+    for violation in findings_of(invariants, &[Invariant::Avail]) {
+        let first = violation.ops.first().and_then(|op| operations.get(op));
         let since = first.map(|operation| operation.invocation.time_ns);
         let was_never_lifted =
             |barrier: &&Barrier| since.is_some_and(|at| barrier.was_never_lifted(run, at));
         if let Some(barrier) = barriers.iter().find(was_never_lifted) {
-            at_barriers.push(explained_by(finding, &barrier.describe()));
+            at_barriers.push(explained_by(violation, &barrier.describe()));
         }
     }
     add_findings(invariants, Invariant::RolBarrier, at_barriers);
@@ -64,7 +64,7 @@ pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
     let findings = findings_of(invariants, &Invariant::OF_CLIENTS)
         .chain(findings_of(invariants, &[Invariant::Avail]));
     findings
-        .flat_map(|finding| finding.ops.iter().copied())
+        .flat_map(|violation| violation.ops.iter().copied())
         .collect()
 }
 
@@ -81,32 +81,36 @@ fn occurred_before(
         completion.is_some_and(|at| run.time_at(at) < barrier.from_ns)
     };
     let mut same = findings_of(invariants, &Invariant::OF_CLIENTS)
-        .filter(|finding| finding.anomaly == anomaly);
-    same.any(|finding| !finding.ops.is_empty() && finding.ops.iter().all(was_over))
+        .filter(|violation| violation.anomaly == anomaly);
+    same.any(|violation| !violation.ops.is_empty() && violation.ops.iter().all(was_over))
 }
 
-/// Returns the findings of these invariants, except those whose operations are in an object history.
+/// Returns the violations of these invariants, except those whose operations are in an object history.
 fn findings_of<'a>(
     invariants: &'a [InvariantVerdict],
     ids: &'a [Invariant],
-) -> impl Iterator<Item = &'a Finding> {
+) -> impl Iterator<Item = &'a Violation> {
     let named = invariants
         .iter()
         .filter(|one| Invariant::is_among(&one.id, ids));
     named
         .flat_map(|one| &one.findings)
-        .filter(|finding| finding.history.is_none())
+        .filter(|violation| violation.history.is_none())
 }
 
-fn explained_by(finding: &Finding, when: &str) -> Finding {
-    Finding {
-        explanation: format!("{when}: {}", finding.explanation),
-        ..finding.clone()
+fn explained_by(violation: &Violation, when: &str) -> Violation {
+    Violation {
+        explanation: format!("{when}: {}", violation.explanation),
+        ..violation.clone()
     }
 }
 
-/// Adds findings to an invariant, and creates its verdict if it has none yet.
-fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findings: Vec<Finding>) {
+/// Adds violations to an invariant, and creates its verdict if it has none yet.
+fn add_findings(
+    invariants: &mut Vec<InvariantVerdict>,
+    id: Invariant,
+    mut findings: Vec<Violation>,
+) {
     if findings.is_empty() {
         return;
     }

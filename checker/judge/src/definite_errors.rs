@@ -19,10 +19,10 @@ const ID: Invariant = Invariant::Err;
 pub(crate) struct ErrorCheck {
     /// The number of failed writes.
     failed_writes: usize,
-    /// The findings, each with its sort key: the index of the operation that observed the failed write, and the key
+    /// The violations, each with its sort key: the index of the operation that observed the failed write, and the key
     /// that was written.
     findings: Vec<((u64, Key), Finding)>,
-    /// The invocation indices of the failed operations that took effect. One operation may cause several findings, if
+    /// The invocation indices of the failed operations that took effect. One operation may cause several violations, if
     /// it wrote several values.
     took_effect: FxHashSet<u64>,
 }
@@ -48,8 +48,8 @@ impl Checker for ErrorCheck {
                     let failed = writes.failed[&put];
                     let invoked = run.events.get(failed.invoke as usize);
                     self.took_effect.extend(invoked.map(Event::index));
-                    let finding = finding(run, put, failed, &operation);
-                    self.findings.push((at, finding));
+                    let violation = violation(run, put, failed, &operation);
+                    self.findings.push((at, violation));
                 }
             }
         }
@@ -211,7 +211,7 @@ fn each_put(operation: &Operation<'_>, mut put: impl FnMut(Put)) {
     }
 }
 
-fn finding(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> Finding {
+fn violation(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> Finding {
     let (is_list, key, value) = put;
     let error = failed
         .complete

@@ -14,10 +14,10 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{ObjectEntry, counted, object_entries};
 use serde_json::Value;
 
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
 use crate::run::{inconclusive, valid, violated};
+use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "deletion";
@@ -94,7 +94,7 @@ fn operation(
     if kind == Kind::Fail {
         return None;
     }
-    // A response with a corrupt value is already reported as a separate finding.
+    // A response with a corrupt value is already reported as a separate violation.
     let result = response
         .filter(|response| is_certain && response.error.is_none())
         .map(ObjectEntry::value)
@@ -336,19 +336,19 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
     let findings = keys.iter().flat_map(|(key, operations)| {
         let mut kinds = BTreeMap::new();
         for (anomaly, ops, explanation) in operations.contradictions() {
-            let finding = kinds.entry(anomaly).or_insert_with(|| Finding {
+            let violation = kinds.entry(anomaly).or_insert_with(|| Violation {
                 anomaly: anomaly.into(),
                 key: Some(*key),
                 ops,
                 explanation: format!("key {key}: {explanation}"),
                 places: Some(0),
-                ..Finding::default()
+                ..Violation::default()
             });
-            finding.places = finding.places.map(|location_count| location_count + 1);
+            violation.places = violation.places.map(|location_count| location_count + 1);
         }
         kinds.into_values()
     });
-    let findings: Vec<Finding> = findings.collect();
+    let findings: Vec<Violation> = findings.collect();
     match (findings.is_empty(), observations) {
         (false, _) => violated(
             id,

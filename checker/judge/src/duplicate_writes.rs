@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use elle_rs::history::{Action, Event, Key, Kind, Value, words};
 use keyquake_invariants::{Anomaly, Invariant};
 
-use crate::finding::Finding;
 use crate::judgement::Judgement;
 use crate::run::seconds;
+use crate::violation::Violation;
 
 /// A value that the store wrote twice, although the client sent it once.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,13 +58,13 @@ impl KeyOperation<'_> {
 /// The operations on one key, by invocation index.
 type OfKey<'a> = BTreeMap<u64, KeyOperation<'a>>;
 
-/// Adds a finding for each duplicate write that explains a LIN finding. The new findings are listed first.
+/// Adds a violation for each duplicate write that explains a LIN violation. The new violations are listed first.
 pub(crate) fn add(result: &mut Judgement, written_twice: &[WrittenTwice], events: &[Event]) {
     let mut invariants = result.invariants.iter_mut();
     let Some(lin) = invariants.find(|one| one.id == Invariant::Lin) else {
         return;
     };
-    let keys = lin.findings.iter().filter_map(|finding| finding.key);
+    let keys = lin.findings.iter().filter_map(|violation| violation.key);
     let mut operations: BTreeMap<Key, OfKey<'_>> = keys.map(|key| (key, OfKey::new())).collect();
     collect(events, &mut operations);
     let mut writes = Vec::new();
@@ -72,11 +72,11 @@ pub(crate) fn add(result: &mut Judgement, written_twice: &[WrittenTwice], events
         let Some(of_key) = operations.get(&write.key) else {
             continue;
         };
-        let mut first: Option<&Finding> = None;
-        for finding in &mut lin.findings {
-            if finding.key == Some(write.key) && explains(write, finding, of_key) {
-                finding.about = Some(Anomaly::DuplicateWrite.into());
-                first = first.or(Some(finding));
+        let mut first: Option<&Violation> = None;
+        for violation in &mut lin.findings {
+            if violation.key == Some(write.key) && explains(write, violation, of_key) {
+                violation.about = Some(Anomaly::DuplicateWrite.into());
+                first = first.or(Some(violation));
             }
         }
         writes.extend(first.map(|first| finding_on(write, first, of_key, events)));
@@ -116,11 +116,11 @@ fn collect<'a>(events: &'a [Event], operations: &mut BTreeMap<Key, OfKey<'a>>) {
     }
 }
 
-/// Returns whether the duplicate write explains a finding. At least one of the finding's operations must have observed
+/// Returns whether the duplicate write explains a violation. At least one of the violation's operations must have observed
 /// the duplicated value. If another write overwrote the last copy of the value, the last of these observations must
 /// have started before that write was acknowledged.
-fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool {
-    let named = finding.ops.iter().filter_map(|op| of_key.get(op));
+fn explains(write: &WrittenTwice, violation: &Violation, of_key: &OfKey<'_>) -> bool {
+    let named = violation.ops.iter().filter_map(|op| of_key.get(op));
     let saw = named.filter(|one| one.saw(write.value));
     let Some(last_ns) = saw.map(|one| one.started_ns).max() else {
         return false;
@@ -134,17 +134,17 @@ fn explains(write: &WrittenTwice, finding: &Finding, of_key: &OfKey<'_>) -> bool
 
 fn finding_on(
     write: &WrittenTwice,
-    shown_by: &Finding,
+    shown_by: &Violation,
     of_key: &OfKey<'_>,
     events: &[Event],
-) -> Finding {
+) -> Violation {
     let sent = write.op.and_then(|op| of_key.get(&op));
     let what = sent.map_or_else(
         || format!("the write of {}", write.value),
         |sent| words::operation(events, sent.invoked, sent.completed),
     );
     let [first, last] = write.times_ms;
-    Finding {
+    Violation {
         anomaly: Anomaly::DuplicateWrite.into(),
         key: Some(write.key),
         ops: write.op.iter().chain(&shown_by.ops).copied().collect(),
@@ -156,7 +156,7 @@ fn finding_on(
         ),
         about: Some(Anomaly::DuplicateWrite.into()),
         time_ns: shown_by.time_ns,
-        ..Finding::default()
+        ..Violation::default()
     }
 }
 
@@ -197,11 +197,11 @@ mod tests {
         {
             run(process as u32, action);
         }
-        let stale = |ops: &[u64]| Finding {
+        let stale = |ops: &[u64]| Violation {
             anomaly: "stale-read".to_owned(),
             key: Some(3),
             ops: ops.to_vec(),
-            ..Finding::default()
+            ..Violation::default()
         };
         let run_check = |ops: &[u64]| {
             let mut result = Judgement {

@@ -13,30 +13,30 @@ use keyquake_invariants::Anomaly;
 use keyquake_record::{ObjectEntry, legacy};
 use serde_json::Value;
 
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// The prefix of the note that a client attaches to a response with duplicates. The element follows it:
 /// `duplicate-elements 5: …`.
 const ANOMALY: Anomaly = Anomaly::DuplicateElements;
 
-/// The findings for responses with duplicate elements, one per element.
+/// The violations for responses with duplicate elements, one per element.
 #[derive(Default)]
 pub(crate) struct Duplicates {
-    found: BTreeMap<(Option<u64>, String), Finding>,
+    found: BTreeMap<(Option<u64>, String), Violation>,
 }
 
 impl Duplicates {
-    /// Records a finding if a client's note on a response reports a duplicate. Returns whether the note reports one.
+    /// Records a violation if a client's note on a response reports a duplicate. Returns whether the note reports one.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
         let Some((element, what)) = parse_note(note) else {
             return false;
         };
-        let new = || Finding {
+        let new = || Violation {
             anomaly: ANOMALY.into(),
             key,
             ops: vec![operation],
             explanation: what.to_owned(),
-            ..Finding::default()
+            ..Violation::default()
         };
         self.found
             .entry((key, element.to_owned()))
@@ -48,7 +48,7 @@ impl Duplicates {
         self.found.is_empty()
     }
 
-    pub fn into_findings(self) -> impl Iterator<Item = Finding> {
+    pub fn into_findings(self) -> impl Iterator<Item = Violation> {
         self.found.into_values()
     }
 

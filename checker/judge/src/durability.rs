@@ -23,7 +23,7 @@ use crate::unreadable::{FinalRead, FinalReads, Object};
 
 const ID: Invariant = Invariant::Dur;
 
-/// The findings and counts so far.
+/// The violations and counts so far.
 #[derive(Default)]
 pub(crate) struct DurabilityCheck {
     findings: Vec<(Object, Finding)>,
@@ -199,8 +199,8 @@ fn lists(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
         seen.acknowledged += due().count();
         let lost: Vec<&(Value, Pair)> = due().filter(|(v, _)| !list.seen.contains(v)).collect();
         if !lost.is_empty() {
-            let finding = lost_appends(run, *key, list.reads, &lost);
-            seen.findings.push((Object::List(*key), finding));
+            let violation = lost_appends(run, *key, list.reads, &lost);
+            seen.findings.push((Object::List(*key), violation));
         }
     }
 }
@@ -290,8 +290,8 @@ fn registers(run: &Run<'_>, since: u32, seen: &mut DurabilityCheck) {
             }
         };
         if register.reads.iter().all(|(value, _)| is_old(value)) {
-            let finding = lost_write(run, *key, register, last);
-            seen.findings.push((Object::Register(*key), finding));
+            let violation = lost_write(run, *key, register, last);
+            seen.findings.push((Object::Register(*key), violation));
         }
     }
 }

@@ -8,10 +8,10 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{counted, grouped};
 
 use crate::expectations::Expectations;
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
 use crate::unreadable::{FinalRead, FinalReads, Object, PERSISTS_NS};
+use crate::violation::Violation;
 
 /// Checks the objects that have a successful final read. Each comes with the time of its last acknowledged write.
 pub(crate) fn verdict(
@@ -44,11 +44,11 @@ pub(crate) fn verdict(
             );
             if let Some(text) = persistent_failure(&errors, &served) {
                 let text = format!("{object} is readable through other nodes, but {text}");
-                findings.push(Finding {
+                findings.push(Violation {
                     key: object.key(),
                     ops: vec![errors[0].index],
                     time_ns: Some(errors[0].completed_ns),
-                    ..Finding::of_node(Anomaly::Unreadable, Some(node), text)
+                    ..Violation::of_node(Anomaly::Unreadable, Some(node), text)
                 });
             } else if let Some(text) = persistent_failure(&attempts, &served) {
                 undecided.get_or_insert(format!("Not every node returned {object}: {text}"));

@@ -15,9 +15,9 @@ use elle_rs::levels::Level;
 use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::expectations::KeyGroups;
-use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, unexercised, valid};
+use crate::violation::Violation;
 
 /// The anomalies that violate snapshot isolation but not atomicity: no read observes only part of a transaction.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
@@ -237,7 +237,7 @@ fn classify(
     };
     let mut atomic = snapshots.unwrap_or_else(|| across.clone());
     atomic.findings.retain(|one| !one.is_any(&FORKS));
-    let is_open = |one: &Finding| one.ops.iter().any(|op| open.contains(op));
+    let is_open = |one: &Violation| one.ops.iter().any(|op| open.contains(op));
     if atomic.findings.is_empty() && across.findings.iter().any(is_open) {
         atomic = across.clone();
         atomic.findings.retain(is_open);

@@ -6,9 +6,9 @@ use keyquake_invariants::Anomaly;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::expectations::KeyGroups;
-use crate::finding::Finding;
 use crate::recorded::Recorded;
 use crate::run::seconds;
+use crate::violation::Violation;
 
 /// The results of the acknowledged reads in a history.
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl Reads {
 pub(crate) fn find<H: Recorded + ?Sized>(
     history: &H,
     groups: &KeyGroups,
-) -> Result<Vec<Finding>, H::Error> {
+) -> Result<Vec<Violation>, H::Error> {
     let reads = Reads::of(history)?;
     let (mut findings, mut reported) = (Vec::new(), FxHashSet::default());
     history.each(|event| {
@@ -102,7 +102,7 @@ pub(crate) fn find<H: Recorded + ?Sized>(
         if let Some([(key, kept), (other, lost)]) = halves
             && reported.insert(other)
         {
-            findings.push(Finding {
+            findings.push(Violation {
                 anomaly: Anomaly::HalfTransaction.into(),
                 ops: vec![op.index],
                 explanation: format!(
@@ -115,7 +115,7 @@ pub(crate) fn find<H: Recorded + ?Sized>(
                     groups.of(other),
                 ),
                 time_ns: Some(op.time_ns),
-                ..Finding::default()
+                ..Violation::default()
             });
         }
     })?;

@@ -11,12 +11,12 @@ use elle_rs::txn::FromEvents;
 use keyquake_record::changes;
 
 use crate::expectations::KeyGroups;
-use crate::finding::Finding;
 use crate::invalid_values;
 use crate::last_attempts::reopened;
 use crate::recorded::Recorded;
 use crate::run::workload_of;
 use crate::survey::keys;
+use crate::violation::Violation;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
@@ -29,7 +29,7 @@ enum Part {
 pub(crate) fn add<H: Recorded + ?Sized>(
     history: &H,
     groups: &KeyGroups,
-    findings: &mut Vec<Finding>,
+    findings: &mut Vec<Violation>,
 ) -> Result<(), H::Error> {
     let more = of_parts(history, groups)?;
     let named: BTreeSet<u64> = findings
@@ -51,9 +51,9 @@ pub(crate) fn add<H: Recorded + ?Sized>(
             );
         }
     })?;
-    let identity = |finding: &Finding| {
-        let source = finding.ops.last().and_then(|op| sources.get(op));
-        (finding.anomaly.clone(), source)
+    let identity = |violation: &Violation| {
+        let source = violation.ops.last().and_then(|op| sources.get(op));
+        (violation.anomaly.clone(), source)
     };
     let mut known: BTreeSet<_> = findings.iter().map(identity).collect();
     findings.extend(more.into_iter().filter(|one| known.insert(identity(one))));
@@ -63,7 +63,7 @@ pub(crate) fn add<H: Recorded + ?Sized>(
 fn of_parts<H: Recorded + ?Sized>(
     history: &H,
     groups: &KeyGroups,
-) -> Result<Vec<Finding>, H::Error> {
+) -> Result<Vec<Violation>, H::Error> {
     // A part is `None` if it is malformed.
     let mut parts: BTreeMap<Part, Option<FromEvents>> = BTreeMap::new();
     history.each(|event| {
@@ -103,7 +103,7 @@ fn of_parts<H: Recorded + ?Sized>(
                 findings
                     .into_iter()
                     .map(invalid_values::without_sentinel)
-                    .map(Finding::from),
+                    .map(Violation::from),
             );
         }
     }

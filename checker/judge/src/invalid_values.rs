@@ -13,30 +13,30 @@ const RECORDED: Value = Value::MAX;
 /// The text that replaces the sentinel in explanations.
 const DESCRIPTION: &str = "an invalid value";
 
-/// Replaces the sentinel in a finding's explanation, and appends the client's note from the finding's operations.
-pub(crate) fn name(run: &Run<'_>, finding: Finding) -> Finding {
-    if !finding.explanation.contains(&RECORDED.to_string()) {
-        return finding;
+/// Replaces the sentinel in a violation's explanation, and appends the client's note from the violation's operations.
+pub(crate) fn name(run: &Run<'_>, violation: Finding) -> Finding {
+    if !violation.explanation.contains(&RECORDED.to_string()) {
+        return violation;
     }
-    let is_named = |op: u64| finding.ops.contains(&op);
+    let is_named = |op: u64| violation.ops.contains(&op);
     let mut named = run
         .operations()
         .filter(|one| is_named(one.invocation.index));
     let note = named.find_map(|one| one.response?.error.as_deref());
-    let mut finding = without_sentinel(finding.clone());
+    let mut violation = without_sentinel(violation.clone());
     if let Some((_, message)) = note.and_then(|note| note.split_once(": ")) {
-        finding.explanation += &format!("; the client {message}");
+        violation.explanation += &format!("; the client {message}");
     }
-    finding
+    violation
 }
 
-/// Replaces the sentinel in a finding's explanation. Use this if the clients' notes are not available.
-pub(crate) fn without_sentinel(finding: Finding) -> Finding {
-    let explanation = finding
+/// Replaces the sentinel in a violation's explanation. Use this if the clients' notes are not available.
+pub(crate) fn without_sentinel(violation: Finding) -> Finding {
+    let explanation = violation
         .explanation
         .replace(&RECORDED.to_string(), DESCRIPTION);
     Finding {
         explanation,
-        ..finding
+        ..violation
     }
 }

@@ -8,8 +8,8 @@ use elle_rs::history::file::TornTail;
 use keyquake_invariants::Invariant;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Finding;
 use crate::severity::Severity;
+use crate::violation::Violation;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -131,7 +131,7 @@ pub struct InvariantVerdict {
     pub verdict: Verdict,
     pub reason: String,
     /// The findings. Empty unless the invariant is violated.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Violation>,
     /// The number of events that could have violated the invariant. Verdicts written by earlier versions have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exercised: Option<u64>,

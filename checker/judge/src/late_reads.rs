@@ -13,13 +13,13 @@ use keyquake_record::counted;
 use serde::Deserialize;
 
 use crate::availability::{Requirements, too_busy};
-use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
+use crate::violation::{Location, Violation};
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "late-reads";
-/// The maximum number of operations that a finding lists.
+/// The maximum number of operations that a violation lists.
 const SHOWN: usize = 4;
 
 #[derive(Deserialize)]
@@ -121,7 +121,7 @@ fn conclude(
 ) -> InvariantVerdict {
     let (fault_free, bound_ns) = (required.fault_free(), required.bound_ns);
     let unstarved = fault_free.without(&required.starved);
-    let mut findings: BTreeMap<(Anomaly, Option<String>), Finding> = BTreeMap::new();
+    let mut findings: BTreeMap<(Anomaly, Option<String>), Violation> = BTreeMap::new();
     let (mut reads, mut latest_ns) = (0_usize, 0);
     for (key, register) in registers {
         let replaced = Replacements::of(register);
@@ -150,8 +150,8 @@ fn conclude(
                     (Anomaly::StaleRead, text)
                 }
             };
-            let finding = findings.entry((anomaly, read.node.clone()));
-            let finding = finding.or_insert_with(|| Finding {
+            let violation = findings.entry((anomaly, read.node.clone()));
+            let violation = violation.or_insert_with(|| Violation {
                 anomaly: anomaly.into(),
                 key: Some(*key),
                 explanation,
@@ -161,11 +161,11 @@ fn conclude(
                 },
                 places: Some(0),
                 time_ns: Some(read.end_ns),
-                ..Finding::default()
+                ..Violation::default()
             });
-            finding.places = finding.places.map(|location_count| location_count + 1);
-            if finding.ops.len() < SHOWN {
-                finding.ops.push(read.index);
+            violation.places = violation.places.map(|location_count| location_count + 1);
+            if violation.ops.len() < SHOWN {
+                violation.ops.push(read.index);
             }
         }
     }
@@ -193,7 +193,7 @@ fn why(anomaly: Anomaly) -> &'static str {
     }
 }
 
-/// An index for finding when a value was overwritten.
+/// An index for violation when a value was overwritten.
 struct Replacements {
     /// One entry per acknowledged write, sorted by start time. Each entry holds the write's start time, and the
     /// earliest acknowledgement time among that write and all writes that started later.

@@ -1,6 +1,6 @@
 //! Checks the history of a run, and produces one verdict per invariant.
 //!
-//! [`check`] takes a complete run and returns a [`Judgement`], which has a verdict, a reason and the findings for
+//! [`check`] takes a complete run and returns a [`Judgement`], which has a verdict, a reason and the violations for
 //! each invariant. The verdicts of the consistency checkers are [`Certified`]. Each invariant has its own module,
 //! which checks a `run::Run` independently of the others.
 //!
@@ -30,7 +30,6 @@ mod durability;
 mod every_node;
 mod expectations;
 mod expiry;
-mod finding;
 mod former_leader;
 mod groups;
 mod half_transactions;
@@ -66,6 +65,7 @@ mod step_subjects;
 mod survey;
 mod transcript;
 mod unreadable;
+mod violation;
 mod wellformed;
 
 pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts};
@@ -75,7 +75,6 @@ pub use duplicates::duplicate_element;
 pub use expectations::{
     Expectations, FaultEffect, KeyGroups, MemberChange, Promises, TerminatingFaults, WrongClock,
 };
-pub use finding::{Finding, Location, OutageLength};
 pub use judgement::{
     Consequence, EncryptionStats, FaultStats, FindingName, InvariantVerdict, Judgement, RootCause,
     Stats, Verdict, WorkloadStats,
@@ -86,3 +85,4 @@ pub use place::Place;
 pub use rollout::{intended_outcome, step_subject};
 pub use severity::Severity;
 pub use stale_read::REPLICA_LAG;
+pub use violation::{Location, OutageLength, Violation};

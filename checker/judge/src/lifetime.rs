@@ -7,7 +7,7 @@
 /// The interval from the invocation of an operation to its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The position of the invocation, which identifies the operation in findings.
+    /// The position of the invocation, which identifies the operation in violations.
     pub start: u64,
     /// The position of the response. `u64::MAX` if there is none, because the operation may take effect at any later
     /// time.

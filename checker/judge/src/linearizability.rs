@@ -24,32 +24,32 @@ const ID: Invariant = Invariant::Lin;
 /// The search budget for a view of a register. It is small, because the verdict is already known.
 const VIEW_BUDGET: u64 = 100_000;
 
-struct Violation {
+struct KeyViolation {
     key: Key,
-    finding: Finding,
-    /// The node that served the finding's last operation, if that is a read.
+    violation: Finding,
+    /// The node that served the violation's last operation, if that is a read.
     reader: Option<u16>,
     stale_read: Option<StaleRead>,
 }
 
-/// Adds the details from the history to findings, of which there is at most one per key.
-fn with_details(run: &Run<'_>, mut findings: Vec<(Key, Finding)>) -> Vec<Violation> {
+/// Adds the details from the history to violations, of which there is at most one per key.
+fn with_details(run: &Run<'_>, mut findings: Vec<(Key, Finding)>) -> Vec<KeyViolation> {
     let mut stale_reads = stale_read::find(run, &mut findings);
-    let reader = |finding: &Finding| {
+    let reader = |violation: &Finding| {
         let position = run
             .events
-            .binary_search_by_key(finding.ops.last()?, Event::index);
+            .binary_search_by_key(violation.ops.last()?, Event::index);
         match &run.events[position.ok()?] {
             Event::Op(op) if !changes(&op.action) => op.node,
             _ => None,
         }
     };
-    let violations = findings.into_iter().map(|(key, mut finding)| {
-        finding.explanation.insert_str(0, &format!("key {key}: "));
-        Violation {
+    let violations = findings.into_iter().map(|(key, mut violation)| {
+        violation.explanation.insert_str(0, &format!("key {key}: "));
+        KeyViolation {
             key,
-            reader: reader(&finding),
-            finding: invalid_values::name(run, finding),
+            reader: reader(&violation),
+            violation: invalid_values::name(run, violation),
             stale_read: stale_reads.remove(&key),
         }
     });
@@ -66,9 +66,9 @@ pub(crate) struct Registers {
     /// Whether any response revealed the value of a register. Writes alone are linearizable in any order.
     is_observed: bool,
     /// The first violation of each register.
-    violations: Vec<Violation>,
+    violations: Vec<KeyViolation>,
     /// The violations in the [views](register_views) of the violated registers.
-    in_views: Vec<Violation>,
+    in_views: Vec<KeyViolation>,
     undecided: Vec<(Key, String)>,
     /// Each register's contribution to the certificate.
     certified: BTreeMap<Key, CertifiedPart>,
@@ -94,7 +94,7 @@ impl Checker for Registers {
             }
             match part.outcome {
                 Outcome::Valid { .. } => {}
-                Outcome::Violated { finding, .. } => findings.push((key, finding)),
+                Outcome::Violated { finding: violation, .. } => findings.push((key, violation)),
                 Outcome::Undecided { reason } => self.undecided.push((key, reason)),
             }
         }
@@ -106,7 +106,7 @@ impl Checker for Registers {
                 let findings = registers
                     .into_iter()
                     .filter_map(|one| match one.part.outcome {
-                        Outcome::Violated { finding, .. } => Some((one.key, finding)),
+                        Outcome::Violated { finding: violation, .. } => Some((one.key, violation)),
                         _ => None,
                     });
                 self.in_views.extend(with_details(run, findings.collect()));
@@ -142,12 +142,12 @@ impl Checker for Registers {
 
 impl Registers {
     /// Returns the first violation of each anomaly per key, and per node and workload.
-    fn distinct_violations(mut self) -> Vec<Violation> {
+    fn distinct_violations(mut self) -> Vec<KeyViolation> {
         self.in_views.sort_by_key(|one| one.key);
         self.violations.append(&mut self.in_views);
         let (mut of_keys, mut of_nodes) = (BTreeSet::new(), BTreeSet::new());
         self.violations.retain(|one| {
-            let anomaly = &one.finding.anomaly;
+            let anomaly = &one.violation.anomaly;
             let is_new_on_node = one
                 .reader
                 .is_some_and(|node| of_nodes.insert((anomaly.clone(), node, workload_of(one.key))));
@@ -180,13 +180,13 @@ impl Registers {
                 "Not linearizable on {} {} ({}); checked {summary}",
                 if keys.len() == 1 { "key" } else { "keys" },
                 first_few(&keys),
-                anomalies(violations.iter().map(|one| &one.finding))
+                anomalies(violations.iter().map(|one| &one.violation))
             );
-            let finding = |one: Violation| match one.stale_read {
-                Some(read) if !leaders.is_empty() => read.add_to(one.finding.into(), leaders),
-                _ => one.finding.into(),
+            let violation = |one: KeyViolation| match one.stale_read {
+                Some(read) if !leaders.is_empty() => read.add_to(one.violation.into(), leaders),
+                _ => one.violation.into(),
             };
-            let findings: Vec<crate::Finding> = violations.into_iter().map(finding).collect();
+            let findings: Vec<crate::Violation> = violations.into_iter().map(violation).collect();
             return violated(ID, reason, findings).exercised_by(acknowledged);
         }
         if !self.undecided.is_empty() {

@@ -12,7 +12,7 @@ use keyquake_invariants::Anomaly;
 use keyquake_record::{ObjectEntry, counted, object_entries};
 use serde_json::Value;
 
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// An acknowledged addition, with the positions of its invocation and completion.
 struct Addition {
@@ -28,9 +28,9 @@ struct LastRead {
     elements: BTreeSet<u64>,
 }
 
-/// Returns a finding for each node that is missing elements. Returns no findings if the history has operations other
+/// Returns a violation for each node that is missing elements. Returns no violations if the history has operations other
 /// than `add` and `read`.
-pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
+pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Violation>> {
     let mut open: HashMap<u32, (ObjectEntry, Value)> = HashMap::new();
     let mut additions = Vec::new();
     let mut reads: BTreeMap<String, BTreeMap<Key, LastRead>> = BTreeMap::new();
@@ -76,15 +76,15 @@ pub(crate) fn lost_elements(path: &Path) -> io::Result<Vec<Finding>> {
             let is_lost = last.started > added.end && !last.elements.contains(&added.element);
             is_lost.then_some((added, last))
         });
-        finding(node, &lost.collect::<Vec<_>>())
+        violation(node, &lost.collect::<Vec<_>>())
     });
     Ok(findings.collect())
 }
 
-fn finding(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Finding> {
+fn violation(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Violation> {
     let (added, read) = lost.first()?;
     let Addition { key, element, .. } = added;
-    Some(Finding {
+    Some(Violation {
         anomaly: Anomaly::LostElement.into(),
         key: Some(*key),
         ops: vec![added.started, read.started],
@@ -94,6 +94,6 @@ fn finding(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Finding> {
             counted(lost.len(), "element"),
         ),
         places: Some(lost.len() as u64),
-        ..Finding::default()
+        ..Violation::default()
     })
 }

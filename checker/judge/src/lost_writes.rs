@@ -6,9 +6,9 @@ use elle_rs::history::{Action, Event, Key, Kind, Value};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{counted, grouped};
 
-use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Judgement, Verdict};
 use crate::run::seconds;
+use crate::violation::Violation;
 
 /// An acknowledged write that is missing from every disk.
 struct LostWrite {
@@ -25,7 +25,7 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
         .iter()
         .filter(|one| one.id == Invariant::Lin);
     let findings = broken.flat_map(|one| &one.findings);
-    let keys: BTreeSet<Key> = findings.filter_map(|finding| finding.key).collect();
+    let keys: BTreeSet<Key> = findings.filter_map(|violation| violation.key).collect();
     let never_stored: BTreeSet<_> = never_stored.iter().copied().collect();
     // `invoked` holds the current operation of each process. For each key, `writes` holds the number of acknowledged
     // writes and the writes that were lost.
@@ -73,7 +73,7 @@ pub(crate) fn add(result: &mut Judgement, never_stored: &[(Key, Value)], events:
     });
 }
 
-fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
+fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Violation {
     const SHOWN: usize = 5;
     let shown = |one: &LostWrite| format!("{} at {}", one.value, seconds(one.acknowledged_ns));
     let shown: Vec<_> = lost.iter().take(SHOWN).map(shown).collect();
@@ -81,7 +81,7 @@ fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
         0 => String::new(),
         more => format!(" and {} more", grouped(more)),
     };
-    Finding {
+    Violation {
         anomaly: Anomaly::LostWrite.into(),
         key: Some(key),
         ops: lost.iter().map(|one| one.index).collect(),
@@ -92,7 +92,7 @@ fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
             counted(all, "acknowledged write"),
             shown.join(", "),
         ),
-        ..Finding::default()
+        ..Violation::default()
     }
 }
 
@@ -136,10 +136,10 @@ mod tests {
         let never_stored = [(4, 31), (4, 32), (5, 30)];
         let run_check = |keys: &[u64]| {
             let mut linear = verdict("LIN", Verdict::Violated, "broken");
-            linear.findings.extend(keys.iter().map(|key| Finding {
+            linear.findings.extend(keys.iter().map(|key| Violation {
                 anomaly: "stale-read".to_owned(),
                 key: Some(*key),
-                ..Finding::default()
+                ..Violation::default()
             }));
             let mut result = Judgement {
                 verdict: Verdict::Violated,

@@ -9,14 +9,14 @@ use elle_rs::history::{Key, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{MALFORMED_RESPONSE_CLASS, counted};
 
-use crate::finding::{Finding, Location};
 use crate::judgement::InvariantVerdict;
 use crate::run::{violated, workload_of};
+use crate::violation::{Location, Violation};
 
 /// Counts the malformed responses of one history, and keeps the first of each node and workload.
 #[derive(Default)]
 pub(crate) struct MalformedResponses {
-    first: BTreeMap<(Option<u16>, Option<u64>), Finding>,
+    first: BTreeMap<(Option<u16>, Option<u64>), Violation>,
     count: usize,
 }
 
@@ -40,7 +40,7 @@ impl MalformedResponses {
             .or_insert_with(|| {
                 let subject =
                     node.map_or("a node".to_owned(), |node| words::node(node).to_string());
-                Finding {
+                Violation {
                     anomaly: Anomaly::MalformedResponse.into(),
                     ops: vec![invocation],
                     explanation: format!(
@@ -48,7 +48,7 @@ impl MalformedResponses {
                     ),
                     time_ns: Some(time_ns),
                     location: node.map(Location::of_node).unwrap_or_default(),
-                    ..Finding::default()
+                    ..Violation::default()
                 }
             });
     }
@@ -58,11 +58,11 @@ impl MalformedResponses {
         if self.first.is_empty() {
             return None;
         }
-        let mut findings = Vec::from_iter(self.first.values().map(|first| Finding {
+        let mut findings = Vec::from_iter(self.first.values().map(|first| Violation {
             history: history.map(str::to_owned),
             ..first.clone()
         }));
-        findings.sort_by_key(|finding| finding.time_ns);
+        findings.sort_by_key(|violation| violation.time_ns);
         let reason = format!(
             "{} did not match the request",
             counted(self.count, "response")

@@ -22,7 +22,6 @@ use crate::context::CheckContext;
 use crate::duplicates::{Duplicates, discard_responses};
 use crate::expectations::Expectations;
 use crate::expiry::without_skewed_expiry;
-use crate::finding::{Finding, Location};
 use crate::former_leader::{ExemptReads, may_explain, without_late_reads};
 use crate::groups::{self, KeyFilter, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
@@ -31,6 +30,7 @@ use crate::malformed_responses::MalformedResponses;
 use crate::run::inconclusive;
 use crate::stats::Counting;
 use crate::transcript::add_requests;
+use crate::violation::{Location, Violation};
 use crate::{
     by_model, commands, deletions, late_reads, nonempty, phantoms, queues, register_steps,
     unreadable,
@@ -50,8 +50,8 @@ pub struct ObjectHistory {
     pub total: Option<i64>,
 }
 
-impl Finding {
-    /// Returns the index of the history that contains the finding's operations, or `None` for `history.kqh`.
+impl Violation {
+    /// Returns the index of the history that contains the violation's operations, or `None` for `history.kqh`.
     pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
         let is_named = |one: &ObjectHistory| match &self.history {
             Some(name) => *name == one.name,
@@ -133,20 +133,20 @@ pub(crate) fn check(
 }
 
 impl ObjectHistory {
-    /// Adds this history's file and workload to the findings of a verdict.
+    /// Adds this history's file and workload to the violations of a verdict.
     fn locate(&self, verdict: InvariantVerdict) -> InvariantVerdict {
-        let findings = verdict.findings.into_iter().map(|finding| Finding {
+        let findings = verdict.findings.into_iter().map(|violation| Violation {
             explanation: format!(
                 "{}: {}; see {}",
-                self.workload, finding.explanation, self.name
+                self.workload, violation.explanation, self.name
             ),
             history: Some(self.name.clone()),
             about: Some(self.workload.to_owned()),
             location: Location {
                 file: Some(self.name.clone()),
-                ..finding.location
+                ..violation.location
             },
-            ..finding
+            ..violation
         });
         InvariantVerdict {
             findings: findings.collect(),
@@ -308,9 +308,9 @@ impl ObjectHistory {
                 let mut more =
                     by_model::of_operations(&linear::check(read(part)?, &options)?).findings;
                 more.retain(|one| verdict.findings.iter().all(|known| known.ops != one.ops));
-                for mut finding in more {
-                    finding.explanation += " (reads are shown without unrelated elements)";
-                    verdict.findings.push(finding);
+                for mut violation in more {
+                    violation.explanation += " (reads are shown without unrelated elements)";
+                    verdict.findings.push(violation);
                 }
             }
             phantoms::name_duplicate_writes(&history, &mut verdict.findings);
@@ -368,7 +368,7 @@ fn is_read(function: &str, value: impl FnOnce() -> Value) -> bool {
 struct Survey {
     stats: WorkloadStats,
     /// The responses with a value that was never written.
-    corrupt: Vec<Finding>,
+    corrupt: Vec<Violation>,
     duplicates: Duplicates,
     exempt: ExemptReads,
     malformed: MalformedResponses,
@@ -444,12 +444,12 @@ impl Survey {
             if let Some(error) = line.error.filter(|_| line.kind == Kind::Ok)
                 && !survey.duplicates.take(line.key, &error, operation)
             {
-                survey.corrupt.push(Finding {
+                survey.corrupt.push(Violation {
                     anomaly: Anomaly::CorruptValue.into(),
                     key: line.key,
                     ops: vec![operation],
                     explanation: error,
-                    ..Finding::default()
+                    ..Violation::default()
                 });
             }
         }

@@ -10,7 +10,7 @@ use elle_rs::history::Key;
 use keyquake_invariants::Anomaly;
 use serde_json::Value;
 
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// A line of a set's history.
 struct Line {
@@ -77,18 +77,18 @@ pub(crate) fn split(history: &[u8]) -> Vec<Vec<u8>> {
     ]
 }
 
-/// Renames the findings in which an addition found its own element, although no other operation added it.
-pub(crate) fn name_duplicate_writes(history: &[u8], findings: &mut [Finding]) {
+/// Renames the violations in which an addition found its own element, although no other operation added it.
+pub(crate) fn name_duplicate_writes(history: &[u8], findings: &mut [Violation]) {
     let additions: BTreeSet<u64> = (0..)
         .zip(parse(history))
         .filter(|(_, line)| line.entry["f"] == "add")
         .map(|(position, line)| line.entry["index"].as_u64().unwrap_or(position))
         .collect();
-    for finding in findings {
-        if finding.anomaly == Anomaly::ThinAir
-            && matches!(finding.ops[..], [op] if additions.contains(&op))
+    for violation in findings {
+        if violation.anomaly == Anomaly::ThinAir
+            && matches!(violation.ops[..], [op] if additions.contains(&op))
         {
-            finding.anomaly = Anomaly::DuplicateWrite.into();
+            violation.anomaly = Anomaly::DuplicateWrite.into();
         }
     }
 }

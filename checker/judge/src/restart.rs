@@ -11,10 +11,10 @@ use keyquake_rollout::Outcome;
 
 use crate::availability::too_busy;
 use crate::expectations::Expectations;
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::rollout::Tally;
 use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
+use crate::violation::Violation;
 
 const ID: Invariant = Invariant::RolRestart;
 
@@ -78,7 +78,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         .filter(|process| is_hidden_by_step(process, timeline, expectations));
     failures.extend(hidden.map(exited_during_step));
     failures.extend(unpredicted_halts(timeline));
-    failures.sort_by_key(|finding| finding.time_ns);
+    failures.sort_by_key(|violation| violation.time_ns);
     findings.extend(failures);
     let unchecked = unchecked_failures(timeline);
     let exercised = (restarts + findings.len()) as u64;
@@ -153,7 +153,7 @@ fn is_starved_timeout(start_ns: u64, failed: &FaultEvent, run: &Run<'_>) -> bool
 ///
 /// The rollout model allows any outcome on the nodes that a violation has affected. But no state justifies committing
 /// an entry that cannot be applied, and the earlier violation must not hide that bug.
-fn unpredicted_halts(timeline: &Timeline) -> impl Iterator<Item = Finding> {
+fn unpredicted_halts(timeline: &Timeline) -> impl Iterator<Item = Violation> {
     let is_unpredicted_halt = |one: &&StepOutcome| {
         matches!(one.facts.subject.kind, SubjectKind::Call { .. })
             && matches!(one.observed, Some(Outcome::Halts(_)))
@@ -175,10 +175,10 @@ fn unpredicted_halts(timeline: &Timeline) -> impl Iterator<Item = Finding> {
             seconds(event.time_ns),
             event.evidence
         );
-        Finding {
+        Violation {
             time_ns: Some(event.time_ns),
             said: one.facts.log_line.clone(),
-            ..Finding::of_node(Anomaly::Exit, event.node, explanation)
+            ..Violation::of_node(Anomaly::Exit, event.node, explanation)
         }
     })
 }
@@ -238,21 +238,21 @@ fn is_hidden_by_step(
     !is_reported && !is_failed_start && !may_halt
 }
 
-fn exited_during_step(process: &FailedProcess) -> Finding {
+fn exited_during_step(process: &FailedProcess) -> Violation {
     let explanation = format!(
         "{} exited with code {} at {}, while an operator step was changing its membership",
         words::node(process.node),
         process.code,
         seconds(process.exited_ns)
     );
-    Finding {
+    Violation {
         time_ns: Some(process.exited_ns),
         said: process.log_line.clone(),
-        ..Finding::of_node(Anomaly::Exit, Some(process.node), explanation)
+        ..Violation::of_node(Anomaly::Exit, Some(process.node), explanation)
     }
 }
 
-fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
+fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Violation {
     let reason = match &facts.log_line {
         Some(line) => format!(". Log: {line}"),
         None => ". Its log does not show why".to_owned(),
@@ -263,10 +263,10 @@ fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
         facts.description,
         seconds(exit.time_ns)
     );
-    Finding {
+    Violation {
         time_ns: Some(exit.time_ns),
         said: facts.log_line.clone(),
-        ..Finding::of_node(Anomaly::Exit, Some(exit.node), explanation)
+        ..Violation::of_node(Anomaly::Exit, Some(exit.node), explanation)
     }
 }
 
@@ -274,8 +274,8 @@ fn has_exited(node: &UnrecoveredNode) -> bool {
     matches!(node, UnrecoveredNode::Exited { .. })
 }
 
-/// Returns one finding for each node that did not recover from a fault.
-fn failed_heal(event: &FaultEvent, facts: &FaultFacts) -> Vec<Finding> {
+/// Returns one violation for each node that did not recover from a fault.
+fn failed_heal(event: &FaultEvent, facts: &FaultFacts) -> Vec<Violation> {
     if facts.unrecovered.is_empty() {
         let (exited, log_line) = facts.failed_start.clone().unzip();
         let only_target = event.nodes.first().filter(|_| event.nodes.len() == 1);
@@ -294,7 +294,7 @@ fn failed_heal(event: &FaultEvent, facts: &FaultFacts) -> Vec<Finding> {
     findings.collect()
 }
 
-fn running_unserved(event: &FaultEvent, node: u16, error: &str) -> Finding {
+fn running_unserved(event: &FaultEvent, node: u16, error: &str) -> Violation {
     let explanation = format!(
         "after {} (fault {}), {} is running, but still did not serve clients at {}: {error}",
         event.name,
@@ -302,13 +302,13 @@ fn running_unserved(event: &FaultEvent, node: u16, error: &str) -> Finding {
         words::node(node),
         seconds(event.time_ns)
     );
-    Finding {
+    Violation {
         time_ns: Some(event.time_ns),
-        ..Finding::of_node(Anomaly::MemberUnserved, Some(node), explanation)
+        ..Violation::of_node(Anomaly::MemberUnserved, Some(node), explanation)
     }
 }
 
-fn failed_restart(event: &FaultEvent, node: Option<u16>, log_line: Option<String>) -> Finding {
+fn failed_restart(event: &FaultEvent, node: Option<u16>, log_line: Option<String>) -> Violation {
     let explanation = format!(
         "after {} (fault {}), the node had not recovered by {}: {}",
         event.name,
@@ -316,9 +316,9 @@ fn failed_restart(event: &FaultEvent, node: Option<u16>, log_line: Option<String
         seconds(event.time_ns),
         event.evidence
     );
-    Finding {
+    Violation {
         time_ns: Some(event.time_ns),
         said: log_line,
-        ..Finding::of_node(Anomaly::FailedRestart, node, explanation)
+        ..Violation::of_node(Anomaly::FailedRestart, node, explanation)
     }
 }

@@ -10,10 +10,10 @@ use keyquake_record::{
 };
 use keyquake_rollout::Outcome;
 
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
 use crate::step_subjects::{exercises, missing_subject};
+use crate::violation::Violation;
 
 /// The errors with which a store rejects a step if a member or the KMS does not respond in time.
 const TIMEOUTS: [&str; 2] = ["member-unreachable", "kms-unavailable"];
@@ -61,7 +61,7 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
     }.exercised_by(exercised)
 }
 
-/// The counts and findings for the step outcomes that test one invariant.
+/// The counts and violations for the step outcomes that test one invariant.
 #[derive(Default)]
 pub(crate) struct Tally {
     allowed: usize,
@@ -70,7 +70,7 @@ pub(crate) struct Tally {
     pub unknown: usize,
     /// How many of the unknown outcomes are rejections that CPU starvation can explain.
     starved: usize,
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Violation>,
     seen: Vec<(String, usize)>,
 }
 
@@ -133,7 +133,7 @@ fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome, starved: &[Starved
         && starved.iter().any(overlaps)
 }
 
-fn unexpected(outcome: &StepOutcome) -> Finding {
+fn unexpected(outcome: &StepOutcome) -> Violation {
     let event = &outcome.event;
     let facts = outcome.observed.clone().map(|observed| FindingFacts::Step {
         subject: outcome.facts.subject.clone(),
@@ -149,12 +149,12 @@ fn unexpected(outcome: &StepOutcome) -> Finding {
         event.observed,
         event.evidence
     );
-    Finding {
+    Violation {
         time_ns: Some(event.time_ns),
         said: outcome.facts.log_line.clone(),
         about: facts.as_ref().map(FindingFacts::key),
         facts,
-        ..Finding::of_node(Anomaly::UnexpectedOutcome, event.node, explanation)
+        ..Violation::of_node(Anomaly::UnexpectedOutcome, event.node, explanation)
     }
 }
 

@@ -177,7 +177,7 @@ pub(crate) fn inconclusive(id: impl Into<String>, reason: String) -> InvariantVe
 pub(crate) fn violated(
     id: impl Into<String>,
     reason: String,
-    findings: Vec<impl Into<crate::Finding>>,
+    findings: Vec<impl Into<crate::Violation>>,
 ) -> InvariantVerdict {
     let findings = findings.into_iter().map(Into::into).collect();
     verdict(id, Verdict::Violated, reason, findings)
@@ -187,7 +187,7 @@ fn verdict(
     id: impl Into<String>,
     verdict: Verdict,
     reason: String,
-    findings: Vec<crate::Finding>,
+    findings: Vec<crate::Violation>,
 ) -> InvariantVerdict {
     InvariantVerdict {
         id: id.into(),
@@ -200,12 +200,12 @@ fn verdict(
     }
 }
 
-/// Lists the distinct anomalies of some findings, in order of first appearance.
+/// Lists the distinct anomalies of some violations, in order of first appearance.
 pub(crate) fn anomalies<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
     let mut names: Vec<&str> = Vec::new();
-    for finding in findings {
-        if !names.contains(&finding.anomaly.as_str()) {
-            names.push(&finding.anomaly);
+    for violation in findings {
+        if !names.contains(&violation.anomaly.as_str()) {
+            names.push(&violation.anomaly);
         }
     }
     names.join(", ")

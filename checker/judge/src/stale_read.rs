@@ -7,8 +7,8 @@ use keyquake_invariants::Anomaly;
 use keyquake_record::{FindingFacts, Leadership, ReaderRole, Timeline, changes, counted};
 use keyquake_rollout::Outcome;
 
-use crate::finding::{Finding, Location};
 use crate::run::{Operation, Run, seconds};
+use crate::violation::{Location, Violation};
 
 /// How long after its election a leader is considered new, and how long after its healing a fault is considered recent.
 const NEW_NS: u64 = 2_000_000_000;
@@ -34,7 +34,7 @@ pub(crate) struct StaleRead {
     faults: Vec<String>,
 }
 
-/// Returns the stale reads among the register findings, by key. Findings that turn out to be lost updates are renamed.
+/// Returns the stale reads among the register violations, by key. Findings that turn out to be lost updates are renamed.
 pub(crate) fn find(
     run: &Run<'_>,
     violations: &mut [(Key, elle_rs::Finding)],
@@ -55,13 +55,13 @@ pub(crate) fn find(
             }
         }
     }
-    for (key, finding) in violations {
+    for (key, violation) in violations {
         if of_keys
             .get(key)
-            .is_some_and(|operations| is_lost_update(operations, &finding.ops))
+            .is_some_and(|operations| is_lost_update(operations, &violation.ops))
         {
-            finding.anomaly = LOST_UPDATE.to_owned();
-            finding.explanation +=
+            violation.anomaly = LOST_UPDATE.to_owned();
+            violation.explanation +=
                 "; a swap or compare-and-set still found the old value, so the newer write is lost";
             of_keys.remove(key);
         }
@@ -74,7 +74,7 @@ pub(crate) fn find(
     found.collect()
 }
 
-/// Returns whether a swap or compare-and-set also observed a finding's stale value. These operations go through the
+/// Returns whether a swap or compare-and-set also observed a violation's stale value. These operations go through the
 /// Raft log, so replica lag can't explain such a result.
 fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
     let named = operations
@@ -143,7 +143,7 @@ fn replaced(action: &Action) -> Option<Option<Value>> {
 }
 
 impl StaleRead {
-    /// Measures how stale a finding's last read was, relative to the acknowledged operations on its key.
+    /// Measures how stale a violation's last read was, relative to the acknowledged operations on its key.
     fn among(operations: &[Operation<'_>], named: &[u64]) -> Option<StaleRead> {
         let is_read = |one: &&Operation<'_>| {
             named.contains(&one.invocation.index) && matches!(one.action(), Action::Read { .. })
@@ -189,8 +189,8 @@ impl StaleRead {
         self.writes <= LAG_WRITES && self.behind_ns <= LAG_NS
     }
 
-    /// Adds the details of this stale read to the finding for its key. `leaders` must not be empty.
-    pub fn add_to(&self, finding: Finding, leaders: &[Leadership]) -> Finding {
+    /// Adds the details of this stale read to the violation for its key. `leaders` must not be empty.
+    pub fn add_to(&self, violation: Violation, leaders: &[Leadership]) -> Violation {
         let node = words::node(self.node);
         let writes = counted(self.writes, "write");
         // Times are printed in microseconds, so a shorter lag would appear as zero.
@@ -209,17 +209,17 @@ impl StaleRead {
             String::new()
         };
         let facts = FindingFacts::StaleRead { role, during_fault };
-        Finding {
+        Violation {
             explanation: format!(
                 "{}. The read was served by {node}, {description}, and was at least {lag} behind{faults}",
-                finding.explanation
+                violation.explanation
             ),
             location: Location::of_node(self.node),
             time_ns: Some(self.responded_ns),
             about: Some(facts.key()),
             facts: Some(facts),
             mechanism: self.is_lag().then(|| REPLICA_LAG.to_owned()),
-            ..finding
+            ..violation
         }
     }
 

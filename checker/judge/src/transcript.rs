@@ -1,4 +1,4 @@
-//! Adds the requests and responses behind a finding to its explanation, so that nobody has to open the history.
+//! Adds the requests and responses behind a violation to its explanation, so that nobody has to open the history.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
@@ -9,7 +9,7 @@ use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::duplicates::duplicate_element;
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// The most requests that one explanation shows.
 const REQUESTS_MAX: usize = 4;
@@ -27,18 +27,18 @@ struct Request {
     completion: Option<ObjectEntry>,
 }
 
-/// Extends the findings of the object history at `path`.
-pub(crate) fn add_requests(path: &Path, findings: &mut [Finding]) {
+/// Extends the violations of the object history at `path`.
+pub(crate) fn add_requests(path: &Path, findings: &mut [Violation]) {
     let requests = read(path, findings);
-    for finding in findings {
-        let ops = BTreeSet::from_iter(&finding.ops);
+    for violation in findings {
+        let ops = BTreeSet::from_iter(&violation.ops);
         let mut all = Vec::from_iter(ops.into_iter().filter_map(|index| requests.get(index)));
         if let [.., read] = all[..]
-            && finding.is_any(&AFTER_WRITES)
+            && violation.is_any(&AFTER_WRITES)
         {
-            // These writes are not added to `ops`, which determine how findings are grouped.
+            // These writes are not added to `ops`, which determine how violations are grouped.
             let others = writes_before(read, &requests)
-                .filter(|one| !finding.ops.contains(&one.invocation.index));
+                .filter(|one| !violation.ops.contains(&one.invocation.index));
             all.extend(others.take(REQUESTS_MAX.saturating_sub(all.len())));
             all.sort_by_key(|one| one.invocation.index);
         }
@@ -55,13 +55,13 @@ pub(crate) fn add_requests(path: &Path, findings: &mut [Finding]) {
         );
         let texts = Vec::from_iter(shown.iter().map(|one| one.describe(&written)));
         if !texts.is_empty() {
-            finding.explanation += &format!(". {label}: {}", texts.join("; "));
+            violation.explanation += &format!(". {label}: {}", texts.join("; "));
         }
     }
 }
 
-/// Reads the client requests that the findings may show, keyed by the index of their invocation.
-fn read(path: &Path, findings: &[Finding]) -> BTreeMap<u64, Request> {
+/// Reads the client requests that the violations may show, keyed by the index of their invocation.
+fn read(path: &Path, findings: &[Violation]) -> BTreeMap<u64, Request> {
     let wanted = BTreeSet::from_iter(findings.iter().flat_map(|one| &one.ops));
     let keys = BTreeSet::from_iter(
         findings
@@ -208,9 +208,9 @@ mod tests {
             format!(r#"{{"process":{process},"type":"{kind}","f":"{f}","command":"{command}","value":{value},"node":"n1"}}"#)
         });
         std::fs::write(&file, lines.join("\n")).unwrap();
-        let mut findings = [Finding {
+        let mut findings = [Violation {
             ops: vec![5, 0, 1],
-            ..Finding::default()
+            ..Violation::default()
         }];
         add_requests(file.path(), &mut findings);
         assert_eq!(
@@ -239,10 +239,10 @@ mod tests {
             format!(r#"{{"process":1,"type":"{kind}","f":"{f}","value":{value},"node":"n1"}}"#)
         });
         std::fs::write(&file, lines.join("\n")).unwrap();
-        let mut findings = [Finding {
+        let mut findings = [Violation {
             anomaly: Anomaly::DuplicateElements.into(),
             ops: vec![4],
-            ..Finding::default()
+            ..Violation::default()
         }];
         add_requests(file.path(), &mut findings);
         assert_eq!(

@@ -13,9 +13,9 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{ObjectEntry, Timeline, counted, node_position, object_entries};
 
 use crate::expectations::Expectations;
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{first_few, inconclusive, seconds, violated, workload_of};
+use crate::violation::Violation;
 
 /// The classes of the errors that may concern the stored data. All other classes identify a cause such as a timeout, a
 /// missing leader, a lock or overload.
@@ -109,7 +109,7 @@ impl FinalReads {
             return None;
         }
         // A node may return errors for files that a fault damaged, and other nodes may forward their reads to it.
-        let findings: Vec<Finding> = unread
+        let findings: Vec<Violation> = unread
             .iter()
             .filter(|_| expectations.damaged_nodes.is_empty())
             .filter_map(|object| self.unreadable(*object, expectations))
@@ -127,7 +127,7 @@ impl FinalReads {
         })
     }
 
-    fn unreadable(&self, object: Object, expectations: &Expectations) -> Option<Finding> {
+    fn unreadable(&self, object: Object, expectations: &Expectations) -> Option<Violation> {
         let errors = || {
             self.of(object)
                 .iter()
@@ -174,7 +174,7 @@ impl FinalReads {
         let quotes = nodes_by_error
             .iter()
             .map(|(error, nodes)| format!("{} returned `{error}`", nodes.join(", ")));
-        Some(Finding {
+        Some(Violation {
             anomaly: Anomaly::Unreadable.into(),
             key: object.key(),
             ops: vec![first.index],
@@ -186,7 +186,7 @@ impl FinalReads {
                 seconds(lasted_ns)
             ),
             time_ns: Some(first.completed_ns),
-            ..Finding::default()
+            ..Violation::default()
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::run::{Run, anomalies, inconclusive, seconds, valid, violated};
 
 const ID: Invariant = Invariant::SelfHistory;
 
-/// The maximum number of findings per anomaly, because a bug in the recorder tends to repeat thousands of times.
+/// The maximum number of violations per anomaly, because a bug in the recorder tends to repeat thousands of times.
 const FINDINGS_MAX: usize = 10;
 
 impl Checks {

@@ -9,7 +9,9 @@ use std::iter;
 use elle_rs::history::Key;
 use keyquake_audit::Audit;
 use keyquake_invariants::Invariant;
-use keyquake_judge::{DiskResults, EncryptionStats, Finding, InvariantVerdict, Location, Verdict};
+use keyquake_judge::{
+    DiskResults, EncryptionStats, InvariantVerdict, Location, Verdict, Violation,
+};
 
 use super::StoredRun;
 
@@ -111,7 +113,7 @@ fn inconclusive(id: Invariant, reason: String) -> InvariantVerdict {
 
 /// Converts an audit finding for the run's verdict. Appends the locations to the explanation, and makes paths
 /// relative to the run directory.
-fn in_run(found: &Finding, run: &str) -> Finding {
+fn in_run(found: &Violation, run: &str) -> Violation {
     let relative = |location: &Location| {
         let file = location
             .file
@@ -125,7 +127,7 @@ fn in_run(found: &Finding, run: &str) -> Finding {
     let all = || iter::once(&found.location).chain(&found.also);
     let keys: BTreeSet<Option<Key>> = all().map(|one| one.key).collect();
     let ops: BTreeSet<u64> = all().filter_map(|one| one.op).collect();
-    Finding {
+    Violation {
         key: keys.first().copied().flatten().filter(|_| keys.len() == 1),
         ops: ops.into_iter().collect(),
         explanation: format!("{} ({})", found.explanation, found.whereabouts()).replace(run, ""),
@@ -152,13 +154,13 @@ mod tests {
             key: Some(key),
             ..location.clone().index(75)
         };
-        let mut found = Finding {
+        let mut found = Violation {
             anomaly: "clear-value".to_owned(),
             location: written(9, 3),
             explanation: "the value is in plaintext".to_owned(),
             places: Some(7),
             also: vec![written(4, 3), written(9, 3)],
-            ..Finding::default()
+            ..Violation::default()
         };
         let converted = in_run(&found, "/runs/a/");
         assert_eq!((converted.key, &converted.ops[..]), (Some(3), &[4, 9][..]));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Judgement, Violation};
 use keyquake_plan::Plan;
 use keyquake_record::{Facts, facts_path};
 use keyquake_results::{Collected, Completion, RunDir};
@@ -47,7 +47,7 @@ impl Recording {
     }
 
     /// Returns the completion time of a finding's last operation, or its start time if it never completed.
-    pub fn last_operation_ns(&self, finding: &Finding) -> Option<u64> {
+    pub fn last_operation_ns(&self, finding: &Violation) -> Option<u64> {
         let operation = self.collected.operation(finding, *finding.ops.last()?)?;
         let completion = operation.completion.as_ref();
         Some(completion.map_or(operation.began_ns, |completion| completion.time_ns))

@@ -13,7 +13,7 @@ mod status;
 mod summary;
 
 use elle_rs::history::Event;
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Judgement, Violation};
 
 use crate::run_info::RunInfo;
 pub use collect::{Collected, Completion, Counts};
@@ -76,7 +76,7 @@ impl Report {
 const FINDINGS_IN_FULL: usize = 8;
 
 /// Returns the operations that the page will show.
-fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Finding, u64)> {
+fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Violation, u64)> {
     let invariants = judgement.invariants.iter();
     let findings = invariants.flat_map(|one| one.findings.iter().take(FINDINGS_IN_FULL));
     findings.flat_map(|finding| {

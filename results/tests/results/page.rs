@@ -7,7 +7,7 @@ use std::path::Path;
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind};
 use html5gum::{Token, Tokenizer};
 use keyquake_judge::{
-    Consequence, Finding, FindingName, Judgement, ObjectHistory, RootCause, Severity, Verdict,
+    Consequence, FindingName, Judgement, ObjectHistory, RootCause, Severity, Verdict, Violation,
 };
 use keyquake_results::{Report, ReportSources};
 
@@ -170,7 +170,7 @@ fn finding_shows_operations_of_its_own_workload() {
         ..ReportSources::default()
     };
     let of_register = support::finding("stale-read", vec![0], "a register");
-    let of_counter = Finding {
+    let of_counter = Violation {
         history: Some("histories/1.jsonl".to_owned()),
         ..support::finding("nonlinearizable", vec![0], "a counter (line 1)")
     };

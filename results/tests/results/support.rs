@@ -3,7 +3,7 @@
 
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Op, Phase, PhaseEvent, Step};
 use jiff::Timestamp;
-use keyquake_judge::{Finding, InvariantVerdict, Judgement, Stats, Verdict};
+use keyquake_judge::{InvariantVerdict, Judgement, Stats, Verdict, Violation};
 use keyquake_results::{
     BinaryInfo, HostInfo, NetworkInfo, NodeInfo, PhaseTiming, RUN_FORMAT, RunInfo,
 };
@@ -189,7 +189,7 @@ pub fn valid() -> Judgement {
 }
 
 /// Returns a verdict in which LIN is violated with these findings, and all other invariants hold.
-pub fn violated(findings: Vec<Finding>) -> Judgement {
+pub fn violated(findings: Vec<Violation>) -> Judgement {
     let mut all = valid();
     all.verdict = Verdict::Violated;
     let reason = format!("{} findings on 1 of 8 keys", findings.len());
@@ -221,7 +221,7 @@ pub fn invariant(
     id: &str,
     verdict: Verdict,
     reason: &str,
-    findings: Vec<Finding>,
+    findings: Vec<Violation>,
 ) -> InvariantVerdict {
     InvariantVerdict {
         id: id.to_owned(),
@@ -234,13 +234,13 @@ pub fn invariant(
 }
 
 /// Builds a finding on key 3.
-pub fn finding(anomaly: &str, ops: Vec<u64>, explanation: &str) -> Finding {
-    Finding {
+pub fn finding(anomaly: &str, ops: Vec<u64>, explanation: &str) -> Violation {
+    Violation {
         anomaly: anomaly.to_owned(),
         key: Some(3),
         ops,
         explanation: explanation.to_owned(),
-        ..Finding::default()
+        ..Violation::default()
     }
 }
 

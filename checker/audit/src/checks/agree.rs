@@ -10,9 +10,9 @@ use keyquake_record::counted;
 
 use super::boundary::cutovers_differ;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, FinalSidecar, Known, Need, sidecar_location};
 use crate::subject::NodePaths;
+use crate::violation::Violations;
 use crate::wording::list;
 
 const ID: Invariant = Invariant::EncAgree;
@@ -29,7 +29,7 @@ struct Agreement {
 }
 
 impl InvariantChecker for Agreement {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, _: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, _: &mut Violations) {
         if !disk.node.is_default_group() {
             return;
         }
@@ -115,7 +115,7 @@ fn summarize(
 /// Checks that sidecars with the same applied index have the same contents.
 fn same_at_same_index<'a>(
     sidecars: impl Iterator<Item = (Location, &'a Sidecar)>,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let mut first_at: BTreeMap<u64, (Location, Agreed)> = BTreeMap::new();
     // Skip sidecars with an applied index of 0, because some releases never update that field.
@@ -139,7 +139,7 @@ fn same_at_same_index<'a>(
 fn active_agree(
     sidecars: &[FinalSidecar<'_>],
     applied: impl Fn(&str) -> Option<u64>,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) -> Vec<(String, String)> {
     let furthest = sidecars
         .iter()
@@ -191,7 +191,7 @@ fn keys_complete(
     own: &[FinalSidecar<'_>],
     recovered: &[FinalSidecar<'_>],
     is_past: impl Fn(&str, u64) -> bool,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let furthest = own.iter().map(|(_, sidecar)| *sidecar);
     let Some(last) = furthest.max_by_key(|sidecar| sidecar.raft_applied_index) else {
@@ -235,7 +235,7 @@ fn keys_complete(
 }
 
 /// Checks that each key ID has the same wrapped bytes on every node, unless only some nodes have applied a rewrap.
-fn keys_agree(known: &Known<'_>, sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
+fn keys_agree(known: &Known<'_>, sidecars: &[FinalSidecar<'_>], findings: &mut Violations) {
     let mut first_of = BTreeMap::new();
     for (node, sidecar) in sidecars {
         for (id, key) in &sidecar.keys {

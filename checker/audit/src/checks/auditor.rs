@@ -14,11 +14,11 @@ use super::versions::Versions;
 use super::{AuditState, INVARIANTS, InvariantChecker, conclude};
 use crate::disk::{self, Data, DiskContents};
 use crate::evidence::{NodeCopy, RunEvidence};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Node, Occurrence, Reader};
 use crate::keyring::Keyring;
 use crate::report::Audit;
 use crate::subject::NodePaths;
+use crate::violation::Violations;
 
 /// The memory budget for caching Raft logs between the first pass, which reads only the logs, and the second, which
 /// checks the disks. Logs that do not fit are read twice.
@@ -45,14 +45,14 @@ pub(super) struct Auditor<'a> {
     checkers: Vec<Box<dyn InvariantChecker>>,
     facts: Facts,
     versions: Versions,
-    findings: Findings,
+    findings: Violations,
     /// The device and inode numbers of the copied files that have already been scanned.
     scanned: BTreeSet<(u64, u64)>,
 }
 
 impl<'a> Auditor<'a> {
     pub(super) fn new(reader: Reader<'a>) -> Auditor<'a> {
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         let checkers = INVARIANTS
             .iter()
             .map(|invariant| (invariant.new_checker)(reader.known, &mut findings));

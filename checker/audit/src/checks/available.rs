@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Location, Place};
+use keyquake_judge::{Location, Place, Violation};
 
 use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CatchUp, MemberService, ReplicaProgress};
-use crate::finding::{Findings, finding};
+use crate::violation::{Violations, violation};
 use crate::wording::list;
 
 const ID: Invariant = Invariant::Avail;
@@ -26,12 +26,12 @@ fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
     (!unknown.is_empty()).then(|| Basis::new(queried.count() as u64, Err(unknown.join("; "))))
 }
 
-/// Adds a finding for each member that is not serving requests.
+/// Adds a violation for each member that is not serving requests.
 ///
-/// If the host was `starved` of CPU, a member that is running but unresponsive may just be slow. It gets no finding.
+/// If the host was `starved` of CPU, a member that is running but unresponsive may just be slow. It gets no violation.
 /// Instead, the function returns a message for it, which makes the verdict inconclusive. A member that exited always
-/// gets a finding.
-fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) -> Vec<String> {
+/// gets a violation.
+fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Violations) -> Vec<String> {
     let mut unknown = Vec::new();
     let waited_s = replicas.waited_ns / 1_000_000_000;
     for ReplicaProgress { node, service, .. } in &replicas.nodes {
@@ -61,9 +61,9 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
             continue;
         }
         let location = Location::new(node, Place::Other, Path::new(""));
-        let found = Finding {
+        let found = Violation {
             said: service.log_line.clone(),
-            ..finding(anomaly, location, text)
+            ..violation(anomaly, location, text)
         };
         findings.push(ID, anomaly, found);
     }

@@ -5,8 +5,8 @@ use rustc_hash::FxHashMap;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry;
-use crate::finding::Findings;
 use crate::inspect::DiskSnapshot;
+use crate::violation::Violations;
 
 /// The number of entries that are searched for duplicates after Raft log encryption was enabled (the cutover). It is
 /// roughly the number of writes that the cutover may have blocked. LIN and SSER detect later duplicates.
@@ -26,7 +26,7 @@ struct Barrier {
 }
 
 impl InvariantChecker for Barrier {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         // A cutover that happened before the clients started cannot have blocked a write.
         if disk.known.subject.reported_cutovers.raft.is_some() {
             return;

@@ -1,4 +1,4 @@
-//! What a checker has examined, which decides the verdict if there are no findings.
+//! What a checker has examined, which decides the verdict if there are no violations.
 
 pub(super) struct Basis {
     /// The number of events that could have violated the invariant.

@@ -11,8 +11,8 @@ use keyquake_record::{counted, grouped};
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::Snapshot;
 use crate::disk::key_entry::{self, KeyEntry};
-use crate::finding::{Findings, finding};
 use crate::inspect::{Content, DiskSnapshot, Known, Need, sidecar_location};
+use crate::violation::{Violations, violation};
 
 const ID: Invariant = Invariant::EncBoundary;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -43,7 +43,7 @@ struct ClearEntry {
 }
 
 impl InvariantChecker for Boundary {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         let (first, cutover) = (disk.known.first_raft_cutover, disk.known.raft_cutover);
         for snapshot in &disk.found.snapshots {
             self.headers += u64::from(snapshot.cutover != 0 && snapshot.cutover == cutover);
@@ -101,7 +101,7 @@ impl InvariantChecker for Boundary {
                     "a log entry is not encrypted, although log encryption applies to all entries after index {cutover}"
                 );
                 let anomaly = Anomaly::ClearAboveCutover;
-                let mut found = finding(anomaly, entry.location, text);
+                let mut found = violation(anomaly, entry.location, text);
                 found.mechanism = entry.is_cutover.then(|| "the cutover entry".to_owned());
                 all.findings.push_by_cause(ID, anomaly, "", found);
             }
@@ -128,7 +128,7 @@ return Basis::new(log.envelopes, Err(reason.to_owned()));
 
 /// Checks that the sidecars agree on the index at which Raft log encryption was enabled. Also checks that their indexes
 /// for storage and Raft log encryption match those that the store returned when each was enabled.
-fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
+fn compare_sidecars(known: &Known<'_>, findings: &mut Violations) {
     let reported_cutovers = known.subject.reported_cutovers;
     for (node, sidecar) in known.own_sidecars() {
         let (storage, raft) = (
@@ -163,7 +163,7 @@ pub(super) fn cutovers_differ(
     what: &str,
     index: fn(&Sidecar) -> u64,
     id: Invariant,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let own = known.own_sidecars();
     let mut named = own
@@ -183,7 +183,7 @@ pub(super) fn cutovers_differ(
 }
 
 /// Checks that a snapshot at or after the cutover records the cutover in its header.
-fn compare_header(disk: &DiskSnapshot<'_>, snapshot: &Snapshot, findings: &mut Findings) {
+fn compare_header(disk: &DiskSnapshot<'_>, snapshot: &Snapshot, findings: &mut Violations) {
     let (index, header, cutover) = (snapshot.index, snapshot.cutover, disk.known.raft_cutover);
     let (anomaly, text) = if header != 0 && header != cutover {
         let text = format!(

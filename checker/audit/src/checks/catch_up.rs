@@ -9,9 +9,9 @@ use keyquake_judge::{Location, Place};
 
 use super::CONVERGED as ID;
 use crate::evidence::CatchUp;
-use crate::finding::Findings;
+use crate::violation::Violations;
 
-/// Adds a finding for each lagging replica that made no progress, unless the host was `starved` of CPU.
+/// Adds a violation for each lagging replica that made no progress, unless the host was `starved` of CPU.
 ///
 /// # Errors
 /// Returns a description of the replicas that were still advancing, did not respond, or were starved of CPU. They
@@ -19,7 +19,7 @@ use crate::finding::Findings;
 pub(super) fn check_progress(
     replicas: &CatchUp,
     starved: Option<&str>,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) -> Result<(), String> {
     let mut unknown = Vec::new();
     let (index, waited) = (replicas.index, replicas.waited_ns / 1_000_000_000);

@@ -9,8 +9,8 @@ use super::replicas::Replicas;
 use super::rollback::Rollbacks;
 use super::{AuditState, Basis, CONVERGED, DiskInvariant, InvariantChecker, catch_up};
 use crate::disk::DEFAULT_GROUP;
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Need};
+use crate::violation::Violations;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: CONVERGED,
@@ -29,7 +29,7 @@ struct Convergence {
 struct Groups(BTreeMap<u64, Convergence>);
 
 impl InvariantChecker for Groups {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         let group = self.0.entry(disk.node.group).or_default();
         group.see(disk, findings);
     }
@@ -68,7 +68,7 @@ impl InvariantChecker for Groups {
 }
 
 impl Convergence {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         if disk.node.is_final() {
             self.replicas.see(disk);
         }

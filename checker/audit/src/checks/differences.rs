@@ -1,17 +1,17 @@
 //! Aggregates the differences between replicas. A replica that lost a range of the log is missing thousands of rows,
-//! which should be reported as one finding.
+//! which should be reported as one violation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Finding, Location, Place};
+use keyquake_judge::{Location, Place, Violation};
 use keyquake_record::counted;
 
 use super::CONVERGED as ID;
 use crate::disk::Stamps;
-use crate::finding::{Findings, finding};
 use crate::inspect::{Clock, shown_user};
+use crate::violation::{Violations, violation};
 use crate::wording::list;
 
 /// The minimum number of adjacent missing entries that is reported as a lost range of the log. Fewer entries could be
@@ -111,8 +111,8 @@ impl Differences {
         })
     }
 
-    /// Adds one finding for each node and kind of difference.
-    pub(super) fn report(&self, stamps: Stamps, clock: &Clock, findings: &mut Findings) {
+    /// Adds one violation for each node and kind of difference.
+    pub(super) fn report(&self, stamps: Stamps, clock: &Clock, findings: &mut Violations) {
         for ((node, how), group) in &self.found {
             let stamps_of = group.rows.values();
             let written: BTreeSet<u64> = stamps_of
@@ -161,10 +161,10 @@ impl Differences {
             };
             let text = format!("{summary}; {}", group.first);
             let location_count = Some(rows as u64);
-            let found = Finding {
+            let found = Violation {
                 places: location_count,
                 mechanism: mechanism.map(str::to_owned),
-                ..finding(anomaly, location, text)
+                ..violation(anomaly, location, text)
             };
             findings.push(ID, anomaly, found);
         }

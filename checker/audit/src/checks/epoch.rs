@@ -8,8 +8,8 @@ use keyquake_judge::Place;
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Item, Need, Source};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncEpoch;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -51,7 +51,7 @@ struct ExitedProcessState {
 }
 
 impl InvariantChecker for Epochs {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         if !disk.node.is_default_group() {
             return;
         }

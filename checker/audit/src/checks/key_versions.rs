@@ -8,16 +8,20 @@ use keyquake_judge::{Location, Place};
 use keyquake_record::ReportedVersion;
 
 use crate::evidence::RunEvidence;
-use crate::finding::{Findings, finding};
+use crate::violation::{Violations, violation};
 use crate::wording::seconds;
 
 /// The fault-free time for which a restarted node may report an older version, while it replays its log.
 const REPLAY_NS: u64 = 5_000_000_000;
 
-pub(super) fn check(evidence: &RunEvidence, versions: &[ReportedVersion], findings: &mut Findings) {
+pub(super) fn check(
+    evidence: &RunEvidence,
+    versions: &[ReportedVersion],
+    findings: &mut Violations,
+) {
     let mut report = |node: &str, time_ns: u64, text: String| {
         let location = Location::new(node, Place::Answer, Path::new(""));
-        let mut found = finding(Anomaly::KeyVersionRegressed, location, text);
+        let mut found = violation(Anomaly::KeyVersionRegressed, location, text);
         found.time_ns = Some(time_ns);
         findings.push_by_cause(
             Invariant::EncRotate,

@@ -8,10 +8,10 @@ use keyquake_record::{StoreKeys, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::evidence::SidecarCopy;
-use crate::finding::{Findings, finding};
 use crate::inspect::{Known, Need, Needle, Occurrence};
 use crate::report::Scanned;
 use crate::scan::SHORTEST_BYTES;
+use crate::violation::{Violations, violation};
 use crate::{Location, Place};
 
 const ID: Invariant = Invariant::EncKeysSecret;
@@ -24,16 +24,16 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct KeysSecret;
 
 impl InvariantChecker for KeysSecret {
-    fn occurs(&mut self, found: &Occurrence<'_>, findings: &mut Findings) {
+    fn occurs(&mut self, found: &Occurrence<'_>, findings: &mut Violations) {
         if let Needle::Key(secret) = found.needle {
             let (name, location) = (&secret.name, found.location.clone());
             let text = format!(
                 "the {name} is exposed {} (encoding: {})",
                 found.whereabouts, secret.spelling
             );
-            // One leak usually writes a key to many locations, so report them as a single finding.
+            // One leak usually writes a key to many locations, so report them as a single violation.
             let cause = format!("{name}, {}", found.file_kind());
-            let mut leak = finding(Anomaly::KeyInTheClear, location, text);
+            let mut leak = violation(Anomaly::KeyInTheClear, location, text);
             leak.mechanism.clone_from(&found.statement);
             findings.push_by_cause(ID, Anomaly::KeyInTheClear, cause, leak);
         }
@@ -101,7 +101,7 @@ fn keys_in_use(known: &Known<'_>) -> u64 {
 }
 
 /// Reports sidecars that a node wrote with group or world permissions.
-fn accessible_sidecars(states: &[SidecarCopy], findings: &mut Findings) {
+fn accessible_sidecars(states: &[SidecarCopy], findings: &mut Violations) {
     let mut last_pids = BTreeMap::new();
     for state in states {
         // Skip the first version of a sidecar after a restart. keyquake may have written it while tampering with the

@@ -44,7 +44,6 @@ use keyquake_invariants::Invariant;
 use keyquake_judge::{InvariantVerdict, Place, Verdict};
 use keyquake_record::counted;
 
-use crate::finding::Findings;
 use crate::inspect::{
     Clock, DiskSnapshot, Known, ListedRound, Missing, Need, Occurrence, Reader, Tally,
 };
@@ -52,6 +51,7 @@ use crate::nonces::NonceSet;
 use crate::report::{Audit, EvidenceCounts};
 use crate::scan::Needles;
 use crate::subject::{AuditError, Subject};
+use crate::violation::Violations;
 use auditor::Auditor;
 use basis::Basis;
 use facts::Facts;
@@ -98,20 +98,20 @@ struct DiskInvariant {
     id: Invariant,
     /// The inputs required for a `Valid` verdict. If any is missing, the verdict is either violated or inconclusive.
     needs: &'static [Need],
-    new_checker: fn(&Known<'_>, &mut Findings) -> Box<dyn InvariantChecker>,
+    new_checker: fn(&Known<'_>, &mut Violations) -> Box<dyn InvariantChecker>,
 }
 
 trait InvariantChecker {
     /// Processes the next disk snapshot.
-    fn see(&mut self, _disk: &DiskSnapshot<'_>, _findings: &mut Findings) {}
+    fn see(&mut self, _disk: &DiskSnapshot<'_>, _findings: &mut Violations) {}
 
     /// Processes the next envelope listings, which replace the disk snapshots if the store has its own format.
-    fn listed(&mut self, _round: &ListedRound<'_>, _findings: &mut Findings) {}
+    fn listed(&mut self, _round: &ListedRound<'_>, _findings: &mut Violations) {}
 
     /// Processes a canary or an unwrapped key that the scan found in a forbidden location.
-    fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
+    fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Violations) {}
 
-    /// Adds the findings that depend on all disk snapshots, and returns what was checked. Returns `None` if the
+    /// Adds the violations that depend on all disk snapshots, and returns what was checked. Returns `None` if the
     /// invariant does not apply to these disks.
     fn verdict(&mut self, all: &mut AuditState<'_>) -> Option<Basis>;
 }
@@ -132,7 +132,7 @@ struct AuditState<'a> {
     /// The number of distinct (key, nonce) pairs.
     nonces: u64,
     facts: Facts,
-    findings: Findings,
+    findings: Violations,
 }
 
 /// Returns the invariants that an audit can decide, in report order.
@@ -211,7 +211,7 @@ fn conclude(
 }
 
 impl AuditState<'_> {
-    /// Builds an invariant's verdict. It is violated if there are findings, and otherwise inconclusive if `basis` is
+    /// Builds an invariant's verdict. It is violated if there are violations, and otherwise inconclusive if `basis` is
     /// an error or a required input is missing or in an unknown format.
     fn build_verdict(
         &self,
@@ -219,7 +219,7 @@ impl AuditState<'_> {
         basis: Option<Basis>,
     ) -> Option<InvariantVerdict> {
         let found = self.findings.of(invariant.id);
-        // A finding proves that the invariant was exercised, even if its usual subject did not occur.
+        // A violation proves that the invariant was exercised, even if its usual subject did not occur.
         let exercised = basis
             .as_ref()
             .map_or(0, |basis| basis.exercised)

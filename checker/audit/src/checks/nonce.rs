@@ -5,9 +5,9 @@ use keyquake_judge::Location;
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, ListedRound, Need};
 use crate::nonces::SetReuse;
+use crate::violation::Violations;
 
 pub(crate) const ID: Invariant = Invariant::EncNonce;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -24,7 +24,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct Nonce;
 
 impl InvariantChecker for Nonce {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         for item in &disk.items {
             if let Content::Opened(opened) = &item.content
                 && let Some(reuse) = &opened.reuse
@@ -41,7 +41,7 @@ impl InvariantChecker for Nonce {
         }
     }
 
-    fn listed(&mut self, round: &ListedRound<'_>, findings: &mut Findings) {
+    fn listed(&mut self, round: &ListedRound<'_>, findings: &mut Violations) {
         for disk in &round.disks {
             for (envelope, first) in &disk.envelopes {
                 if let Some(first) = first {
@@ -92,7 +92,7 @@ impl InvariantChecker for Nonce {
     }
 }
 
-fn report(reuse: SetReuse, findings: &mut Findings) {
+fn report(reuse: SetReuse, findings: &mut Violations) {
     let (pair, first) = (reuse.pair, reuse.first);
     let text = explanation(pair.key_id, &pair.nonce().to_string(), &first);
     findings.add_by_cause(ID, Anomaly::NonceReused, pair.cause(), reuse.again, text);

@@ -8,8 +8,8 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Known, Need};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncNonceForm;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -57,14 +57,14 @@ impl NonceForm {
 }
 
 impl InvariantChecker for NonceForm {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         for item in &disk.items {
             let (Content::Opened(opened), Some(key_id)) = (&item.content, item.key_id) else {
                 continue;
             };
             let nonce = opened.nonce;
             let mut add = |anomaly, text| {
-                // A process that builds one malformed nonce builds many, so report one finding per process.
+                // A process that builds one malformed nonce builds many, so report one violation per process.
                 let cause = format!("{key_id} {} {}", nonce.node_id(), nonce.epoch());
                 findings.add_by_cause(ID, anomaly, cause, disk.location(item), text);
             };

@@ -1,5 +1,5 @@
 //! Checks SELF-NONEMPTY: the audit finds the values that must be on disk. If it misses them, it could miss a plaintext
-//! leak too, so the absence of findings would prove nothing.
+//! leak too, so the absence of violations would prove nothing.
 
 use keyquake_invariants::Invariant;
 use keyquake_record::{counted, grouped};

@@ -9,8 +9,8 @@ use keyquake_record::{counted, grouped};
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::{self, KeyEntry};
 use crate::disk::{Damage, DiskContents};
-use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Item, Need};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncOpen;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -20,19 +20,19 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 };
 
 /// A cause, a location and an explanation.
-type DeferredFinding = (String, Location, String);
+type DeferredViolation = (String, Location, String);
 
 #[derive(Default)]
 struct Open {
     /// A lagging node stores log entries before it applies the rotation that gives it their key. These are the
-    /// findings of such entries, by node and by the log index of that rotation.
-    after_rotation: BTreeMap<(String, u64), Vec<DeferredFinding>>,
+    /// violations of such entries, by node and by the log index of that rotation.
+    after_rotation: BTreeMap<(String, u64), Vec<DeferredViolation>>,
     /// The final applied index of each node.
     applied: BTreeMap<String, u64>,
 }
 
 impl InvariantChecker for Open {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         damaged(disk, disk.found, findings);
         if let Some(Ok(state)) = disk
             .final_state
@@ -146,7 +146,7 @@ fn lacks_log_key(item: &Item<'_>) -> bool {
             .is_some_and(|flaw| flaw.anomaly == Anomaly::KeyMissingHere)
 }
 
-/// Returns the index of the first entry in a node's log that creates a key which the node needs for that log, and lacks.
+/// Returns the index of the first entry in a node's log that creates a key which the node needs but does not have.
 fn rotation_to_missing_key(disk: &DiskSnapshot<'_>) -> Option<u64> {
     let missing = BTreeSet::from_iter(
         disk.items
@@ -168,8 +168,8 @@ fn in_file(item: &Item<'_>) -> String {
     format!("{} {file}", item.place)
 }
 
-/// Adds findings for corrupt files.
-fn damaged(disk: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Findings) {
+/// Adds violations for corrupt files.
+fn damaged(disk: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Violations) {
     for Damage {
         place,
         path,
@@ -184,7 +184,7 @@ fn damaged(disk: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Finding
             _ => Anomaly::TableDamaged,
         };
         let location = disk.file(*place, path).offset(Some(*offset));
-        // All copies of a file have the same corruption, so report one finding per file name.
+        // All copies of a file have the same corruption, so report one violation per file name.
         let file = path.file_name().unwrap_or_default().display();
         findings.add_by_cause(ID, anomaly, file, location, what);
     }

@@ -6,8 +6,8 @@ use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::canaries::ClearAllowed;
-use crate::finding::{Findings, finding};
 use crate::inspect::{Content, DiskSnapshot, Need, Needle, Occurrence, Source, shown};
+use crate::violation::{Violations, violation};
 
 const ID: Invariant = Invariant::EncPlain;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -19,7 +19,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct Plain;
 
 impl InvariantChecker for Plain {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         let cutover = disk.known.storage_cutover;
         for item in disk.items.iter().filter(|item| item.flaw.is_none()) {
             if matches!(item.content, Content::Clear { is_late: true }) {
@@ -47,14 +47,14 @@ impl InvariantChecker for Plain {
         }
     }
 
-    fn occurs(&mut self, found: &Occurrence<'_>, findings: &mut Findings) {
+    fn occurs(&mut self, found: &Occurrence<'_>, findings: &mut Violations) {
         if let Needle::Value(planted, spelling) = found.needle {
             let (key, value) = (planted.key, planted.value);
             let (location, spelled) = (found.location.clone(), spelling.message_suffix());
             let text = format!("value {value} of key {key} appears in plaintext{spelled}");
             // Leaks in different encodings come from different code paths in the store, so report them separately.
             let cause = format!("{}{spelled}", found.file_kind());
-            let mut leak = finding(Anomaly::CanaryInTheClear, location, text);
+            let mut leak = violation(Anomaly::CanaryInTheClear, location, text);
             leak.mechanism.clone_from(&found.statement);
             findings.push_by_cause(ID, Anomaly::CanaryInTheClear, cause, leak);
         }

@@ -8,8 +8,8 @@ use keyquake_judge::Place;
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Need};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncRegistry;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -28,7 +28,7 @@ struct Registry {
 }
 
 impl InvariantChecker for Registry {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         let rows_end = disk.rows_end();
         let end = rows_end.max(disk.log_end().0);
         for row in &disk.found.registry {

@@ -21,9 +21,9 @@ use keyquake_record::{counted, grouped};
 use super::differences::{DifferenceKind, Differences, ReplicaRow};
 use crate::disk::Stamps;
 use crate::envelope::{Envelope, VALUE_HEADER_BYTES};
-use crate::finding::Findings;
 use crate::inspect::{CLEAR, Clock, DiskSnapshot, ENVELOPED, Newest, STATE};
 use crate::keyring::Keyring;
+use crate::violation::Violations;
 use crate::wording::list;
 
 /// The key prefix of locks. elastickv stores a lock's expiry time in the bytes [`LOCK_EXPIRY`], using each replica's
@@ -127,7 +127,7 @@ impl Replicas {
         &self,
         clock: &Clock,
         excused: Excused<'_>,
-        findings: &mut Findings,
+        findings: &mut Violations,
     ) -> Result<String, String> {
         let Some(furthest) = self.first() else {
             if self.apart.is_empty() {

@@ -6,8 +6,8 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::finding::Findings;
 use crate::inspect::{AT_THE_END, Content, DiskSnapshot, Need};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncRetire;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -19,7 +19,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 struct Retired;
 
 impl InvariantChecker for Retired {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         for item in &disk.items {
             let is_sealed = item.sealed().is_some()
                 || matches!(

@@ -10,9 +10,9 @@ use keyquake_record::counted;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::{self, DiskError};
 use crate::envelope::{Envelope, HEADER_BYTES};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Item, Known, Need};
 use crate::subject::NodePaths;
+use crate::violation::Violations;
 
 pub(super) const GONE: DiskInvariant = DiskInvariant {
     id: Invariant::RetGone,
@@ -61,7 +61,7 @@ struct Leftovers {
     reported: BTreeSet<(PathBuf, u32)>,
 }
 
-fn report(findings: &mut Findings, key_id: u32, location: Location) {
+fn report(findings: &mut Violations, key_id: u32, location: Location) {
     let text = format!(
         "key {key_id} was retired, but this node's disk still has data that is encrypted with it"
     );
@@ -77,7 +77,7 @@ impl Leftovers {
         &self,
         known: &Known<'_>,
         node: &NodePaths,
-        findings: &mut Findings,
+        findings: &mut Violations,
     ) -> Result<usize, DiskError> {
         let retired = Vec::from_iter(known.states.retired.keys().copied());
         let writers = Vec::from_iter(known.members().into_keys());
@@ -97,7 +97,7 @@ impl Leftovers {
         files: &[PathBuf],
         retired: &[u32],
         writers: &[u16],
-        findings: &mut Findings,
+        findings: &mut Violations,
     ) -> Result<usize, DiskError> {
         let is_writer = |id: &[u8; 2]| writers.contains(&u16::from_be_bytes(*id));
         let mut scanned = Ok(files.len());
@@ -137,7 +137,7 @@ impl Leftovers {
 }
 
 impl InvariantChecker for Leftovers {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         for (key_id, item) in under_retired_keys(disk) {
             self.reported.insert((item.path.to_owned(), key_id));
             report(findings, key_id, disk.location(item));
@@ -172,7 +172,7 @@ struct LiveRows {
 }
 
 impl InvariantChecker for LiveRows {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         if !disk.node.is_final() || disk.known.states.retired.is_empty() {
             return;
         }
@@ -252,7 +252,7 @@ mod tests {
         let files = ["missing", "backup"].map(|name| dir.path().join(name));
         for [version, flag] in [[1, 0], [2, 0], [2, 1]] {
             std::fs::write(&files[1], [version, flag, 0, 0, 0, 7, 0, 9]).unwrap();
-            let mut findings = Findings::default();
+            let mut findings = Violations::default();
             let scanned = Leftovers::default().scan_files("n1", &files, &[7], &[9], &mut findings);
             assert!(scanned.is_err());
             assert_eq!(findings.of(GONE.id).findings, 1);

@@ -10,8 +10,8 @@ use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::{Row, Stamps};
 use crate::envelope::VALUE_HEADER_BYTES;
 use crate::evidence::CallKind;
-use crate::finding::Findings;
 use crate::inspect::{Content, DiskSnapshot, Item, Need, STAMP_BYTES, Source, shown};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::RwtSame;
 
@@ -85,7 +85,7 @@ impl Rewrites {
 }
 
 impl InvariantChecker for Rewrites {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         if !self.was_requested {
             return;
         }

@@ -18,8 +18,8 @@ use keyquake_judge::Place;
 use super::CONVERGED as ID;
 use crate::disk::command::{self, Effect};
 use crate::disk::{Data, EngineState, Stamps};
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, State, shown_user};
+use crate::violation::Violations;
 
 /// How long a new process may take to open and update the node's files, for example by restoring a snapshot.
 const STARTUP_GRACE_NS: u64 = 2_000_000_000;
@@ -71,7 +71,7 @@ fn no_restart_since(at: &DiskSnapshot<'_>, since_ns: u64) -> bool {
 }
 
 impl Rollbacks {
-    pub(super) fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Findings) {
+    pub(super) fn see(&mut self, disk: &DiskSnapshot<'_>, findings: &mut Violations) {
         let found = disk.found;
         for (path, what) in &found.mismatched_tables {
             let location = disk.file(Place::Tables, path);
@@ -121,7 +121,7 @@ fn check_log_not_rolled_back(
     at: &DiskSnapshot<'_>,
     state: Option<&State<'_>>,
     had: Option<u64>,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let found = at.found;
     let is_damaged = found.damage.iter().any(|damage| damage.place == Place::Log);
@@ -163,7 +163,7 @@ fn check_log_not_rolled_back(
 fn check_state_matches_log(
     at: &DiskSnapshot<'_>,
     state: &State<'_>,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) -> u64 {
     let entries = at.entries();
     let valid = entries.filter(|(_, entry)| !entry.overwritten || entry.data == Data::Bare);
@@ -229,7 +229,7 @@ fn check_state_not_rolled_back(
     path: &Path,
     before: &Observation,
     now: &Observation,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let (was, is) = (before.applied, now.applied);
     if is < was && no_restart_since(at, before.advanced_ns) {
@@ -249,7 +249,7 @@ fn check_rows_not_rolled_back(
     path: &Path,
     before: &Observation,
     now: &Observation,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) -> u64 {
     let mut report_rollback = |key: &[u8], anomaly, has: Option<u64>, had: Option<u64>| {
         let version =
@@ -302,7 +302,7 @@ fn check_manifest_not_rolled_back(
     at: &DiskSnapshot<'_>,
     before: &Observation,
     now: &Observation,
-    findings: &mut Findings,
+    findings: &mut Violations,
 ) {
     let file = |engine_state: &EngineState, number: u64| -> PathBuf {
         engine_state.dir.join(format!("{number:06}.sst"))

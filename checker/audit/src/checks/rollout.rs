@@ -53,7 +53,7 @@ struct Unexplained<'a> {
     may_be_of_calls: u32,
 }
 
-/// Adds a finding for every committed key change. Used when no node was ever able to propose one.
+/// Adds a violation for every committed key change. Used when no node was ever able to propose one.
 fn impossible(all: &mut AuditState<'_>, id: Invariant, anomaly: Anomaly) {
     for one in committed(all) {
         let text = format!(

@@ -16,8 +16,8 @@ use super::rollout::committed;
 use super::rotate_listed::ListedRotations;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::KeyEntry;
-use crate::finding::Findings;
 use crate::inspect::{DiskSnapshot, Need, Source};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncRotate;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -136,7 +136,7 @@ struct LastUse {
 }
 
 impl InvariantChecker for Rotations {
-    fn see(&mut self, disk: &DiskSnapshot<'_>, _: &mut Findings) {
+    fn see(&mut self, disk: &DiskSnapshot<'_>, _: &mut Violations) {
         if !disk.node.is_default_group() {
             return;
         }

@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Location, Place};
+use keyquake_judge::{Location, Place, Violation};
 use keyquake_record::{Collection, counted};
 use rustc_hash::FxHashSet;
 
 use super::{AuditState, Basis, InvariantChecker, key_versions};
-use crate::finding::{Findings, finding};
 use crate::inspect::{ListedDisk, ListedRound};
+use crate::violation::{Violations, violation};
 use crate::wording::{list, seconds};
 
 /// The number of acknowledged writes after which a node that has the new key must have used it.
@@ -27,7 +27,7 @@ pub(super) struct ListedRotations {
     newest: BTreeMap<String, u32>,
     baselines: BTreeMap<String, Baseline>,
     /// The ciphertexts that are newer than a baseline, but use an older key.
-    late: Vec<(Baseline, Finding)>,
+    late: Vec<(Baseline, Violation)>,
     /// The number of distinct ciphertexts that had to use a rotated key.
     checked: u64,
     /// When each node's latest listed copy was taken, ignoring the copies of a node that was down.
@@ -69,7 +69,7 @@ impl ListedRotations {
             );
             let location = Location::new(disk.node, Place::Other, &disk.dir).key_id(first.key_id);
             self.late
-                .push((baseline, finding(Anomaly::OldKeyUsed, location, text)));
+                .push((baseline, violation(Anomaly::OldKeyUsed, location, text)));
         }
     }
 
@@ -87,7 +87,7 @@ impl ListedRotations {
 }
 
 impl InvariantChecker for ListedRotations {
-    fn listed(&mut self, round: &ListedRound<'_>, _: &mut Findings) {
+    fn listed(&mut self, round: &ListedRound<'_>, _: &mut Violations) {
         let copies = round.collection.iter().flat_map(|one| &one.nodes);
         for copy in copies.clone().filter(|copy| !copy.is_down()) {
             self.running_ns.insert(copy.node.clone(), copy.time_ns);

@@ -6,8 +6,8 @@ use keyquake_record::counted;
 
 use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CallKind, KeyCall, RunEvidence};
-use crate::finding::Findings;
 use crate::inspect::{Known, Need, SYNCED_AFTER_NS, SidecarState};
+use crate::violation::Violations;
 
 const ID: Invariant = Invariant::EncSidecarDurable;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -42,7 +42,7 @@ fn verdict(all: &mut AuditState<'_>) -> Option<Basis> {
 
 /// Compares the sidecars before and after each power loss, and returns the number of power losses. A sidecar may lose
 /// only the changes that the store was still writing.
-fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
+fn over_power_losses(known: &Known<'_>, findings: &mut Violations) -> u64 {
     let mut losses = 0;
     for states in known.states.by_node.values() {
         for (before, after) in states.iter().zip(states.iter().skip(1)) {
@@ -66,7 +66,7 @@ fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
 
 /// Checks that each accepted key change reached a sidecar before the response. Returns the number of changes that could
 /// be checked.
-fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findings) -> u64 {
+fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Violations) -> u64 {
     let applied = |state: &SidecarState| state.sidecar.raft_applied_index;
     let mut compared = 0;
     let calls = evidence.calls.iter();

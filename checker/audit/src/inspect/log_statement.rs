@@ -33,7 +33,7 @@ pub(super) fn identify<'a>(
     Ok(())
 }
 
-/// Returns the first phrase of at least two words in the part of a line that precedes a secret. It is part of finding
+/// Returns the first phrase of at least two words in the part of a line that precedes a secret. It is part of violation
 /// IDs. A single word between punctuation is usually the name of a field or module.
 fn statement(prefix: &str) -> Option<String> {
     let is_in_word = |ch: char| ch.is_alphanumeric() || "_-./\\=".contains(ch);

@@ -8,8 +8,8 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use crate::evidence::{CallKind, RunEvidence};
-use crate::finding::Findings;
 use crate::subject::NodePaths;
+use crate::violation::Violations;
 
 /// The age after which a sidecar must be durable. Stores sync their sidecar immediately, so this is long enough even on
 /// a busy host.
@@ -184,12 +184,12 @@ impl SidecarStates {
         ever
     }
 
-    /// Adds a finding for each illegal change that is one of `anomalies`, unless a power loss explains it.
+    /// Adds a violation for each illegal change that is one of `anomalies`, unless a power loss explains it.
     pub(crate) fn report(
         &self,
         invariant: Invariant,
         anomalies: &[Anomaly],
-        findings: &mut Findings,
+        findings: &mut Violations,
     ) {
         let states = self.by_node.values().flatten();
         for state in states.filter(|state| state.power_lost_after_ns.is_none()) {

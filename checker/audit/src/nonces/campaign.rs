@@ -8,8 +8,8 @@ use super::occurrence::{Added, NonceOccurrence, Reuse};
 use super::registry::{NonceRegistry, RegistryError};
 use super::set::NonceSet;
 use crate::checks::nonce::ID;
-use crate::finding::Findings;
 use crate::report::Audit;
+use crate::violation::Violations;
 
 impl Audit {
     /// Adds a run's nonces to a registry, and checks ENC-NONCE against everything that the registry holds for the same
@@ -58,10 +58,10 @@ impl Audit {
         self.verdict = self.verdict.max(Verdict::Inconclusive);
     }
 
-    /// Adds a finding for each nonce reuse that the registry found for the keys in `set`. Skips the reuses that occur
+    /// Adds a violation for each nonce reuse that the registry found for the keys in `set`. Skips the reuses that occur
     /// within `set` itself, because the audit has already reported them.
     fn add_reuse_findings(&mut self, set: &NonceSet, reuses: &[Reuse]) {
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         for reuse in reuses.iter().filter(|reuse| !set.knows_reuse(&reuse.pair)) {
             add(reuse, &mut findings);
         }
@@ -89,8 +89,8 @@ impl Audit {
     }
 }
 
-/// Adds a finding at the last occurrence of a reused nonce. The explanation lists the other occurrences.
-fn add(reuse: &Reuse, findings: &mut Findings) {
+/// Adds a violation at the last occurrence of a reused nonce. The explanation lists the other occurrences.
+fn add(reuse: &Reuse, findings: &mut Violations) {
     let Some((last, others)) = reuse.seen.split_last() else {
         return;
     };

@@ -40,7 +40,7 @@ impl Pair {
         Nonce(self.nonce)
     }
 
-    /// Returns the key, node and epoch, which are used to merge reuse findings. A process that reuses one nonce usually
+    /// Returns the key, node and epoch, which are used to merge reuse violations. A process that reuses one nonce usually
     /// reuses many.
     pub(crate) fn cause(&self) -> String {
         let (key, nonce) = (self.key_id, self.nonce());

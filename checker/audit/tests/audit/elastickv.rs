@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use elle_rs::history::file::load;
 use keyquake_audit::{
-    Audit, Canaries, Canary, ClearAllowed, Finding, NodePaths, Place, ReportedCutovers, Subject,
-    Verdict, audit,
+    Audit, Canaries, Canary, ClearAllowed, NodePaths, Place, ReportedCutovers, Subject, Verdict,
+    Violation, audit,
 };
 use tempfile::TempDir;
 
@@ -107,7 +107,7 @@ impl Real {
     }
 }
 
-fn findings(audit: &Audit) -> Vec<&Finding> {
+fn findings(audit: &Audit) -> Vec<&Violation> {
     let all = audit.invariants.iter();
     all.flat_map(|one| &one.findings).collect()
 }
@@ -165,7 +165,7 @@ fn classifies_bit_flip_in_each_file_type() {
         let audit = real.audit();
         assert_eq!(audit.verdict, Verdict::Violated, "{file}: {audit}");
         let of_file =
-            |found: &&&Finding| found.location.file.as_deref() == real.path(file).to_str();
+            |found: &&&Violation| found.location.file.as_deref() == real.path(file).to_str();
         let found = findings(&audit);
         let damage: Vec<_> = found.iter().filter(of_file).collect();
         assert!(
@@ -183,7 +183,7 @@ fn reports_missing_table_and_empty_manifest() {
     fs::remove_file(real.path(TABLE)).unwrap();
     let audit = real.audit();
     let found = findings(&audit);
-    let named = |found: &&Finding| {
+    let named = |found: &&Violation| {
         found
             .explanation
             .contains("000020.sst, but the file is missing")
@@ -192,7 +192,7 @@ fn reports_missing_table_and_empty_manifest() {
     real.edit(MANIFEST, Vec::clear);
     let audit = real.audit();
     let found = findings(&audit);
-    let named = |found: &&Finding| found.explanation.contains("manifest is empty");
+    let named = |found: &&Violation| found.explanation.contains("manifest is empty");
     assert!(found.iter().any(named), "{audit}");
 }
 

@@ -84,7 +84,7 @@ pub fn audited(disks: &Disks, evidence: RunEvidence) -> Audit {
     audit(&subject).unwrap()
 }
 
-/// Returns the anomalies of an invariant's findings.
+/// Returns the anomalies of an invariant's violations.
 pub fn anomalies(audit: &Audit, id: &str) -> Vec<String> {
     let findings = audit.invariant(id).map(|audited| &audited.findings);
     let mut all: Vec<_> = findings

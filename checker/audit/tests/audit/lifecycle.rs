@@ -102,11 +102,11 @@ fn finds_an_envelope_in_a_leftover_file() {
         call(CallKind::Retire { key_id: 4 }, INDEX),
         &with_unused_key(&disks, 4),
     );
-    let [finding] = &audit.invariant("RET-GONE").unwrap().findings[..] else {
+    let [violation] = &audit.invariant("RET-GONE").unwrap().findings[..] else {
         panic!("{audit}")
     };
     assert!(
-        finding
+        violation
             .location
             .file
             .as_ref()

@@ -14,7 +14,7 @@ use crate::fixture::{
 use crate::lifecycle::{INDEX, audit_call};
 use crate::one_cause::without_key;
 
-/// Returns the place of each finding with this anomaly on this node.
+/// Returns the place of each violation with this anomaly on this node.
 fn places(audit: &Audit, anomaly: &str, node: &str) -> Vec<Place> {
     let findings = audit.invariants.iter().flat_map(|one| &one.findings);
     findings

@@ -1,4 +1,4 @@
-//! Tests that each cause produces exactly one specifically named finding.
+//! Tests that each cause produces exactly one specifically named violation.
 //!
 //! The causes include replicas that lost a range of the log or are stuck, keys that a node never had, and files that
 //! the plan itself replaced.

@@ -22,7 +22,7 @@ fn leak(path: &Path, bytes: &[u8]) -> u64 {
     at
 }
 
-/// Returns the place and byte offset of each finding of an invariant.
+/// Returns the place and byte offset of each violation of an invariant.
 fn places(audit: &Audit, invariant: &str) -> Vec<(Place, Option<u64>)> {
     let audited = audit.invariant(invariant).unwrap();
     audited
@@ -163,9 +163,9 @@ fn finds_unwrapped_keys_in_each_encoding() {
         let audit = audit(&subject).unwrap();
         let audited = audit.invariant("ENC-KEYS-SECRET").unwrap();
         assert_eq!(audit.findings_total["ENC-KEYS-SECRET"], 1, "{audit}");
-        let finding = &audited.findings[0];
-        assert_eq!(finding.location.place, Some(place));
-        assert!(finding.explanation.contains(text), "{finding}");
+        let violation = &audited.findings[0];
+        assert_eq!(violation.location.place, Some(place));
+        assert!(violation.explanation.contains(text), "{violation}");
         fs::remove_file(path).unwrap();
     }
     // The KEK file itself may be in a sidecar's directory.

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::{fmt, fs};
 
-use keyquake_audit::{Audit, Canaries, ClearAllowed, Finding, Place, Verdict, audit};
+use keyquake_audit::{Audit, Canaries, ClearAllowed, Place, Verdict, Violation, audit};
 use serde_json::json;
 
 use crate::fixture::{
@@ -16,7 +16,7 @@ const INDEX: u64 = 75;
 /// The offset of the envelope in a row's value.
 const BODY: usize = 9;
 
-/// Returns the audit's only finding. Ignores CONV, since a tampered row also differs from the other replicas.
+/// Returns the audit's only violation. Ignores CONV, since a tampered row also differs from the other replicas.
 fn only(audit: &Audit) -> BrokenInvariant {
     let others = audit.invariants.iter().filter(|one| one.id != "CONV");
     let broken: Vec<_> = others.filter(|one| !one.findings.is_empty()).collect();
@@ -24,31 +24,31 @@ fn only(audit: &Audit) -> BrokenInvariant {
     assert_eq!(audit.verdict, Verdict::Violated);
     BrokenInvariant {
         invariant: broken[0].id.clone(),
-        finding: broken[0].findings[0].clone(),
+        violation: broken[0].findings[0].clone(),
     }
 }
 
-/// A finding and the invariant that it violates.
+/// A violation and the invariant that it violates.
 struct BrokenInvariant {
     invariant: String,
-    finding: Finding,
+    violation: Violation,
 }
 
 impl fmt::Display for BrokenInvariant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.invariant, self.finding)
+        write!(f, "{} {}", self.invariant, self.violation)
     }
 }
 
 impl Deref for BrokenInvariant {
-    type Target = Finding;
+    type Target = Violation;
 
-    fn deref(&self) -> &Finding {
-        &self.finding
+    fn deref(&self) -> &Violation {
+        &self.violation
     }
 }
 
-/// Tampers with one row of n2's table, and returns the finding.
+/// Tampers with one row of n2's table, and returns the violation.
 fn with_row(index: u64, change: impl FnOnce(&Disks, &mut Vec<u8>)) -> BrokenInvariant {
     let disks = Disks::intact();
     disks.edit_table("n2", |rows| {
@@ -65,7 +65,7 @@ fn with_row(index: u64, change: impl FnOnce(&Disks, &mut Vec<u8>)) -> BrokenInva
     found
 }
 
-/// Replaces the payload of one entry in n2's log, and returns the finding.
+/// Replaces the payload of one entry in n2's log, and returns the violation.
 fn with_payload(index: u64, payload: impl FnOnce(&Disks) -> Vec<u8>) -> BrokenInvariant {
     let disks = Disks::intact();
     let entry = disks.entry(index, &payload(&disks));

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use elle_rs::history::words;
-use keyquake_judge::Finding;
+use keyquake_judge::Violation;
 use keyquake_record::{PROCESS_STARTED, node_output, node_position, read_node_log};
 
 use super::{Site, seconds};
@@ -95,7 +95,12 @@ impl NodeMessages {
     }
 
     /// Quotes the first new warnings and errors. A message is new if no node logged it before `healthy_until_ns`.
-    pub fn describe(&self, finding: &Finding, site: &Site, healthy_until_ns: u64) -> Vec<String> {
+    pub fn describe(
+        &self,
+        violation: &Violation,
+        site: &Site,
+        healthy_until_ns: u64,
+    ) -> Vec<String> {
         let routine = self
             .problems
             .iter()
@@ -117,10 +122,10 @@ impl NodeMessages {
         };
         let mut quoted = Vec::from_iter(self.problems.iter().filter(is_relevant));
         let shown = Vec::from_iter(
-            finding
+            violation
                 .said
                 .iter()
-                .chain(&finding.start_error)
+                .chain(&violation.start_error)
                 .flat_map(|line| line.split_whitespace()),
         )
         .join(" ");
@@ -182,7 +187,7 @@ mod tests {
             is_stall: false,
         };
         assert_eq!(
-            messages.describe(&Finding::default(), &site, SECOND),
+            messages.describe(&Violation::default(), &site, SECOND),
             [
                 "n1 logged at 3.5 s: restored snapshot 7",
                 "n1 logged at 4.5 s: unable to recover keys of block 1"
@@ -192,7 +197,7 @@ mod tests {
             is_stall: true,
             ..site
         };
-        let lines = messages.describe(&Finding::default(), &stall, SECOND);
+        let lines = messages.describe(&Violation::default(), &stall, SECOND);
         assert_eq!(lines[3..], ["n1 logged at 9.0 s: health check failed"]);
     }
 }

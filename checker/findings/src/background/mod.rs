@@ -10,7 +10,7 @@ use std::path::Path;
 
 use elle_rs::history::words;
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Finding;
+use keyquake_judge::Violation;
 use keyquake_record::{FaultInterval, RecordedRun, counted, node_position};
 
 use crate::context::{FindingContext, history_of};
@@ -47,12 +47,12 @@ impl<'a> Background<'a> {
     }
 
     /// Returns one line for each fact.
-    pub fn describe(&self, finding: &Finding) -> Vec<String> {
-        let site = self.site(finding);
-        let mut lines = Vec::from_iter(self.workload(finding));
-        lines.extend(self.concurrent_writes(finding));
+    pub fn describe(&self, violation: &Violation) -> Vec<String> {
+        let site = self.site(violation);
+        let mut lines = Vec::from_iter(self.workload(violation));
+        lines.extend(self.concurrent_writes(violation));
         lines.extend(self.leaders(&site));
-        lines.extend(schedule::describe(finding, &site, self.context));
+        lines.extend(schedule::describe(violation, &site, self.context));
         let first_fault_ns = self
             .run
             .timeline
@@ -64,22 +64,22 @@ impl<'a> Background<'a> {
             .or(self.run.timeline.main_ns)
             .unwrap_or(0)
             .min(site.from_ns);
-        lines.extend(self.messages.describe(finding, &site, healthy_until_ns));
+        lines.extend(self.messages.describe(violation, &site, healthy_until_ns));
         lines
     }
 
-    fn site(&self, finding: &Finding) -> Site {
+    fn site(&self, violation: &Violation) -> Site {
         // The operations of a violation on disk only wrote the data, possibly long before it reached that file.
         let operations = self
             .context
-            .operations(finding)
-            .filter(|_| !is_on_disk(finding));
+            .operations(violation)
+            .filter(|_| !is_on_disk(violation));
         let mut times =
             BTreeSet::from_iter(operations.flat_map(|one| [one.invoked_ns, one.last_ns()]));
-        if let Some(time_ns) = finding.time_ns {
+        if let Some(time_ns) = violation.time_ns {
             times.extend([
                 time_ns,
-                time_ns + finding.outage.map_or(0, |outage| outage.duration_ns),
+                time_ns + violation.outage.map_or(0, |outage| outage.duration_ns),
             ]);
             // The outcome of a step may be recorded only after a long timeout.
             let step = self.context.violated_step(time_ns);
@@ -91,21 +91,21 @@ impl<'a> Background<'a> {
         let until_ns = times
             .last()
             .copied()
-            .or_else(|| self.copied_at(finding))
+            .or_else(|| self.copied_at(violation))
             .unwrap_or(self.run.timeline.end_ns);
         Site {
-            node: finding.location.node.as_deref().and_then(node_position),
+            node: violation.location.node.as_deref().and_then(node_position),
             from_ns: times.first().unwrap_or(&until_ns).saturating_sub(LEAD_NS),
             until_ns,
-            is_stall: finding.outage.is_some()
-                || finding.ops.is_empty() && finding.said.is_none() && !is_on_disk(finding),
+            is_stall: violation.outage.is_some()
+                || violation.ops.is_empty() && violation.said.is_none() && !is_on_disk(violation),
         }
     }
 
     /// Returns when the file of a violation was copied, unless it is part of a node's final state.
-    fn copied_at(&self, finding: &Finding) -> Option<u64> {
+    fn copied_at(&self, violation: &Violation) -> Option<u64> {
         let index = self.run.evidence.as_ref()?;
-        let file = Path::new(finding.location.file.as_ref()?);
+        let file = Path::new(violation.location.file.as_ref()?);
         let sidecars = index
             .sidecars
             .iter()
@@ -120,11 +120,11 @@ impl<'a> Background<'a> {
         Some(time_ns)
     }
 
-    fn workload(&self, finding: &Finding) -> Option<String> {
+    fn workload(&self, violation: &Violation) -> Option<String> {
         let workload = self
             .context
-            .workload(finding)
-            .filter(|_| !is_on_disk(finding))?;
+            .workload(violation)
+            .filter(|_| !is_on_disk(violation))?;
         let mut text = format!("Workload: {}", workload.name);
         // The other stores have a single protocol, which plans call `resp` whatever it is.
         if self.context.store.is_none() {
@@ -134,14 +134,14 @@ impl<'a> Background<'a> {
     }
 
     /// Counts the lost writes that had a concurrent write, which distinguishes a race from a loss of stored data.
-    fn concurrent_writes(&self, finding: &Finding) -> Option<String> {
-        let key = finding
+    fn concurrent_writes(&self, violation: &Violation) -> Option<String> {
+        let key = violation
             .key
-            .filter(|_| finding.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]))?;
+            .filter(|_| violation.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]))?;
         let writes = self.context.writes.get(&key)?;
         let lost = self
             .context
-            .operations(finding)
+            .operations(violation)
             .filter(|one| one.written.contains(&key));
         let lost = Vec::from_iter(lost.map(|one| (one.invoked_ns, one.last_ns())));
         let overlaps = |one: &&(u64, u64)| {
@@ -177,8 +177,8 @@ impl<'a> Background<'a> {
     }
 }
 
-fn is_on_disk(finding: &Finding) -> bool {
-    finding.location.file.is_some() && history_of(finding).is_none()
+fn is_on_disk(violation: &Violation) -> bool {
+    violation.location.file.is_some() && history_of(violation).is_none()
 }
 
 fn seconds(time_ns: u64) -> String {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use elle_rs::history::{FaultStep, words};
-use keyquake_judge::Finding;
+use keyquake_judge::Violation;
 use keyquake_nemesis::{DISK_SLOW, FAULTS, FILE_DAMAGE, FaultKind};
 use keyquake_record::{FaultInterval, fault_number};
 
@@ -16,8 +16,12 @@ use crate::defects::power_loss;
 const ENTRIES_MAX: usize = 6;
 
 /// Describes the entries that overlap a violation, and the earlier ones that its node may not have recovered from.
-pub(super) fn describe(finding: &Finding, site: &Site, context: &FindingContext) -> Vec<String> {
-    let lost_in = power_loss(finding, context).map(|fault| fault.position);
+pub(super) fn describe(
+    violation: &Violation,
+    site: &Site,
+    context: &FindingContext,
+) -> Vec<String> {
+    let lost_in = power_loss(violation, context).map(|fault| fault.position);
     let is_active =
         |entry: &FaultInterval| entry.end_ns().is_none_or(|end_ns| end_ns >= site.from_ns);
     let is_relevant = |entry: &&FaultInterval| {
@@ -28,7 +32,9 @@ pub(super) fn describe(finding: &Finding, site: &Site, context: &FindingContext)
         let is_replicated = entry.facts.key_change.is_some() || entry.facts.membership.is_some();
         let is_lasting = match fault_kind(entry) {
             Some(kind) => is_on_node && (site.is_stall || !kind.needs_links),
-            None => is_on_node || is_replicated && (site.node.is_some() || finding.ops.is_empty()),
+            None => {
+                is_on_node || is_replicated && (site.node.is_some() || violation.ops.is_empty())
+            }
         };
         let has_contributed = match entry.at(FaultStep::Effective) {
             Some(_) => is_active(entry) || is_lasting,
@@ -39,7 +45,7 @@ pub(super) fn describe(finding: &Finding, site: &Site, context: &FindingContext)
     };
     let mut entries = Vec::from_iter(context.timeline.faults.values().filter(is_relevant));
     // An outage is explained by the entries at its start, and any other violation by the latest ones.
-    let focus_ns = if finding.outage.is_some() {
+    let focus_ns = if violation.outage.is_some() {
         site.from_ns
     } else {
         site.until_ns
@@ -59,7 +65,7 @@ pub(super) fn describe(finding: &Finding, site: &Site, context: &FindingContext)
     });
     entries.truncate(ENTRIES_MAX);
     entries.sort_by_key(|entry| entry.start_ns());
-    if entries.is_empty() && !finding.ops.is_empty() && !is_on_disk(finding) {
+    if entries.is_empty() && !violation.ops.is_empty() && !is_on_disk(violation) {
         return vec!["No fault or step was active during these requests".to_owned()];
     }
     entries.into_iter().map(line).collect()

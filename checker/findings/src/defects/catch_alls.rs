@@ -5,7 +5,7 @@ use std::cell::LazyCell;
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Finding, Judgement};
+use keyquake_judge::{Judgement, Violation};
 use keyquake_record::{EvidenceIndex, REJECTION_CLASSES, node_position};
 use keyquake_rollout::Outcome;
 
@@ -25,45 +25,46 @@ pub fn add_store_errors(
     // Logs can be large, so they are read only if a node has failed.
     let errors = LazyCell::new(|| StartErrors::read(logs, context.nodes.unwrap_or(0), starts));
     for invariant in &mut judgement.invariants {
-        for finding in &mut invariant.findings {
-            let node = finding.location.node.as_deref().and_then(node_position);
-            if is_unexplained_start(finding, context) {
-                finding.start_error = node.and_then(|node| errors.first_new(node, finding.time_ns));
+        for violation in &mut invariant.findings {
+            let node = violation.location.node.as_deref().and_then(node_position);
+            if is_unexplained_start(violation, context) {
+                violation.start_error =
+                    node.and_then(|node| errors.first_new(node, violation.time_ns));
             }
-            if finding.error_class.is_none() {
-                finding.error_class = error_class(finding, context, evidence);
+            if violation.error_class.is_none() {
+                violation.error_class = error_class(violation, context, evidence);
             }
         }
     }
 }
 
 /// Returns whether a node may have failed to start, and no error identifies the failure yet.
-fn is_unexplained_start(finding: &Finding, context: &FindingContext) -> bool {
-    let is_unnamed_outcome = steps::failed_start(finding, context).is_some()
+fn is_unexplained_start(violation: &Violation, context: &FindingContext) -> bool {
+    let is_unnamed_outcome = steps::failed_start(violation, context).is_some()
         && matches!(
-            steps::outcome(finding),
+            steps::outcome(violation),
             Some((_, Outcome::Halts(None) | Outcome::Refused(None)))
         );
-    finding.anomaly == Anomaly::MemberUnserved
-        || finding.said.is_none()
-            && (finding.anomaly == Anomaly::FailedRestart || is_unnamed_outcome)
+    violation.anomaly == Anomaly::MemberUnserved
+        || violation.said.is_none()
+            && (violation.anomaly == Anomaly::FailedRestart || is_unnamed_outcome)
 }
 
 /// Returns the class of most errors of an outage.
 fn error_class(
-    finding: &Finding,
+    violation: &Violation,
     context: &FindingContext,
     evidence: Option<&EvidenceIndex>,
 ) -> Option<String> {
-    let node = finding.location.node.as_deref();
-    let errors: Vec<&str> = match Anomaly::parse(&finding.anomaly)? {
+    let node = violation.location.node.as_deref();
+    let errors: Vec<&str> = match Anomaly::parse(&violation.anomaly)? {
         // Verdicts of earlier versions have only a few examples of the failed operations.
         Anomaly::Unavailable | Anomaly::MajorityUnserved => context
-            .operations(finding)
+            .operations(violation)
             .filter_map(|one| one.error.as_deref())
             .collect(),
         // The final check of the members has no time.
-        Anomaly::MemberUnserved if finding.time_ns.is_none() => {
+        Anomaly::MemberUnserved if violation.time_ns.is_none() => {
             let mut members = evidence?.settled.as_ref()?.nodes.iter();
             let service = members
                 .find(|one| Some(&*one.node) == node)?
@@ -84,17 +85,17 @@ fn error_class(
 }
 
 /// Returns the error class of an outage, unless any outage can have it, such as `timeout`.
-fn specific_class(finding: &Finding) -> Option<&str> {
+fn specific_class(violation: &Violation) -> Option<&str> {
     // An outage of a single command is already specific.
-    let is_catch_all = finding.is_any(&[
+    let is_catch_all = violation.is_any(&[
         Anomaly::Unavailable,
         Anomaly::MajorityUnserved,
         Anomaly::MemberUnserved,
-    ]) && matches!(finding.about.as_deref(), None | Some("reads" | "writes"));
-    let class = finding.error_class.as_deref().filter(|_| is_catch_all);
+    ]) && matches!(violation.about.as_deref(), None | Some("reads" | "writes"));
+    let class = violation.error_class.as_deref().filter(|_| is_catch_all);
     class.filter(|class| match *class {
         // Every node of a cluster without a leader returns this error.
-        "not-leader" => finding.location.node.is_some(),
+        "not-leader" => violation.location.node.is_some(),
         "missing-key" | "sealed" => true,
         "unknown" => false,
         other => REJECTION_CLASSES.contains(&other),
@@ -107,9 +108,9 @@ pub fn narrow(defect: &mut Defect<'_>) {
     if defect.is_symptom {
         return;
     }
-    let (finding, name) = (defect.finding, &mut defect.name);
-    let logged = finding.start_error.as_deref().and_then(error_message);
-    let (signature, title) = match (logged, specific_class(finding)) {
+    let (violation, name) = (defect.violation, &mut defect.name);
+    let logged = violation.start_error.as_deref().and_then(error_message);
+    let (signature, title) = match (logged, specific_class(violation)) {
         (Some(error), _) => exits::of_start_error(&error),
         (None, Some(class)) => (
             format!("{}: {class}", name.signature),

@@ -1,7 +1,7 @@
 //! Names the incorrect responses that clients received.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Severity};
+use keyquake_judge::{Severity, Violation};
 use keyquake_record::{FaultInterval, RecordedOperation};
 
 use super::{Defect, Kind, Name, disks};
@@ -25,12 +25,12 @@ pub enum Symptom {
 }
 
 impl Symptom {
-    pub fn of(finding: &Finding) -> Symptom {
+    pub fn of(violation: &Violation) -> Symptom {
         use Anomaly as A;
-        if finding.about.as_deref() == Some(Anomaly::DuplicateWrite.as_str()) {
+        if violation.about.as_deref() == Some(Anomaly::DuplicateWrite.as_str()) {
             return Symptom::Twice;
         }
-        match Anomaly::parse(&finding.anomaly) {
+        match Anomaly::parse(&violation.anomaly) {
             Some(A::CorruptValue | A::ThinAir) => Symptom::Corrupt,
             Some(A::DirtyRead | A::G1a) => Symptom::Refused,
             Some(A::DuplicateElements | A::DuplicateMessage | A::DuplicateWrite) => Symptom::Twice,
@@ -39,7 +39,7 @@ impl Symptom {
             }
             Some(_) => Symptom::Order,
             // The anomalies that only `elle-rs` defines start with the name of their family, as in `lost-update`.
-            None => match finding.anomaly.split('-').next() {
+            None => match violation.anomaly.split('-').next() {
                 Some("dirty") => Symptom::Refused,
                 Some("duplicate" | "duplicated") => Symptom::Twice,
                 Some("lost") => Symptom::Lost,
@@ -85,11 +85,11 @@ impl Symptom {
 }
 
 /// Returns the name of an incorrect response.
-pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
-    let mut name = without_protocol(invariant, finding, context)?;
+pub fn name(invariant: &str, violation: &Violation, context: &FindingContext) -> Option<Name> {
+    let mut name = without_protocol(invariant, violation, context)?;
     let is_of_rollout = rollout_scope(invariant).is_some() && name.kind != Kind::Unreadable;
     // A store handles each protocol in different code, so the same symptom may have different causes.
-    if let Some(protocol) = context.protocol(finding).filter(|_| !is_of_rollout) {
+    if let Some(protocol) = context.protocol(violation).filter(|_| !is_of_rollout) {
         name.signature += &format!(" over {protocol}");
         name.title += &format!(" ({protocol} protocol)");
     }
@@ -99,20 +99,20 @@ pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Opt
 /// Like [`name`], but returns the same name for every protocol.
 pub fn without_protocol(
     invariant: &str,
-    finding: &Finding,
+    violation: &Violation,
     context: &FindingContext,
 ) -> Option<Name> {
     Some(match Invariant::parse(invariant)? {
-        _ if finding.anomaly == Anomaly::Unreadable => Name {
+        _ if violation.anomaly == Anomaly::Unreadable => Name {
             kind: Kind::Unreadable,
             signature: "clients: acknowledged data is unreadable".to_owned(),
             title: "Acknowledged data can no longer be read".to_owned(),
             severity: Severity::DataLoss,
         },
         id @ (Invariant::RolBarrier | Invariant::RolHalt) => {
-            of_rollout(id, rollout_scope(invariant)?, finding)
+            of_rollout(id, rollout_scope(invariant)?, violation)
         }
-        _ if finding.anomaly == Anomaly::MalformedResponse => inconsistency(
+        _ if violation.anomaly == Anomaly::MalformedResponse => inconsistency(
             Kind::Responses(Symptom::Corrupt),
             "clients: malformed responses",
             "Responses don't match their requests",
@@ -127,10 +127,10 @@ pub fn without_protocol(
             "clients: transactions over Raft groups have no common order",
             "Transactions across Raft groups have no common order",
         ),
-        Invariant::Rev => of_anomaly(Kind::Revisions, invariant, &finding.anomaly),
-        Invariant::Watch => of_anomaly(Kind::Watches, invariant, &finding.anomaly),
-        Invariant::Obj => of_object(finding, context),
-        id if Invariant::OF_CLIENTS.contains(&id) => of_key(finding, context),
+        Invariant::Rev => of_anomaly(Kind::Revisions, invariant, &violation.anomaly),
+        Invariant::Watch => of_anomaly(Kind::Watches, invariant, &violation.anomaly),
+        Invariant::Obj => of_object(violation, context),
+        id if Invariant::OF_CLIENTS.contains(&id) => of_key(violation, context),
         _ => return None,
     })
 }
@@ -162,21 +162,21 @@ pub fn rollout_scope(invariant: &str) -> Option<(&'static str, &'static str)> {
 }
 
 /// Names an anomaly that occurred during the Raft cutover or on a halted node.
-fn of_rollout(invariant: Invariant, scope: (&str, &str), finding: &Finding) -> Name {
-    let symptom = Symptom::of(finding);
+fn of_rollout(invariant: Invariant, scope: (&str, &str), violation: &Violation) -> Name {
+    let symptom = Symptom::of(violation);
     let kind = Kind::Rollout(symptom);
-    if is_timing_related(&finding.anomaly) {
+    if is_timing_related(&violation.anomaly) {
         Name {
             kind,
             signature: format!("clients: no service{}", scope.0),
             title: format!("Service stops{}", scope.1),
             severity: Severity::Availability,
         }
-    } else if finding.anomaly == Anomaly::ProposedTwice {
+    } else if violation.anomaly == Anomaly::ProposedTwice {
         // The audit finds this anomaly in the Raft log, whether or not a client noticed it.
-        disks::name(invariant.as_str(), finding)
+        disks::name(invariant.as_str(), violation)
     } else if invariant == Invariant::RolBarrier
-        && (symptom == Symptom::Lost || finding.anomaly == Anomaly::StaleRead)
+        && (symptom == Symptom::Lost || violation.anomaly == Anomaly::StaleRead)
     {
         // A register that lost a write and was then overwritten shows only a stale read.
         Symptom::Lost.name(
@@ -188,21 +188,21 @@ fn of_rollout(invariant: Invariant, scope: (&str, &str), finding: &Finding) -> N
     }
 }
 
-fn of_object(finding: &Finding, context: &FindingContext) -> Name {
-    let symptom = Symptom::of(finding);
+fn of_object(violation: &Violation, context: &FindingContext) -> Name {
+    let symptom = Symptom::of(violation);
     let kind = Kind::Objects(symptom);
-    let workload = finding.about.as_deref().unwrap_or("objects");
+    let workload = violation.about.as_deref().unwrap_or("objects");
     let scope = format!(" in the {workload} workload");
     let specific = |title: &str| {
         inconsistency(
             kind,
-            &format!("clients: {workload}: {}", finding.anomaly),
+            &format!("clients: {workload}: {}", violation.anomaly),
             &format!("{title}{scope}"),
         )
     };
-    match (workload, Anomaly::parse(&finding.anomaly)) {
+    match (workload, Anomaly::parse(&violation.anomaly)) {
         ("commands", _) => {
-            let command = finding.mechanism.as_deref().unwrap_or_default();
+            let command = violation.mechanism.as_deref().unwrap_or_default();
             inconsistency(
                 kind,
                 &format!("clients: commands: {command}"),
@@ -224,7 +224,7 @@ fn of_object(finding: &Finding, context: &FindingContext) -> Name {
         (_, Some(Anomaly::DeletedValue)) => {
             let mut name = specific("Deleted or missing values reappear");
             // A store deletes each data type in different code.
-            if let Some(collections) = context.collection_type(finding) {
+            if let Some(collections) = context.collection_type(violation) {
                 name.signature += &format!(" in {collections}");
                 name.title += &format!(" ({collections})");
             }
@@ -242,11 +242,11 @@ fn of_object(finding: &Finding, context: &FindingContext) -> Name {
 }
 
 /// Names an anomaly of a register or a list.
-fn of_key(finding: &Finding, context: &FindingContext) -> Name {
-    let symptom = Symptom::of(finding);
+fn of_key(violation: &Violation, context: &FindingContext) -> Name {
+    let symptom = Symptom::of(violation);
     if symptom == Symptom::Order {
-        stale_reads(stale_reader(finding, context))
-    } else if power_loss(finding, context).is_some() {
+        stale_reads(stale_reader(violation, context))
+    } else if power_loss(violation, context).is_some() {
         Name {
             signature: LOST_WITH_POWER.to_owned(),
             ..symptom.name(Kind::PowerLoss, ("", " after a power loss"))
@@ -257,38 +257,42 @@ fn of_key(finding: &Finding, context: &FindingContext) -> Name {
 }
 
 pub fn last_write<'a>(
-    finding: &Finding,
+    violation: &Violation,
     context: &'a FindingContext,
 ) -> Option<&'a RecordedOperation> {
     context
-        .operations(finding)
+        .operations(violation)
         .filter(|one| one.changes)
         .max_by_key(|one| one.invoked_ns)
 }
 
 /// If a finding reports lost writes, returns the power loss or disk error that explains them.
-pub fn power_loss<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a FaultInterval> {
-    let fault = if finding.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]) {
+pub fn power_loss<'a>(
+    violation: &Violation,
+    context: &'a FindingContext,
+) -> Option<&'a FaultInterval> {
+    let fault = if violation.is_any(&[Anomaly::LostAppend, Anomaly::LostWrite]) {
         // These losses are noticed only at the end of the run. A power loss discards the end of the log, so it cannot
         // have lost a write if a later one survived it.
-        let write = last_write(finding, context)?;
+        let write = last_write(violation, context)?;
         let fault = context.faults.power_loss_after(write)?;
-        let writes = finding.key.and_then(|key| context.writes.get(&key));
+        let writes = violation.key.and_then(|key| context.writes.get(&key));
         let survived =
             |&(start_ns, end_ns): &(u64, u64)| write.last_ns() < start_ns && end_ns < fault.from_ns;
         (!writes.into_iter().flatten().any(survived)).then_some(fault)
     } else {
-        intervening_power_loss(finding, context).filter(|_| Symptom::of(finding) == Symptom::Lost)
+        intervening_power_loss(violation, context)
+            .filter(|_| Symptom::of(violation) == Symptom::Lost)
     };
     context.timeline.faults.get(&fault?.position)
 }
 
 /// Returns the power loss or disk error between the last operation of a finding and the one before it.
 pub fn intervening_power_loss<'a>(
-    finding: &Finding,
+    violation: &Violation,
     context: &'a FindingContext,
 ) -> Option<&'a ActiveFault> {
-    let mut operations = Vec::from_iter(context.operations(finding));
+    let mut operations = Vec::from_iter(context.operations(violation));
     operations.sort_by_key(|one| one.invoked_ns);
     let [.., before, last] = operations[..] else {
         return None;
@@ -299,8 +303,8 @@ pub fn intervening_power_loss<'a>(
 
 /// Returns the role of the node that served a stale read. Other anomalies, such as cycles, do not show which of their
 /// responses is the wrong one.
-pub fn stale_reader(finding: &Finding, context: &FindingContext) -> Option<Role> {
-    role(finding, context, &context.faults).filter(|_| finding.anomaly == Anomaly::StaleRead)
+pub fn stale_reader(violation: &Violation, context: &FindingContext) -> Option<Role> {
+    role(violation, context, &context.faults).filter(|_| violation.anomaly == Anomaly::StaleRead)
 }
 
 pub fn stale_reads(role: Option<Role>) -> Name {
@@ -331,12 +335,12 @@ pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
             .cloned(),
     );
     for defect in defects.iter_mut().filter(|one| is_order(one)) {
-        let protocol = context.protocol(defect.finding);
+        let protocol = context.protocol(defect.violation);
         if defect.role == Some(Role::CutOff)
-            && !is_of_stable_leader(defect.finding, context)
+            && !is_of_stable_leader(defect.violation, context)
             && let Some(cause) = followers
                 .iter()
-                .find(|one| context.protocol(one.finding) == protocol)
+                .find(|one| context.protocol(one.violation) == protocol)
         {
             (defect.name, defect.is_symptom) = (cause.name.clone(), true);
         }

@@ -1,7 +1,7 @@
 //! Names the defects that the disk audit found.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Finding;
+use keyquake_judge::Violation;
 
 use super::{Defect, Kind, Name};
 use crate::anomalies;
@@ -22,10 +22,10 @@ pub const DIFFERENCES: [Anomaly; 3] = [
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
 
 /// Returns the name of a finding of the audit.
-pub fn name(invariant: &str, finding: &Finding) -> Name {
-    let anomaly = finding.anomaly.as_str();
+pub fn name(invariant: &str, violation: &Violation) -> Name {
+    let anomaly = violation.anomaly.as_str();
     let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
-        _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
+        _ if violation.is_any(&WITHOUT_KEYS) => Kind::Keys,
         // A decreased epoch means that the node has reverted to an older state of its keys.
         (_, Some(Anomaly::EpochRegressed)) => Kind::Keys,
         (Some(Invariant::Avail), _)
@@ -33,11 +33,11 @@ pub fn name(invariant: &str, finding: &Finding) -> Name {
         (Some(Invariant::Conv), _) => Kind::Replicas,
         _ => Kind::Disk,
     };
-    let path = finding.location.file.as_deref();
+    let path = violation.location.file.as_deref();
     let file = path.map(significant_part).map(purpose);
     let is_leak = is_leak(invariant);
     // The mechanism of a leak is the log statement that printed it.
-    let mechanism = finding.mechanism.as_deref().filter(|_| !is_leak);
+    let mechanism = violation.mechanism.as_deref().filter(|_| !is_leak);
     let detail = match Anomaly::parse(anomaly) {
         // The mechanism of a difference depends on which disk copy revealed it.
         Some(Anomaly::RowDiffers | Anomaly::RowMissing) => None,
@@ -54,7 +54,7 @@ pub fn name(invariant: &str, finding: &Finding) -> Name {
         title: general.title + &suffix,
         severity: general.severity,
     };
-    if let Some(statement) = &finding.mechanism
+    if let Some(statement) = &violation.mechanism
         && anomaly == Anomaly::CanaryInTheClear
     {
         name.signature += &format!(": {statement}");
@@ -90,11 +90,14 @@ pub fn signature(invariant: &str, (anomaly, detail): (&str, Option<&str>)) -> St
 pub fn split_reactivated_keys(defects: &mut [Defect<'_>]) {
     let returned = defects
         .iter()
-        .filter(|one| one.finding.anomaly == Anomaly::RetiredKeyReturned);
-    let keys = Vec::from_iter(returned.filter_map(|one| one.finding.location.key_id));
-    for Defect { finding, name, .. } in defects {
-        if finding.is_any(&[Anomaly::RetiredKeyOnDisk, Anomaly::RowUnderRetiredKey])
-            && finding
+        .filter(|one| one.violation.anomaly == Anomaly::RetiredKeyReturned);
+    let keys = Vec::from_iter(returned.filter_map(|one| one.violation.location.key_id));
+    for Defect {
+        violation, name, ..
+    } in defects
+    {
+        if violation.is_any(&[Anomaly::RetiredKeyOnDisk, Anomaly::RowUnderRetiredKey])
+            && violation
                 .location
                 .key_id
                 .is_some_and(|key| keys.contains(&key))

@@ -4,7 +4,7 @@
 mod former;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, InvariantVerdict};
+use keyquake_judge::{InvariantVerdict, Violation};
 
 use super::clients::Symptom;
 use super::{Defect, Group, Kind, Name, clients, disks, exits, keyless, outages, steps};
@@ -51,7 +51,7 @@ impl<'a> EarlierIds<'a> {
         // The root cause's signature comes first, even if it is unchanged. Otherwise, a user who accepted only a
         // symptom would implicitly accept the root cause too.
         let mut all = Vec::from_iter(group.all().map(|one| self.signature(one)));
-        all.extend(outage_alternatives(&all[0], group.first.finding));
+        all.extend(outage_alternatives(&all[0], group.first.violation));
         let mut renamed = Vec::new();
         if all.iter().any(|one| *one != group.first.name.signature) {
             for signature in all {
@@ -65,60 +65,61 @@ impl<'a> EarlierIds<'a> {
     }
 
     fn signature(&self, defect: &Defect<'_>) -> String {
-        let (invariant, finding, context) = (defect.invariant, defect.finding, self.context);
+        let (invariant, violation, context) = (defect.invariant, defect.violation, self.context);
         if keyless::is_witness(defect) {
             defect.name.signature.clone()
-        } else if finding.is_any(&exits::EXITS) {
-            of_exit(finding, exits::NO_REASON)
-        } else if invariant == Invariant::RolRestart && finding.anomaly == Anomaly::MemberUnserved {
+        } else if violation.is_any(&exits::EXITS) {
+            of_exit(violation, exits::NO_REASON)
+        } else if invariant == Invariant::RolRestart && violation.anomaly == Anomaly::MemberUnserved
+        {
             // A restarted node that only returns errors was reported as a failed restart.
             exits::signature(exits::NO_REASON)
-        } else if let Some(reason) = steps::failed_start(finding, context) {
-            of_exit(finding, &reason)
-        } else if let Some((subject, observed)) = steps::outcome(finding) {
-            let (result, _) = steps::mismatch(steps::expected(finding, context), &observed);
+        } else if let Some(reason) = steps::failed_start(violation, context) {
+            of_exit(violation, &reason)
+        } else if let Some((subject, observed)) = steps::outcome(violation) {
+            let (result, _) = steps::mismatch(steps::expected(violation, context), &observed);
             format!(
                 "{invariant}: {}: {result}",
                 steps::without_nodes(&subject.key)
             )
-        } else if invariant == Invariant::Avail && finding.anomaly == Anomaly::MajorityUnserved {
+        } else if invariant == Invariant::Avail && violation.anomaly == Anomaly::MajorityUnserved {
             outages::DURING_FAULT.to_owned()
-        } else if let Some(name) = outages::name(invariant, finding, context) {
+        } else if let Some(name) = outages::name(invariant, violation, context) {
             name.signature
-        } else if let Some(name) = clients::without_protocol(invariant, finding, context) {
-            self.of_response(invariant, finding, name)
+        } else if let Some(name) = clients::without_protocol(invariant, violation, context) {
+            self.of_response(invariant, violation, name)
         } else {
             let shared = self
                 .difference
                 .clone()
-                .filter(|_| finding.is_any(&ROW_DIFFERENCES));
-            shared.unwrap_or_else(|| of_disk(invariant, finding))
+                .filter(|_| violation.is_any(&ROW_DIFFERENCES));
+            shared.unwrap_or_else(|| of_disk(invariant, violation))
         }
     }
 
-    fn of_response(&self, invariant: &str, finding: &Finding, current: Name) -> String {
-        let mut symptom = Symptom::of(finding);
+    fn of_response(&self, invariant: &str, violation: &Violation, current: Name) -> String {
+        let mut symptom = Symptom::of(violation);
         if let Some((scope, _)) = clients::rollout_scope(invariant)
-            && !finding.is_any(&[Anomaly::Unreadable, Anomaly::Unavailable])
+            && !violation.is_any(&[Anomaly::Unreadable, Anomaly::Unavailable])
         {
             if invariant == Invariant::RolBarrier {
                 symptom = symptom.min(Symptom::Lost);
             }
             return format!("clients: {}{scope}", symptom.description());
         }
-        let workload = finding.about.as_deref().unwrap_or("objects");
+        let workload = violation.about.as_deref().unwrap_or("objects");
         match current.kind {
             Kind::Revisions => "clients: wrong revisions".to_owned(),
             Kind::Objects(_) if !matches!(workload, "commands" | "counter") => {
                 // An addition that found its own element was reported as a value that nobody wrote.
-                if finding.anomaly == Anomaly::DuplicateWrite && workload != "watch" {
+                if violation.anomaly == Anomaly::DuplicateWrite && workload != "watch" {
                     symptom = Symptom::Corrupt;
                 }
                 format!("clients: {workload}: {}", symptom.description())
             }
             Kind::Responses(Symptom::Order) => self.order.clone(),
             Kind::Responses(Symptom::Lost) | Kind::PowerLoss => {
-                if symptom == Symptom::Lost && self.is_next_fault_a_power_loss(finding) {
+                if symptom == Symptom::Lost && self.is_next_fault_a_power_loss(violation) {
                     clients::LOST_WITH_POWER.to_owned()
                 } else {
                     format!("clients: {}", symptom.description())
@@ -128,9 +129,9 @@ impl<'a> EarlierIds<'a> {
         }
     }
 
-    fn is_next_fault_a_power_loss(&self, finding: &Finding) -> bool {
+    fn is_next_fault_a_power_loss(&self, violation: &Violation) -> bool {
         let faults = &self.context.released_faults;
-        let next = clients::last_write(finding, self.context).and_then(|write| {
+        let next = clients::last_write(violation, self.context).and_then(|write| {
             faults
                 .active(write.invoked_ns, write.last_ns())
                 .or_else(|| faults.next(write.last_ns()))
@@ -142,12 +143,12 @@ impl<'a> EarlierIds<'a> {
 /// Returns the signatures that a group's members had before findings were named by their cause.
 pub fn former(group: &Group<'_>) -> Vec<Signature> {
     let mut all = Vec::from_iter(group.all().map(|one| {
-        let about = one.about_file(one.finding.location.file.as_deref());
+        let about = one.about_file(one.violation.location.file.as_deref());
         former::former_name(
             one.invariant,
-            &one.finding.anomaly,
+            &one.violation.anomaly,
             about.as_deref(),
-            log_line(one.finding),
+            log_line(one.violation),
         )
     }));
     all.sort();
@@ -156,41 +157,41 @@ pub fn former(group: &Group<'_>) -> Vec<Signature> {
 }
 
 /// Returns the signature of a failed process. `fallback` is the reason to use if none was logged.
-fn of_exit(finding: &Finding, fallback: &str) -> String {
+fn of_exit(violation: &Violation, fallback: &str) -> String {
     let reason = |line| {
         exits::error_name(line)
             .map_or_else(|| log_template(&exits::without_logger(line)), str::to_owned)
     };
-    let logged = log_line(finding)
+    let logged = log_line(violation)
         .map(reason)
         .filter(|reason| !reason.is_empty());
     exits::signature(logged.as_deref().unwrap_or(fallback))
 }
 
 /// Returns the log line that earlier releases would have recorded. They had none for a failed restart.
-fn log_line(finding: &Finding) -> Option<&str> {
-    let line = finding.said.as_deref();
-    line.filter(|_| finding.anomaly != Anomaly::FailedRestart)
+fn log_line(violation: &Violation) -> Option<&str> {
+    let line = violation.said.as_deref();
+    line.filter(|_| violation.anomaly != Anomaly::FailedRestart)
 }
 
-fn of_disk(invariant: &str, finding: &Finding) -> String {
+fn of_disk(invariant: &str, violation: &Violation) -> String {
     let detail = if disks::is_leak(invariant) {
-        finding.location.file.as_deref().map(disks::purpose)
+        violation.location.file.as_deref().map(disks::purpose)
     } else {
-        finding
+        violation
             .mechanism
             .as_deref()
-            .filter(|_| finding.anomaly != Anomaly::ClearAboveCutover)
+            .filter(|_| violation.anomaly != Anomaly::ClearAboveCutover)
     };
-    disks::signature(invariant, disks::canonical(&finding.anomaly, detail))
+    disks::signature(invariant, disks::canonical(&violation.anomaly, detail))
 }
 
 /// Returns the other signatures that earlier releases may have given to an outage.
 ///
 /// They named an outage after the first of several detectors that noticed it. That detector may have seen only the
 /// writes, or ignored that a fault was active. A verdict does not show which one would have been first.
-fn outage_alternatives(signature: &str, finding: &Finding) -> Vec<String> {
-    let [all, writes] = ["operations", "writes"].map(|what| outages::unavailable(what, finding));
+fn outage_alternatives(signature: &str, violation: &Violation) -> Vec<String> {
+    let [all, writes] = ["operations", "writes"].map(|what| outages::unavailable(what, violation));
     if signature == outages::DURING_FAULT {
         vec![all, writes]
     } else if signature == all {

@@ -1,7 +1,7 @@
 //! Names process exits, halts and failed starts after the store's error, regardless of how they were detected.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Finding, Severity};
+use keyquake_judge::{Severity, Violation};
 use keyquake_record::node_position;
 
 use super::{Defect, Kind, Name};
@@ -22,12 +22,12 @@ const SAME_FAILURE_NS: u64 = 2_000_000_000;
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
 /// Returns the name of an exit or a failed restart.
-pub fn name(finding: &Finding) -> Option<Name> {
-    if !finding.is_any(&EXITS) {
+pub fn name(violation: &Violation) -> Option<Name> {
+    if !violation.is_any(&EXITS) {
         return None;
     }
-    let name = by_error(finding).unwrap_or_else(|| {
-        if finding.anomaly == Anomaly::FailedRestart {
+    let name = by_error(violation).unwrap_or_else(|| {
+        if violation.anomaly == Anomaly::FailedRestart {
             // The node may still be running.
             failure(
                 "nodes: no recovery after a fault".to_owned(),
@@ -44,10 +44,10 @@ pub fn name(finding: &Finding) -> Option<Name> {
 }
 
 /// Returns the name of a failure for which the store logged an error.
-pub fn by_error(finding: &Finding) -> Option<Name> {
-    let line = finding.said.as_deref()?;
+pub fn by_error(violation: &Violation) -> Option<Name> {
+    let line = violation.said.as_deref()?;
     let key = Some(error_key(line)).filter(|key| !key.is_empty())?;
-    let frame = finding
+    let frame = violation
         .mechanism
         .as_ref()
         .map_or(String::new(), |frame| format!(" in {frame}"));
@@ -96,8 +96,8 @@ pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
     for position in 0..defects.len() {
         let own = &defects[position];
         let is_unexplained = own.name.kind == Kind::Process
-            && own.finding.said.is_none()
-            && own.finding.anomaly != Anomaly::Exit;
+            && own.violation.said.is_none()
+            && own.violation.anomaly != Anomaly::Exit;
         let Some(node) = own
             .node()
             .and_then(node_position)
@@ -108,7 +108,7 @@ pub fn unify(defects: &mut [Defect<'_>], context: &FindingContext) {
         let is_cause = |one: &&Defect<'_>| {
             let between = one.time_ns().min(own.time_ns())..one.time_ns().max(own.time_ns());
             one.name.kind == Kind::Process
-                && (one.finding.said.is_some() || one.finding.anomaly == Anomaly::Exit)
+                && (one.violation.said.is_some() || one.violation.anomaly == Anomaly::Exit)
                 && one.node() == own.node()
                 && between.end - between.start <= SAME_FAILURE_NS
                 && !context.has_restarted(node, &between)

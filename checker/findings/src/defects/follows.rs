@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Location};
+use keyquake_judge::{Location, Violation};
 use keyquake_record::{FaultInterval, StepOutcome, node_position};
 use keyquake_rollout::Outcome;
 
@@ -54,7 +54,7 @@ pub fn follows(one: &Defect<'_>, causes: &[&Defect<'_>], context: &FindingContex
 }
 
 fn explains(cause: &Defect<'_>, one: &Defect<'_>, context: &FindingContext) -> bool {
-    let (first, second) = (cause.finding, one.finding);
+    let (first, second) = (cause.violation, one.violation);
     let shares_operation = || {
         first.history == second.history && first.ops.iter().any(|index| second.ops.contains(index))
     };
@@ -134,18 +134,22 @@ fn is_same_data(one: &Location, other: &Location) -> bool {
         }
 }
 
-/// Returns whether a read of `finding` used the node and the protocol of a stale read, at about the same time.
-fn reads_from_stale_node(finding: &Finding, stale: &Finding, context: &FindingContext) -> bool {
-    let reads = |finding| {
+/// Returns whether a read of `violation` used the node and the protocol of a stale read, at about the same time.
+fn reads_from_stale_node(
+    violation: &Violation,
+    stale: &Violation,
+    context: &FindingContext,
+) -> bool {
+    let reads = |violation| {
         context
-            .operations(finding)
+            .operations(violation)
             .filter(|one| !one.changes && one.node.is_some())
     };
-    context.protocol(finding) == context.protocol(stale)
+    context.protocol(violation) == context.protocol(stale)
         && reads(stale)
             .max_by_key(|read| read.invoked_ns)
             .is_some_and(|stale| {
-                reads(finding).any(|read| {
+                reads(violation).any(|read| {
                     read.node == stale.node
                         && read.last_ns().abs_diff(stale.last_ns()) <= SAME_STALENESS_NS
                 })
@@ -156,14 +160,15 @@ fn reads_from_stale_node(finding: &Finding, stale: &Finding, context: &FindingCo
 /// must survive the failure of a minority, so such an outage is a separate bug, unless keyquake took the rest of the
 /// majority down by damaging files.
 fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &FindingContext) -> bool {
-    let is_still_down = one.finding.anomaly == Anomaly::MemberDown && one.finding.said.is_none();
+    let is_still_down =
+        one.violation.anomaly == Anomaly::MemberDown && one.violation.said.is_none();
     if one.name.kind != Kind::Service && !is_still_down {
         return false;
     }
     let mut down = BTreeSet::new();
     for cause in causes.iter().filter(|cause| is_failure(cause)) {
         // The outcome of a step is recorded only after its timeout.
-        let step = step(cause.finding, context)
+        let step = step(cause.violation, context)
             .and_then(|step| context.timeline.faults.get(&step.event.fault));
         if step.map_or(cause.time_ns(), FaultInterval::start_ns)
             > one.time_ns().saturating_add(RECORDED_LATE_NS)
@@ -177,7 +182,7 @@ fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &Findin
         {
             Some(node) => node..node + 1,
             // The log entry of a call halts every replica.
-            None if steps::outcome(cause.finding).is_some() => 0..context.nodes.unwrap_or(1),
+            None if steps::outcome(cause.violation).is_some() => 0..context.nodes.unwrap_or(1),
             None => continue,
         };
         down.extend(
@@ -200,11 +205,14 @@ fn is_due_to_downtime(one: &Defect<'_>, causes: &[&Defect<'_>], context: &Findin
 /// Returns whether a node exited, halted or failed to start.
 fn is_failure(defect: &Defect<'_>) -> bool {
     defect.name.kind == Kind::Process
-        || matches!(steps::outcome(defect.finding), Some((_, Outcome::Halts(_))))
+        || matches!(
+            steps::outcome(defect.violation),
+            Some((_, Outcome::Halts(_)))
+        )
 }
 
-fn step<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a StepOutcome> {
+fn step<'a>(violation: &Violation, context: &'a FindingContext) -> Option<&'a StepOutcome> {
     context
-        .violated_step(finding.time_ns?)
-        .filter(|_| finding.anomaly == Anomaly::UnexpectedOutcome)
+        .violated_step(violation.time_ns?)
+        .filter(|_| violation.anomaly == Anomaly::UnexpectedOutcome)
 }

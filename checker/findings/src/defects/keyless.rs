@@ -15,7 +15,7 @@ const JOINED_WITHOUT_KEYS: &str = "nodes: a node that joined has no keys";
 /// may have other causes, so they keep their names.
 pub fn unify(defects: &mut Vec<Defect<'_>>, context: &FindingContext) {
     let rename = |defect: &mut Defect<'_>| {
-        defect.is_symptom = !defect.finding.is_any(&WITHOUT_KEYS);
+        defect.is_symptom = !defect.violation.is_any(&WITHOUT_KEYS);
         defect.circumstances.clear();
         defect.name = Name {
             kind: Kind::Keys,
@@ -54,9 +54,9 @@ pub fn unify(defects: &mut Vec<Defect<'_>>, context: &FindingContext) {
 }
 
 fn shows_missing_sidecar(defect: &Defect<'_>) -> bool {
-    defect.finding.is_any(&WITHOUT_KEYS)
-        || defect.finding.is_any(&DIFFERENCES)
-        || defect.finding.anomaly == Anomaly::SnapshotLosesCutover
+    defect.violation.is_any(&WITHOUT_KEYS)
+        || defect.violation.is_any(&DIFFERENCES)
+        || defect.violation.anomaly == Anomaly::SnapshotLosesCutover
 }
 
 /// Returns whether [`unify`] copied this defect to illustrate a node without keys.

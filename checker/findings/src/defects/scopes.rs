@@ -10,7 +10,7 @@ use crate::context::FindingContext;
 use crate::scope::{KeyFailure, OccurrenceScope};
 
 pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
-    let (first, kind) = (group.first.finding, group.first.name.kind);
+    let (first, kind) = (group.first.violation, group.first.name.kind);
     let command = match (kind, first.about.as_deref()) {
         (Kind::Objects(_), Some("commands")) => first.mechanism.clone(),
         (_, Some("reads" | "writes")) => None,
@@ -25,7 +25,7 @@ pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
         (kind == Kind::Keys && first.anomaly != Anomaly::EpochRegressed)
             .then_some(KeyFailure::MissingKeys)
     };
-    let all = || group.all().map(|one| one.finding);
+    let all = || group.all().map(|one| one.violation);
     let writes = context.operations(first).filter(|one| one.changes).count();
     OccurrenceScope {
         nodes: group

@@ -1,7 +1,7 @@
 //! Names the unexpected outcomes of operator steps.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Finding, Severity};
+use keyquake_judge::{Severity, Violation};
 use keyquake_record::{FindingFacts, StepSubject, SubjectKind};
 use keyquake_rollout::Outcome;
 
@@ -10,12 +10,12 @@ use crate::anomalies;
 use crate::context::FindingContext;
 
 /// Returns the name of an unexpected outcome.
-pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Option<Name> {
-    let (subject, observed) = outcome(finding)?;
-    let expected = expected(finding, context);
+pub fn name(invariant: &str, violation: &Violation, context: &FindingContext) -> Option<Name> {
+    let (subject, observed) = outcome(violation)?;
+    let expected = expected(violation, context);
     let is_start = subject.kind == SubjectKind::Start;
-    if let Some(reason) = failed_start(finding, context) {
-        return Some(exits::by_error(finding).unwrap_or_else(|| exits::by_outcome(&reason)));
+    if let Some(reason) = failed_start(violation, context) {
+        return Some(exits::by_error(violation).unwrap_or_else(|| exits::by_outcome(&reason)));
     }
     let (result, predicate) = mismatch(expected, &observed);
     let key = without_nodes(&subject.key);
@@ -23,7 +23,7 @@ pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Opt
     let is_halt = matches!(observed, Outcome::Halts(_))
         && !is_start
         && !matches!(expected, Some(Outcome::Halts(_)));
-    if let Some(name) = exits::by_error(finding).filter(|_| is_halt) {
+    if let Some(name) = exits::by_error(violation).filter(|_| is_halt) {
         return Some(name);
     }
     let must_be_rejected = matches!(expected, Some(Outcome::Refused(_)));
@@ -60,22 +60,22 @@ pub fn name(invariant: &str, finding: &Finding, context: &FindingContext) -> Opt
         severity: if is_halt && !must_be_rejected {
             Severity::Availability
         } else {
-            anomalies::name(invariant, &finding.anomaly).severity
+            anomalies::name(invariant, &violation.anomaly).severity
         },
     };
     Some(name)
 }
 
 /// Returns the intended outcome of the step that a finding refers to.
-pub fn expected<'a>(finding: &Finding, context: &'a FindingContext) -> Option<&'a Outcome> {
-    context.expected_at(finding.time_ns?)
+pub fn expected<'a>(violation: &Violation, context: &'a FindingContext) -> Option<&'a Outcome> {
+    context.expected_at(violation.time_ns?)
 }
 
 /// If a node should have started but did not, returns the name of its error, or else its outcome.
-pub fn failed_start(finding: &Finding, context: &FindingContext) -> Option<String> {
+pub fn failed_start(violation: &Violation, context: &FindingContext) -> Option<String> {
     let (_, observed) =
-        outcome(finding).filter(|(subject, _)| subject.kind == SubjectKind::Start)?;
-    match (expected(finding, context), observed) {
+        outcome(violation).filter(|(subject, _)| subject.kind == SubjectKind::Start)?;
+    match (expected(violation, context), observed) {
         (Some(Outcome::Refused(_) | Outcome::Halts(_)), _) | (_, Outcome::Serves) => None,
         (_, Outcome::Refused(Some(error)) | Outcome::Halts(Some(error))) => Some(error),
         (_, other) => Some(other.to_string()),
@@ -99,10 +99,10 @@ pub fn mismatch(expected: Option<&Outcome>, observed: &Outcome) -> (String, Stri
 }
 
 /// If a finding is an unexpected outcome, returns its subject and the observed outcome.
-pub fn outcome(finding: &Finding) -> Option<(StepSubject, Outcome)> {
-    match finding.circumstances() {
+pub fn outcome(violation: &Violation) -> Option<(StepSubject, Outcome)> {
+    match violation.circumstances() {
         Some(FindingFacts::Step { subject, observed })
-            if finding.anomaly == Anomaly::UnexpectedOutcome =>
+            if violation.anomaly == Anomaly::UnexpectedOutcome =>
         {
             Some((subject, observed))
         }
@@ -111,10 +111,10 @@ pub fn outcome(finding: &Finding) -> Option<(StepSubject, Outcome)> {
 }
 
 /// Returns whether a node started even though a startup guard should have stopped it.
-pub fn missed_guard(finding: &Finding, context: &FindingContext) -> bool {
-    let expected = expected(finding, context);
+pub fn missed_guard(violation: &Violation, context: &FindingContext) -> bool {
+    let expected = expected(violation, context);
     matches!(expected, Some(Outcome::Refused(_)))
-        && matches!(outcome(finding), Some((subject, Outcome::Serves | Outcome::Halts(_))) if subject.kind == SubjectKind::Start)
+        && matches!(outcome(violation), Some((subject, Outcome::Serves | Outcome::Halts(_))) if subject.kind == SubjectKind::Start)
 }
 
 fn predicate(observed: &Outcome) -> String {

@@ -13,36 +13,36 @@ use super::*;
 use crate::violation::Circumstance;
 
 /// Returns a finding on a node. `time` is in seconds.
-fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
-    Finding {
+fn violation(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Violation {
+    Violation {
         anomaly: anomaly.to_owned(),
         location: Location {
             node: node.map(str::to_owned),
             ..Location::default()
         },
         time_ns: time.map(|seconds| seconds * 1_000_000_000),
-        ..Finding::default()
+        ..Violation::default()
     }
 }
 
 /// Returns the signature of each defect of a run, with the signatures of its consequences.
-fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
+fn names(found: &[(&str, Violation)]) -> Vec<(String, Vec<String>)> {
     let name = |one: &FindingOccurrence| one.signature.to_string();
     let all = occurrences(found).into_iter();
     all.map(|one| (name(&one), one.behind.iter().map(name).collect()))
         .collect()
 }
 
-fn occurrences(found: &[(&str, Finding)]) -> Vec<FindingOccurrence> {
+fn occurrences(found: &[(&str, Violation)]) -> Vec<FindingOccurrence> {
     defects(&judgement(found), None)
 }
 
-fn judgement(found: &[(&str, Finding)]) -> Judgement {
-    let broken = |(id, finding): &(&str, Finding)| InvariantVerdict {
+fn judgement(found: &[(&str, Violation)]) -> Judgement {
+    let broken = |(id, violation): &(&str, Violation)| InvariantVerdict {
         id: (*id).to_owned(),
         verdict: Verdict::Violated,
         reason: "broken".to_owned(),
-        findings: vec![finding.clone()],
+        findings: vec![violation.clone()],
         exercised: None,
         unchecked: Vec::new(),
     };
@@ -63,9 +63,9 @@ fn an_outage_has_its_duration_and_a_lasting_one_is_another_symptom() {
             has_ended,
             is_of_one_workload: false,
         });
-        let found = Finding {
+        let found = Violation {
             outage,
-            ..finding("unavailable", None, Some(1))
+            ..violation("unavailable", None, Some(1))
         };
         occurrences(&[("AVAIL", found)])
             .remove(0)
@@ -115,7 +115,7 @@ fn the_background_of_a_crash_has_the_faults_and_tasks_of_its_node() {
         ("pause", 0, 12),
     ]);
     let run = RecordedRun::default();
-    let lines = crate::Background::read(&run, &context, "".as_ref()).describe(&finding(
+    let lines = crate::Background::read(&run, &context, "".as_ref()).describe(&violation(
         "exit",
         Some("n1"),
         Some(9),
@@ -137,33 +137,33 @@ fn with_workloads(workloads: &[(&str, Protocol)]) -> FindingContext {
     FindingContext::default().with_plan(3, &Vec::from_iter(options))
 }
 
-fn titles(found: &[(&str, Finding)], context: &FindingContext) -> Vec<String> {
+fn titles(found: &[(&str, Violation)], context: &FindingContext) -> Vec<String> {
     defects(&judgement(found), Some(context))
         .iter()
         .map(FindingOccurrence::title)
         .collect()
 }
 
-fn exit(node: &str, time: u64, line: &str) -> (&'static str, Finding) {
+fn exit(node: &str, time: u64, line: &str) -> (&'static str, Violation) {
     (
         "ROL-RESTART",
-        Finding {
+        Violation {
             said: Some(line.to_owned()),
-            ..finding("exit", Some(node), Some(time))
+            ..violation("exit", Some(node), Some(time))
         },
     )
 }
 
-fn in_file(anomaly: &str, file: &str) -> Finding {
-    let mut finding = finding(anomaly, Some("n1"), None);
-    finding.location.file = Some(file.to_owned());
-    finding
+fn in_file(anomaly: &str, file: &str) -> Violation {
+    let mut violation = violation(anomaly, Some("n1"), None);
+    violation.location.file = Some(file.to_owned());
+    violation
 }
 
-fn on_key(anomaly: &str, key: u64) -> Finding {
-    Finding {
+fn on_key(anomaly: &str, key: u64) -> Violation {
+    Violation {
         key: Some(key),
-        ..finding(anomaly, None, None)
+        ..violation(anomaly, None, None)
     }
 }
 
@@ -173,9 +173,9 @@ fn alone(name: &str) -> (String, Vec<String>) {
 
 #[test]
 fn crash_has_one_signature_however_it_is_detected() {
-    let at = |log_line: &str, anomaly| Finding {
+    let at = |log_line: &str, anomaly| Violation {
         said: Some(log_line.to_owned()),
-        ..finding(anomaly, Some("n2"), Some(7))
+        ..violation(anomaly, Some("n2"), Some(7))
     };
     let one = "2026-12-20T04:11:02Z n2: index=172 panic: open /tmp/a/n2/fsm.db: no such file";
     let other = "2026-12-21T23:59:59Z n1: index=9 panic: open /data/n1/fsm.db: no such file";
@@ -211,10 +211,10 @@ fn incorrect_response_is_a_consequence_only_on_the_same_key() {
     assert_eq!(with_cycle_on(2), [alone(lost), alone(cycle)]);
 }
 
-fn step(about: &str, node: Option<&str>, time: u64) -> Finding {
-    Finding {
+fn step(about: &str, node: Option<&str>, time: u64) -> Violation {
+    Violation {
         about: Some(about.to_owned()),
-        ..finding("unexpected-outcome", node, Some(time))
+        ..violation("unexpected-outcome", node, Some(time))
     }
 }
 
@@ -229,7 +229,7 @@ fn later_finding_is_not_a_consequence_of_a_call() {
             "ROL-BARRIER",
             step("enable-raft-envelope at n1: accepted", None, 9),
         ),
-        ("ROL-BARRIER", finding("proposed-twice", Some("n1"), None)),
+        ("ROL-BARRIER", violation("proposed-twice", Some("n1"), None)),
     ]);
     assert!(
         found.len() == 3 && found.iter().all(|(_, below)| below.is_empty()),
@@ -242,14 +242,14 @@ fn a_halt_is_identified_by_its_error_and_not_by_the_call() {
     let halt = |about: &str, error: &str| {
         let prefix =
             "ERROR the state machine can not apply this entry and requests a halt of the node";
-        let finding = Finding {
+        let violation = Violation {
             said: Some(format!(
                 "{prefix} entry_index={} err=\"{error}\"",
                 about.len()
             )),
             ..step(about, None, 7)
         };
-        occurrences(&[("ROL-GATE", finding)]).remove(0)
+        occurrences(&[("ROL-GATE", violation)]).remove(0)
     };
     let once = halt("rotate-storage at n1: halts", "no sidecar");
     assert_eq!(
@@ -265,15 +265,15 @@ fn a_halt_is_identified_by_its_error_and_not_by_the_call() {
 
 #[test]
 fn a_failed_restart_has_the_name_of_the_exit_that_caused_it() {
-    let exit = Finding {
+    let exit = Violation {
         said: Some("wal is corrupt".to_owned()),
-        ..finding("exit", Some("n1"), Some(8))
+        ..violation("exit", Some("n1"), Some(8))
     };
     let with_failure_at = |time| {
         names(&[
             (
                 "ROL-RESTART",
-                finding("failed-restart", Some("n1"), Some(time)),
+                violation("failed-restart", Some("n1"), Some(time)),
             ),
             ("ROL-RESTART", exit.clone()),
         ])
@@ -288,12 +288,12 @@ fn a_failed_restart_has_the_name_of_the_exit_that_caused_it() {
 #[test]
 fn two_panics_with_one_message_differ_by_their_frame() {
     let panic = |frame: &str| {
-        let finding = Finding {
+        let violation = Violation {
             said: Some("panic: nil pointer dereference".to_owned()),
             mechanism: Some(frame.to_owned()),
-            ..finding("exit", Some("n1"), Some(3))
+            ..violation("exit", Some("n1"), Some(3))
         };
-        occurrences(&[("ROL-RESTART", finding)]).remove(0)
+        occurrences(&[("ROL-RESTART", violation)]).remove(0)
     };
     assert_ne!(panic("kv.Get").signature, panic("kv.Scan").signature);
     assert_eq!(
@@ -304,20 +304,20 @@ fn two_panics_with_one_message_differ_by_their_frame() {
 
 #[test]
 fn title_quotes_the_message_of_a_json_log_line() {
-    let finding = Finding {
+    let violation = Violation {
         said: Some(r#"{"level":"panic","msg":"txn failed","error":"canceled"}"#.to_owned()),
-        ..finding("exit", Some("n1"), Some(3))
+        ..violation("exit", Some("n1"), Some(3))
     };
-    let found = occurrences(&[("ROL-RESTART", finding)]).remove(0);
+    let found = occurrences(&[("ROL-RESTART", violation)]).remove(0);
     assert_eq!(found.title(), "Node fails: txn failed: canceled");
 }
 
 #[test]
 fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
     let with = |line: Option<&str>| {
-        let failed = Finding {
+        let failed = Violation {
             said: line.map(str::to_owned),
-            ..finding("failed-restart", Some("n1"), Some(7))
+            ..violation("failed-restart", Some("n1"), Some(7))
         };
         occurrences(&[("ROL-RESTART", failed)]).remove(0)
     };
@@ -335,9 +335,9 @@ fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
         "single entries are missing",
         "a stretch of the log is missing",
     ] {
-        let difference = Finding {
+        let difference = Violation {
             mechanism: Some(mechanism.to_owned()),
-            ..finding("row-missing", Some("n2"), None)
+            ..violation("row-missing", Some("n2"), None)
         };
         let found = occurrences(&[("CONV", difference)]).remove(0);
         assert_eq!(found.signature.to_string(), "disks: replicas differ");
@@ -348,8 +348,8 @@ fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
 #[test]
 fn lost_writes_are_not_a_consequence_of_duplicate_writes() {
     let found = occurrences(&[
-        ("LIN", finding("duplicate-write", None, None)),
-        ("DUR", finding("lost-write", None, None)),
+        ("LIN", violation("duplicate-write", None, None)),
+        ("DUR", violation("lost-write", None, None)),
     ]);
     let titles: Vec<_> = found
         .iter()
@@ -370,11 +370,11 @@ fn lost_writes_are_not_a_consequence_of_duplicate_writes() {
 #[test]
 fn a_leak_has_a_circumstance_only_if_every_leaking_node_has_it() {
     let circumstances = |nodes: &[&str]| {
-        let mut found = vec![("ENC-OPEN", finding("key-missing-here", Some("n4"), None))];
+        let mut found = vec![("ENC-OPEN", violation("key-missing-here", Some("n4"), None))];
         found.extend(
             nodes
                 .iter()
-                .map(|node| ("ENC-PLAIN", finding("clear-value", Some(node), None))),
+                .map(|node| ("ENC-PLAIN", violation("clear-value", Some(node), None))),
         );
         occurrences(&found)[1].circumstances().unwrap()
     };
@@ -389,9 +389,9 @@ fn a_leak_has_a_circumstance_only_if_every_leaking_node_has_it() {
 fn the_title_of_an_exit_quotes_the_error() {
     let log_line =
         Some("2026/12/20 04:11:02 ERROR panic: open /data/n2/fsm.db: no such file".to_owned());
-    let exit = Finding {
+    let exit = Violation {
         said: log_line,
-        ..finding("exit", Some("n2"), Some(7))
+        ..violation("exit", Some("n2"), Some(7))
     };
     assert_eq!(
         occurrences(&[("ROL-RESTART", exit)])[0].title(),

@@ -54,7 +54,7 @@ impl ErrorTally {
         self.are_mostly(|class| REJECTION_CLASSES.contains(&class))
     }
 
-    /// Returns whether most errors say that the node is not the leader.
+    /// Returns whether most errors report that the node is not the leader.
     pub fn are_redirects(&self) -> bool {
         self.are_mostly(|class| class == "not-leader")
     }

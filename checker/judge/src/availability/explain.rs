@@ -1,4 +1,4 @@
-//! Turns outages into findings.
+//! Turns outages into violations.
 
 use std::collections::BTreeSet;
 
@@ -11,27 +11,27 @@ use super::gaps::{Gap, SHOWN, Source};
 use super::outages::Outage;
 use super::requirements::Activity;
 use super::times::Times;
-use crate::finding::{Finding, Location, OutageLength};
 use crate::run::{Run, seconds};
+use crate::violation::{Location, OutageLength, Violation};
 
 /// Substrings of the errors that a store returns while its Raft groups have different leaders.
 const LEADERS_APART: [&str; 2] = ["not leader", "spans multiple shard leaders"];
 
-/// Returns one finding per outage, except that those caused by different leaders of the Raft groups share one. `apart`
+/// Returns one violation per outage, except that those caused by different leaders of the Raft groups share one. `apart`
 /// holds the times at which the leaders differed.
 pub(super) fn findings(
     run: &Run<'_>,
     outages: &[Outage<'_>],
     apart: &Times,
     bound_ns: u64,
-) -> Vec<Finding> {
+) -> Vec<Violation> {
     let (rejected, others): (Vec<_>, Vec<_>) = outages
         .iter()
         .partition(|outage| is_of_leaders(outage, apart, bound_ns));
-    let mut findings = Vec::from_iter(others.iter().map(|outage| finding(run, outage, bound_ns)));
+    let mut findings = Vec::from_iter(others.iter().map(|outage| violation(run, outage, bound_ns)));
     if let Some(outage) = rejected.first() {
-        let first = finding(run, outage, bound_ns);
-        findings.push(Finding {
+        let first = violation(run, outage, bound_ns);
+        findings.push(Violation {
             anomaly: Anomaly::LeadersApart.into(),
             explanation: format!(
                 "the store rejected operations while different nodes led the Raft groups. This caused {}. First \
@@ -60,7 +60,7 @@ fn is_of_leaders(outage: &Outage<'_>, apart: &Times, bound_ns: u64) -> bool {
             .any(|error| is_rejection(&error.message))
 }
 
-fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
+fn violation(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Violation {
     let scope = &outage.first.gap.scope;
     let (history, ops) = examples(outage).unwrap_or_default();
     // Finding IDs are derived from `about` or, without it, from whether all of `ops` are writes.
@@ -78,7 +78,7 @@ fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
             && !gap.scope.only_during_faults
             && gap.scope.command == scope.command
     };
-    Finding {
+    Violation {
         outage: Some(OutageLength {
             duration_ns: outage.first.required.total_ns(),
             has_ended: !outage.gaps.iter().any(is_open),
@@ -93,7 +93,7 @@ fn finding(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Finding {
         about: about.map(str::to_owned),
         error_class: outage.errors().majority_class(),
         time_ns: Some(outage.first.required.span().start),
-        ..Finding::of_node(anomaly, scope.node, explanation(run, outage, bound_ns))
+        ..Violation::of_node(anomaly, scope.node, explanation(run, outage, bound_ns))
     }
 }
 

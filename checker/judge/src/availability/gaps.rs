@@ -10,14 +10,14 @@ use rustc_hash::FxHashMap;
 use super::errors::{ErrorTally, class};
 use super::requirements::{Activity, Period, Requirements};
 use super::times::Times;
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// How long a failure stands for the state of the store. The rest of a longer pause between two requests is not part
 /// of a gap.
 const PAUSE_MAX_NS: u64 = 1_500_000_000;
 /// The minimum number of failed requests in a workload's gap.
 pub const FAILURES_MIN: u64 = 3;
-/// The maximum number of failed operations that a finding lists.
+/// The maximum number of failed operations that a violation lists.
 pub(super) const SHOWN: usize = 4;
 
 /// The client that sent a request.
@@ -89,7 +89,7 @@ pub(crate) struct Service {
     pub(super) requests: u64,
     /// Whether any of those requests succeeded.
     pub(super) has_succeeded: bool,
-    pub(super) rejections: Vec<Finding>,
+    pub(super) rejections: Vec<Violation>,
     /// A message for each sequential workload whose writes were still failing when it ended.
     pub(super) unrecovered: Vec<String>,
 }

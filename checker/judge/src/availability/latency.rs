@@ -17,8 +17,8 @@ use keyquake_record::{Leadership, grouped};
 use rustc_hash::FxHashMap;
 
 use super::times::Times;
-use crate::finding::{Finding, Location};
 use crate::run::seconds;
+use crate::violation::{Location, Violation};
 
 const WINDOW_NS: u64 = 500_000_000;
 /// The minimum number of responses in a window. A window with fewer is merged with the next one.
@@ -362,11 +362,11 @@ impl Slowdown {
         };
         format!(
             "Possible slowdown: {}. {advice}",
-            self.finding().explanation
+            self.violation().explanation
         )
     }
 
-    pub fn finding(&self) -> Finding {
+    pub fn violation(&self) -> Violation {
         let what = self
             .node
             .map_or("the store".to_owned(), |node| words::node(node).to_string());
@@ -398,12 +398,12 @@ impl Slowdown {
             grouped(self.after.per_second),
             grouped(self.before.per_second),
         );
-        Finding {
+        Violation {
             anomaly: Anomaly::Slower.into(),
             location: self.node.map(Location::of_node).unwrap_or_default(),
             explanation,
             time_ns: Some(self.since_ns),
-            ..Finding::default()
+            ..Violation::default()
         }
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! 1. [`health`] derives the [`Requirements`]: which nodes had to serve at each point of the run.
 //! 2. [`gaps`] finds the times in which the requests of the probe or of a workload kept failing.
-//! 3. [`outages`] measures the gaps against the requirements, and [`explain`] turns the outages into findings.
+//! 3. [`outages`] measures the gaps against the requirements, and [`explain`] turns the outages into violations.
 //!
-//! [`latency`], [`stalls`] and [`rejections`] read the same requirements. The verdict has the findings of all checks.
+//! [`latency`], [`stalls`] and [`rejections`] read the same requirements. The verdict has the violations of all checks.
 
 mod backoff;
 mod cause;

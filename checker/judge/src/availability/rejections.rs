@@ -13,7 +13,7 @@ use super::errors::class;
 use super::gaps::{FAILURES_MIN, RequestEvent, SHOWN, Service};
 use super::requirements::{Activity, Requirements};
 use crate::expectations::Expectations;
-use crate::finding::Finding;
+use crate::violation::Violation;
 
 /// Checks one workload of the plan, one event at a time.
 pub(crate) struct Rejections<'a> {
@@ -123,7 +123,7 @@ impl<'a> Rejections<'a> {
     pub fn finish(self, service: &mut Service) {
         for (&writes, failures) in &self.rejected {
             if failures.len() as u64 >= FAILURES_MIN {
-                service.rejections.push(self.finding(writes, failures));
+                service.rejections.push(self.violation(writes, failures));
             }
         }
         let of_nodes = self.streaks.iter().filter_map(|(&(node, writes), streak)| {
@@ -145,7 +145,7 @@ impl<'a> Rejections<'a> {
         }
     }
 
-    fn finding(&self, writes: bool, failures: &[Failure]) -> Finding {
+    fn violation(&self, writes: bool, failures: &[Failure]) -> Violation {
         let requests = format!("{} {}", self.name, if writes { "writes" } else { "reads" });
         let explanation = format!(
             "the store rejected {requests} {} times while no fault was active, although the same node served others \
@@ -153,12 +153,12 @@ impl<'a> Rejections<'a> {
             grouped(failures.len() as u64),
             failures[0].error
         );
-        Finding {
+        Violation {
             ops: failures.iter().take(SHOWN).map(|one| one.op).collect(),
             history: self.history.clone(),
             about: Some(requests),
             time_ns: Some(failures[0].time_ns),
-            ..Finding::of_node(Anomaly::Rejected, None, explanation)
+            ..Violation::of_node(Anomaly::Rejected, None, explanation)
         }
     }
 }

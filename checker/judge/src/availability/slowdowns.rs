@@ -8,8 +8,8 @@ use super::requirements::{Activity, Requirements};
 use super::starvation::too_busy;
 use super::times::Times;
 use crate::expectations::Expectations;
-use crate::finding::Finding;
 use crate::run::Run;
+use crate::violation::Violation;
 
 /// How much time to skip at the start of a fault-free period, when requests delayed by the fault are still completing
 /// and new connections are slow.
@@ -65,8 +65,8 @@ impl Slowdowns {
         self.with_steps.operation(op);
     }
 
-    /// Returns the findings or, for a slowdown that may not be the store's fault, the reason for doubt.
-    pub fn finish(&self, leaders: &[Leadership]) -> (Vec<Finding>, Option<String>) {
+    /// Returns the violations or, for a slowdown that may not be the store's fault, the reason for doubt.
+    pub fn finish(&self, leaders: &[Leadership]) -> (Vec<Violation>, Option<String>) {
         let all = self.fault_free.slowdowns(&self.changes, leaders);
         if !all.iter().any(|one| one.is_certain) {
             let possible = all
@@ -87,9 +87,9 @@ impl Slowdowns {
             format!(
                 "Possible slowdown: {}. The rising load exceeded the store's capacity, which can cause this too; \
                  repeat the run with `load = \"steady\"`",
-                one.finding().explanation
+                one.violation().explanation
             )
         }));
-        (confirmed.iter().map(Slowdown::finding).collect(), doubt)
+        (confirmed.iter().map(Slowdown::violation).collect(), doubt)
     }
 }

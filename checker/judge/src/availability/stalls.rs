@@ -12,8 +12,8 @@ use rustc_hash::FxHashMap;
 
 use super::requirements::{Demand, Period, Requirements};
 use super::times::Times;
-use crate::finding::{Finding, Location};
 use crate::run::seconds;
+use crate::violation::{Location, Violation};
 
 /// The minimum duration of a stall.
 const STALL_NS: u64 = 500_000_000;
@@ -133,8 +133,8 @@ impl StallTracker {
         middle.map_or(0, |(digits, _)| 1 << (*digits).min(u64::BITS - 1))
     }
 
-    /// Returns a finding if there are enough stalls that did not begin or continue at the `ignored` times.
-    fn finding(&self, node: Option<u16>, ignored: &Times) -> Option<Finding> {
+    /// Returns a violation if there are enough stalls that did not begin or continue at the `ignored` times.
+    fn violation(&self, node: Option<u16>, ignored: &Times) -> Option<Violation> {
         let least_ns = TIMES * self.usual_ns();
         let stalls: Vec<&Stall> = self
             .found
@@ -164,12 +164,12 @@ impl StallTracker {
             seconds(lasted.max().unwrap_or_default()),
             seconds(median(gaps)),
         );
-        Some(Finding {
+        Some(Violation {
             anomaly: Anomaly::Stalls.into(),
             location: node.map(Location::of_node).unwrap_or_default(),
             explanation,
             time_ns: Some(first.since_ns),
-            ..Finding::default()
+            ..Violation::default()
         })
     }
 }
@@ -238,9 +238,9 @@ impl<'a> Stalls<'a> {
         }
     }
 
-    /// Returns a finding for the whole store if it stalls repeatedly, and one for each node that does so at other
+    /// Returns a violation for the whole store if it stalls repeatedly, and one for each node that does so at other
     /// times. Stalls during the `starved` times or large transfers, or shortly after them, are ignored.
-    pub fn findings(&self, starved: &Times) -> Vec<Finding> {
+    pub fn findings(&self, starved: &Times) -> Vec<Violation> {
         let busy = starved
             .iter()
             .chain(&self.large_transfers)
@@ -248,13 +248,13 @@ impl<'a> Stalls<'a> {
         // If the whole cluster had only one request, that request may simply be expensive, such as a large write.
         let single = self.all.found.iter().filter(|stall| stall.requests == 1);
         let explained = busy.chain(single.map(Stall::time));
-        let of_store = self.all.finding(None, &explained.clone().collect());
+        let of_store = self.all.violation(None, &explained.clone().collect());
         let reported = self.all.found.iter().filter(|_| of_store.is_some());
         let ignored = explained.chain(reported.map(Stall::time)).collect();
         let of_nodes = self
             .nodes
             .iter()
-            .filter_map(|(node, stalls)| stalls.finding(Some(*node), &ignored));
+            .filter_map(|(node, stalls)| stalls.violation(Some(*node), &ignored));
         of_store.into_iter().chain(of_nodes).collect()
     }
 }

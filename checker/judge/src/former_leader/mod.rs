@@ -15,12 +15,12 @@ use keyquake_record::counted;
 use self::windows::Windows;
 use crate::certified::Judged;
 use crate::expectations::Expectations;
-use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 use crate::run::{Run, Workload, percent};
 use crate::stale_read::LOST_UPDATE;
 use crate::survey::FirstWrites;
+use crate::violation::Violation;
 
 /// The note added to a verdict when stale reads were tolerated.
 const EXCLUDED_NOTE: &str = "the reads that a former leader may have served were excluded";
@@ -147,15 +147,15 @@ fn reads(action: &Action) -> bool {
     }
 }
 
-/// Returns whether a finding is about the order of operations, which a stale read can violate.
-fn is_about_order(finding: &Finding) -> bool {
-    let name = finding.anomaly.as_str();
-    finding.is_any(&[Anomaly::StaleRead, Anomaly::Nonlinearizable])
+/// Returns whether a violation is about the order of operations, which a stale read can violate.
+fn is_about_order(violation: &Violation) -> bool {
+    let name = violation.anomaly.as_str();
+    violation.is_any(&[Anomaly::StaleRead, Anomaly::Nonlinearizable])
         || name.ends_with("-realtime")
         || name.ends_with("-process")
 }
 
-/// Returns whether stale reads could explain any finding of a verdict.
+/// Returns whether stale reads could explain any violation of a verdict.
 pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
     verdict.findings.iter().any(is_about_order)
 }
@@ -166,14 +166,14 @@ pub(crate) fn without_late_reads(
     first: &InvariantVerdict,
     mut again: InvariantVerdict,
 ) -> InvariantVerdict {
-    for finding in &first.findings {
+    for violation in &first.findings {
         // The second check finds these too, unless they are caused by a stale response.
-        let is_rechecked =
-            is_about_order(finding) || ["false-refusal", LOST_UPDATE].contains(&&*finding.anomaly);
+        let is_rechecked = is_about_order(violation)
+            || ["false-refusal", LOST_UPDATE].contains(&&*violation.anomaly);
         let is_same =
-            |other: &Finding| (&other.anomaly, other.key) == (&finding.anomaly, finding.key);
+            |other: &Violation| (&other.anomaly, other.key) == (&violation.anomaly, violation.key);
         if !is_rechecked && !again.findings.iter().any(is_same) {
-            again.findings.push(finding.clone());
+            again.findings.push(violation.clone());
             (again.verdict, again.exercised) = (Verdict::Violated, first.exercised);
             again.reason.clone_from(&first.reason);
         }
@@ -197,7 +197,7 @@ impl<H: Recorded + ?Sized> Recorded for WithoutLateReads<'_, H> {
     }
 }
 
-/// Checks registers and transactions again if stale reads could explain any of their findings.
+/// Checks registers and transactions again if stale reads could explain any of their violations.
 pub(crate) fn check_again<E>(
     checked: &mut Judged,
     again: impl FnOnce() -> Result<Judged, E>,

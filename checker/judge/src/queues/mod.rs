@@ -17,9 +17,9 @@ use keyquake_record::counted;
 use self::history::{MessageHistory, QueueHistory, QueueOperation, ReceiveOperation};
 use crate::expectations::WrongClock;
 use crate::expiry::skew_ns;
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
+use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "visibility-queue";
@@ -104,21 +104,21 @@ struct QueueCheck<'a> {
     queue: &'a QueueHistory,
     clocks: &'a [WrongClock],
     /// The first occurrence of each anomaly, with the total number of occurrences.
-    findings: BTreeMap<Anomaly, Finding>,
+    findings: BTreeMap<Anomaly, Violation>,
 }
 
 impl<'a> QueueCheck<'a> {
     fn report(&mut self, anomaly: Anomaly, shown: &[QueueOperation], explanation: String) {
-        let finding = self.findings.entry(anomaly).or_insert_with(|| Finding {
+        let violation = self.findings.entry(anomaly).or_insert_with(|| Violation {
             anomaly: anomaly.into(),
             key: Some(self.key),
             ops: shown.iter().map(|operation| operation.index).collect(),
             explanation,
             places: Some(0),
             time_ns: shown.iter().map(|operation| operation.end_ns).max(),
-            ..Finding::default()
+            ..Violation::default()
         });
-        finding.places = finding.places.map(|location_count| location_count + 1);
+        violation.places = violation.places.map(|location_count| location_count + 1);
     }
 
     fn receive(&self, position: usize) -> &'a ReceiveOperation {

@@ -50,7 +50,7 @@ fn verdicts_with(text: &str, expectations: &Expectations) -> Vec<InvariantVerdic
 fn anomalies(entries: &[RevisionEntry]) -> Vec<String> {
     let verdicts = verdicts(&text(entries));
     let findings = verdicts.into_iter().flat_map(|verdict| verdict.findings);
-    findings.map(|finding| finding.anomaly).collect()
+    findings.map(|violation| violation.anomaly).collect()
 }
 
 fn put(key: &str, value: u8) -> KeyChange {

@@ -1,4 +1,4 @@
-//! Collects the findings in the revision log.
+//! Collects the violations in the revision log.
 
 use std::fmt;
 
@@ -6,11 +6,11 @@ use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{KeyChange, REVISION_LOG, counted};
 
-use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, valid, violated};
+use crate::violation::Violation;
 
-/// The number of findings kept per anomaly and node. The limit is needed because a node that has diverged violates a
+/// The number of violations kept per anomaly and node. The limit is needed because a node that has diverged violates a
 /// rule in every response.
 const KEPT: usize = 3;
 
@@ -63,7 +63,7 @@ impl Violations {
         }
     }
 
-    /// Returns the verdict. If there are no findings, `checked` supplies the reason: `Ok` for a valid verdict, or `Err`
+    /// Returns the verdict. If there are no violations, `checked` supplies the reason: `Ok` for a valid verdict, or `Err`
     /// for an inconclusive one.
     pub fn verdict(self, id: Invariant, checked: Result<String, String>) -> InvariantVerdict {
         if self.kept.is_empty() {
@@ -72,15 +72,15 @@ impl Violations {
                 Err(reason) => inconclusive(id, reason),
             };
         }
-        let finding = |(anomaly, origin, text): (Anomaly, Origin, String)| Finding {
+        let violation = |(anomaly, origin, text): (Anomaly, Origin, String)| Violation {
             time_ns: Some(origin.time_ns),
-            ..Finding::of_node(
+            ..Violation::of_node(
                 anomaly,
                 Some(origin.node),
                 format!("{text}; see {REVISION_LOG}"),
             )
         };
-        let findings: Vec<Finding> = self.kept.into_iter().map(finding).collect();
+        let findings: Vec<Violation> = self.kept.into_iter().map(violation).collect();
         violated(id, counted(self.count, "violation"), findings)
     }
 }

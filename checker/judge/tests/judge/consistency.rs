@@ -38,10 +38,13 @@ fn lin_is_violated_by_a_stale_read() {
         .ok(read(1, Some(10)));
     let result = history.check();
     assert_violated(&result, "LIN", &["stale-read"]);
-    let finding = &on(&result, "LIN").findings[0];
-    assert_eq!((finding.key, &finding.ops[..]), (Some(1), &[1, 3, 5][..]));
+    let violation = &on(&result, "LIN").findings[0];
     assert_eq!(
-        finding.explanation,
+        (violation.key, &violation.ops[..]),
+        (Some(1), &[1, 3, 5][..])
+    );
+    assert_eq!(
+        violation.explanation,
         "key 1: read of 10 by process 3 on n1 started at 0.006000 s, after write of 11 by process 2 on n3 had \
          completed at 0.005000 s; but the latter started at 0.004000 s, after write of 10 by process \
          1 on n2 had completed at 0.003000 s, so 10 had already been replaced"
@@ -182,7 +185,7 @@ fn a_stale_read_reports_the_node_and_its_lag() {
         let result = history.check_observed(&small_expectations(), &observed);
         on(&result, "LIN").findings[0].clone()
     };
-    // If the run recorded no leaders, the finding does not describe the node that served the stale read.
+    // If the run recorded no leaders, the violation does not describe the node that served the stale read.
     let before = explain(&[]);
     assert_eq!(before.location.node, None);
     for (leaders, role) in [

@@ -15,7 +15,10 @@ fn verdict(history: &str) -> (Verdict, Vec<String>) {
     fs::write(&path, history).unwrap();
     let invariants = check_model("deletion", &path);
     let objects = invariants.into_iter().find(|one| one.id == "OBJ").unwrap();
-    let findings = objects.findings.into_iter().map(|finding| finding.anomaly);
+    let findings = objects
+        .findings
+        .into_iter()
+        .map(|violation| violation.anomaly);
     (objects.verdict, findings.collect())
 }
 

@@ -56,14 +56,14 @@ fn violated_by_lost_appends() {
         .ok(list(1, &[10]));
     let result = history.check();
     assert_violated(&result, "DUR", &["lost-append"]);
-    let finding = &on(&result, "DUR").findings[0];
-    assert_eq!(finding.ops, [3, 5]);
+    let violation = &on(&result, "DUR").findings[0];
+    assert_eq!(violation.ops, [3, 5]);
     assert!(
-        finding.explanation.starts_with(
+        violation.explanation.starts_with(
             "key 1 lost 2 acknowledged appends, [11, 12], according to its 2 final reads: 11 was acknowledged by n3"
         ),
         "{}",
-        finding.explanation
+        violation.explanation
     );
 }
 

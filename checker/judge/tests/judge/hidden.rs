@@ -35,8 +35,8 @@ fn a_register_reports_each_anomaly_and_node() {
             "lost-update",
         ],
     );
-    for finding in &on(&result, "LIN").findings {
-        assert!(finding.explanation.starts_with("key 1: "), "{finding}");
+    for violation in &on(&result, "LIN").findings {
+        assert!(violation.explanation.starts_with("key 1: "), "{violation}");
     }
 }
 

@@ -22,10 +22,10 @@ fn the_json_format_is_stable() {
     assert_eq!(json["invariants"][0]["id"], "LIN");
     assert_eq!(json["invariants"][0]["verdict"], "violated");
     assert!(json["invariants"][0]["reason"].is_string());
-    let finding = &json["invariants"][0]["findings"][0];
-    assert_eq!(finding["anomaly"], "stale-read");
-    assert_eq!(finding["key"], 1);
-    assert!(finding["ops"].is_array() && finding["explanation"].is_string());
+    let violation = &json["invariants"][0]["findings"][0];
+    assert_eq!(violation["anomaly"], "stale-read");
+    assert_eq!(violation["key"], 1);
+    assert!(violation["ops"].is_array() && violation["explanation"].is_string());
     assert_eq!(json["stats"]["workloads"]["register"]["ok"], 4);
     let back: Judgement = serde_json::from_value(json).unwrap();
     assert_eq!(back, broken());

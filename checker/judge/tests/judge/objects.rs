@@ -5,7 +5,7 @@ use std::path::Path;
 
 use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_judge::{
-    Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, check_objects,
+    Expectations, InvariantVerdict, ObjectHistory, Verdict, Violation, check_objects,
 };
 use keyquake_record::{Observations, RecordedRun, StarvedTime};
 
@@ -122,13 +122,16 @@ fn each_model_detects_violations_and_names_the_file() {
         let invariants = check_model(model, &path);
         let worst = invariants.iter().max_by_key(|one| one.verdict).unwrap();
         assert_eq!(worst.verdict, expected, "{model}: {text}{invariants:#?}");
-        for finding in &worst.findings {
-            assert!(finding.explanation.starts_with("numbers: "));
-            assert_eq!(finding.location.file.as_deref(), Some("histories/2.jsonl"));
-            assert_eq!(finding.history.as_deref(), Some("histories/2.jsonl"));
-            // A finding identifies each operation by the index of its invocation. Invocations have even indices here.
-            assert!(finding.ops.iter().all(|op| op % 2 == 0), "{finding:?}");
-            assert!(finding.explanation.ends_with("; see histories/2.jsonl"));
+        for violation in &worst.findings {
+            assert!(violation.explanation.starts_with("numbers: "));
+            assert_eq!(
+                violation.location.file.as_deref(),
+                Some("histories/2.jsonl")
+            );
+            assert_eq!(violation.history.as_deref(), Some("histories/2.jsonl"));
+            // A violation identifies each operation by the index of its invocation. Invocations have even indices here.
+            assert!(violation.ops.iter().all(|op| op % 2 == 0), "{violation:?}");
+            assert!(violation.explanation.ends_with("; see histories/2.jsonl"));
         }
     }
     let missing = &check_model("set", &directory.path().join("3.jsonl"))[0];
@@ -164,7 +167,7 @@ fn a_duplicate_element_explains_only_the_wrong_sizes() {
     };
     let duplicate = ("duplicate-elements".to_owned(), vec![4]);
     assert_eq!(findings(&known), std::slice::from_ref(&duplicate));
-    // A missing element is a separate finding.
+    // A missing element is a separate violation.
     let incomplete_read = ("read", "null", "ok", r#""value":[2]"#);
     let found = findings(&[&known[..], &[incomplete_read]].concat());
     assert_eq!(found.len(), 2, "{found:?}");
@@ -236,7 +239,7 @@ fn names_a_single_unserved_command() {
     let explanations: Vec<_> = findings.iter().map(|one| &one.explanation).collect();
     assert_eq!(explanations.len(), 1, "{explanations:#?}");
     assert_eq!(findings[0].history.as_deref(), Some("histories/2.jsonl"));
-    let stored = Finding {
+    let stored = Violation {
         history: None,
         explanation: "no TYPE (read of the numbers workload) succeeded".to_owned(),
         ..findings[0].clone()
@@ -292,7 +295,7 @@ fn an_eventually_consistent_read_may_lag_by_the_recovery_bound() {
         let anomaly = object
             .findings
             .first()
-            .map(|finding| finding.anomaly.as_str());
+            .map(|violation| violation.anomaly.as_str());
         assert_eq!(anomaly, expected, "{value} at {at} s: {}", object.reason);
 
         // CPU starvation can explain a stale value, but not one that was never written.
@@ -336,7 +339,7 @@ fn a_kind_of_operation_that_is_no_longer_served_is_unavailable() {
     assert!(explanation.starts_with(expected), "{explanation}");
 }
 
-fn set_findings(operations: &[(&str, &str, &str, &str)]) -> Vec<Finding> {
+fn set_findings(operations: &[(&str, &str, &str, &str)]) -> Vec<Violation> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, lines(operations)).unwrap();
     check_model("set", file.path())
@@ -354,7 +357,7 @@ fn phantoms_and_stale_reads_of_one_set_are_all_reported() {
         ("read", "null", "ok", r#""value":[1,2,9]"#),
     ];
     let anomalies =
-        |findings: Vec<Finding>| Vec::from_iter(findings.into_iter().map(|one| one.anomaly));
+        |findings: Vec<Violation>| Vec::from_iter(findings.into_iter().map(|one| one.anomaly));
     assert_eq!(
         anomalies(set_findings(&operations)),
         ["duplicate-write", "thin-air", "stale-read"]

@@ -108,16 +108,16 @@ fn reports_an_outage_without_a_fault_once() {
     assert_valid(&check(&[], &with_gap(&ALL, 500..590)), "AVAIL");
     let result = check(&[], &with_gap(&ALL, 500..700));
     assert_violated(&result, "AVAIL", &["unavailable"]);
-    let [finding] = &on(&result, "AVAIL").findings[..] else {
+    let [violation] = &on(&result, "AVAIL").findings[..] else {
         panic!("{result}");
     };
-    assert_eq!(finding.about.as_deref(), Some("writes"));
-    assert_eq!(finding.time_ns, Some(500 * MILLISECOND));
+    assert_eq!(violation.about.as_deref(), Some("writes"));
+    assert_eq!(violation.time_ns, Some(500 * MILLISECOND));
     assert!(
-        finding
+        violation
             .explanation
             .contains("Requests to n1, n2, n3 failed with \"no-leader: leader not found\""),
-        "{finding:?}"
+        "{violation:?}"
     );
 }
 
@@ -199,7 +199,7 @@ fn each_node_must_serve_writes_unless_only_the_leader_accepts_them() {
     let findings = &on(&result, "AVAIL").findings;
     let nodes = findings
         .iter()
-        .map(|finding| finding.location.node.as_deref());
+        .map(|violation| violation.location.node.as_deref());
     assert_eq!(Vec::from_iter(nodes), [Some("n2"), Some("n3")]);
     let at_leader_only = Promises {
         changes_at_leader_only: true,

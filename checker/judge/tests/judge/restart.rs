@@ -168,7 +168,7 @@ fn violated_when_a_node_exits_unexpectedly() {
         explanation.starts_with("n2 exited with code 1 at"),
         "{explanation}"
     );
-    // The finding quotes the node's log.
+    // The violation quotes the node's log.
     let mut history = History::new();
     history
         .ok(write(1, 10))

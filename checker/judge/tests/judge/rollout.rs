@@ -149,7 +149,7 @@ fn omitted_without_steps() {
 #[test]
 fn the_expectation_is_a_sentence() {
     let result = check_outcomes(&[(&["accepted", "indeterminate", "failed", "refused"], "halts")]);
-    let finding = &on(&result, GATE).findings[0];
+    let violation = &on(&result, GATE).findings[0];
     let sentence = "it should be accepted (the table says so), but the outcome was `halts`";
-    assert!(finding.explanation.contains(sentence), "{finding}");
+    assert!(violation.explanation.contains(sentence), "{violation}");
 }

@@ -49,7 +49,7 @@ fn detects_a_slowdown() {
         let explanation = &on(&result, "AVAIL").findings[0].explanation;
         assert!(explanation.starts_with(what), "{explanation}");
     }
-    // No finding is reported for a small slowdown, as on a busy host, or for a store that was slow from the start.
+    // No violation is reported for a small slowdown, as on a busy host, or for a store that was slow from the start.
     for (before_ms, after_ms) in [(0, 30), (200, 200), (150, 0)] {
         assert_valid(&run_check(before_ms, (&ALL, after_ms)), "AVAIL");
     }

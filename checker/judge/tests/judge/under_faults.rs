@@ -128,8 +128,8 @@ fn each_node_of_the_majority_has_to_serve() {
     }
     .judged(&planned());
     assert_violated(&result, "AVAIL", &["majority-unserved"]);
-    let finding = &on(&result, "AVAIL").findings[0];
-    assert_eq!(finding.location.node.as_deref(), Some("n2"));
+    let violation = &on(&result, "AVAIL").findings[0];
+    assert_eq!(violation.location.node.as_deref(), Some("n2"));
 }
 
 #[test]

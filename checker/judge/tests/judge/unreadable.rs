@@ -44,9 +44,9 @@ fn persistent_errors_from_serving_nodes_are_a_violation() {
     })
     .check();
     assert_violated(&result, "DUR", &["unreadable"; 2]);
-    let finding = &on(&result, "DUR").findings[1];
+    let violation = &on(&result, "DUR").findings[1];
     let start = "register 1 has acknowledged writes, but can no longer be read: n1, n2 returned `ERR key 7 not found`";
-    assert!(finding.explanation.starts_with(start), "{finding}");
+    assert!(violation.explanation.starts_with(start), "{violation}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use keyquake_audit::EvidenceIndex;
-use keyquake_judge::{Finding, InvariantVerdict, Verdict};
+use keyquake_judge::{InvariantVerdict, Verdict, Violation};
 use keyquake_record::FaultInterval;
 use keyquake_results::{
     chart, fault_status, fault_targets, invariant_cells, node_name, seconds, shell_quote,
@@ -141,7 +141,7 @@ fn timeline(
 }
 
 /// Returns the time at which a finding occurred.
-fn time_of(open: &OpenRun, finding: &Finding) -> Option<u64> {
+fn time_of(open: &OpenRun, finding: &Violation) -> Option<u64> {
     open.recording
         .last_operation_ns(finding)
         .or(finding.time_ns)
@@ -164,7 +164,7 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
     }
 }
 
-fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
+fn counterexample(open: &OpenRun, finding: &Violation) -> Markup {
     html! {
         article.finding {
             h3 {
@@ -184,7 +184,7 @@ fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
 }
 
 /// Renders the evidence for a finding: a log line, operations, or a location on disk.
-pub(super) fn evidence_of(open: &OpenRun, finding: &Finding) -> Markup {
+pub(super) fn evidence_of(open: &OpenRun, finding: &Violation) -> Markup {
     let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
     let operations: Vec<_> = finding
         .ops

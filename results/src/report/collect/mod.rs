@@ -10,7 +10,7 @@ mod operations;
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Event, Kind};
-use keyquake_judge::{Finding, ObjectHistory};
+use keyquake_judge::{ObjectHistory, Violation};
 use keyquake_record::{Facts, FaultInterval, Timeline};
 
 use super::describe::action;
@@ -78,7 +78,7 @@ impl Collected {
         events: impl Iterator<Item = Event>,
         facts: &Facts,
         objects: &[ObjectHistory],
-        wanted: impl Iterator<Item = (&'a Finding, u64)>,
+        wanted: impl Iterator<Item = (&'a Violation, u64)>,
         on_completion: Option<&mut OnCompletion<'_>>,
     ) -> Self {
         let mut all = Collected {
@@ -109,12 +109,12 @@ impl Collected {
 
     /// Returns the operation at this event index in the finding's history, if it exists and [`Self::read`] was asked to
     /// keep it.
-    pub fn operation(&self, finding: &Finding, index: u64) -> Option<&Involved> {
+    pub fn operation(&self, finding: &Violation, index: u64) -> Option<&Involved> {
         self.involved.get(&self.operation_id(finding, index)?)
     }
 
     /// Returns the operations of a finding that are shown on pages, in invocation order.
-    pub fn counterexample(&self, finding: &Finding) -> Vec<&Involved> {
+    pub fn counterexample(&self, finding: &Violation) -> Vec<&Involved> {
         let mut operations: Vec<&Involved> = (finding.ops.iter().take(OPERATIONS_PER_FINDING))
             .filter_map(|index| self.operation(finding, *index))
             .collect();
@@ -122,7 +122,7 @@ impl Collected {
         operations
     }
 
-    fn operation_id(&self, finding: &Finding, index: u64) -> Option<OperationId> {
+    fn operation_id(&self, finding: &Violation, index: u64) -> Option<OperationId> {
         let history = finding.object_history(&self.objects);
         // If the finding's history was not read, the index would refer to an unrelated operation in `history.kqh`.
         (history.is_some() || finding.history.is_none()).then_some(OperationId { history, index })

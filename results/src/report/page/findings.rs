@@ -1,7 +1,7 @@
 //! The findings, and then each violation with its explanation and the operations that demonstrate it.
 
 use elle_rs::history::{Kind, words};
-use keyquake_judge::{Finding, InvariantVerdict, Verdict};
+use keyquake_judge::{InvariantVerdict, Verdict, Violation};
 use maud::{Markup, html};
 
 use super::verdict::name_tag;
@@ -70,7 +70,7 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
     }
 }
 
-fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Markup {
+fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Violation) -> Markup {
     let involved = view.collected.counterexample(finding);
     let lost = finding.ops.len().min(OPERATIONS_PER_FINDING) - involved.len();
     let objects = &view.collected.objects;

@@ -42,13 +42,13 @@ fn replica(node: &str, log: &[Write], applied: usize, skips: Option<usize>) -> R
 }
 
 /// Compares replicas, none of which is exempt from catching up.
-fn compare(replicas: &Replicas, findings: &mut Findings) -> Result<String, String> {
+fn compare(replicas: &Replicas, findings: &mut Violations) -> Result<String, String> {
     replicas.compare(&Clock::default(), &|_| None, findings)
 }
 
 fn found(all: Vec<Replica>) -> u64 {
     let apart = Vec::new();
-    let mut findings = Findings::default();
+    let mut findings = Violations::default();
     let compared = compare(&Replicas { all, apart }, &mut findings);
     let found = findings.of(ID).findings;
     assert!(found == 0 || compared.is_ok());
@@ -101,7 +101,7 @@ fn no_comparable_rows_is_inconclusive() {
         key,
         deletes: false,
     });
-    let mut findings = Findings::default();
+    let mut findings = Violations::default();
     let (lagging, ahead) = (replica("n1", &log, 2, None), replica("n2", &log, 4, None));
     let replicas = Replicas {
         all: vec![lagging, ahead],
@@ -135,7 +135,7 @@ fn compares_timestamped_rows_only_at_same_index() {
     assert_eq!(found(vec![complete(), clocked("n2", 4, Some(3))]), 1);
     let apart = Vec::new();
     let all = vec![complete(), clocked("n2", 3, None)];
-    let mut findings = Findings::default();
+    let mut findings = Violations::default();
     let replicas = Replicas { all, apart };
     assert!(replicas.several() && compare(&replicas, &mut findings).is_err());
     assert_eq!(findings.of(ID).findings, 0);
@@ -167,7 +167,7 @@ fn compares_lagging_replicas_with_each_other() {
             all: all.into(),
             apart: Vec::new(),
         };
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         let _ = compare(&replicas, &mut findings);
         assert_eq!(findings.of(ID).findings, u64::from(skips.is_some()));
     }
@@ -282,7 +282,7 @@ fn later_writes_do_not_hide_earlier_differences() {
     };
     let compared = |other: Replica| {
         let all = vec![replica("n1", &[(before, 1), (at, 2), (after, 3)], 0), other];
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         let apart = Vec::new();
         let result = compare(&Replicas { all, apart }, &mut findings);
         (result, findings.of(ID).findings)
@@ -315,7 +315,7 @@ fn classifies_missing_rows() {
             .rows
             .retain(|_, version| !lost.contains(&version.index));
         let all = vec![replica("n1", &log, log.len(), None), state];
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         let apart = Vec::new();
         compare(&Replicas { all, apart }, &mut findings).unwrap();
         findings.of(ID).kept[0].mechanism.clone().unwrap()
@@ -353,7 +353,7 @@ fn reports_lost_range_by_timestamp_without_log() {
             .collect(),
     };
     let all = vec![state("n1", 5), state("n2", 9), state("n3", 9)];
-    let mut findings = Findings::default();
+    let mut findings = Violations::default();
     let apart = Vec::new();
     assert!(compare(&Replicas { all, apart }, &mut findings).is_ok());
     let broken = findings.of(ID);

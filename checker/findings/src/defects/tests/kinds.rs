@@ -7,7 +7,7 @@ use keyquake_workloads::generator::KEYS_PER_WORKLOAD;
 
 use super::*;
 
-fn kinds(found: &[(&str, Finding)]) -> BTreeSet<String> {
+fn kinds(found: &[(&str, Violation)]) -> BTreeSet<String> {
     let context = with_workloads(&[
         ("append", Protocol::Resp),
         ("register", Protocol::Resp),
@@ -21,12 +21,12 @@ fn kinds(found: &[(&str, Finding)]) -> BTreeSet<String> {
         .collect()
 }
 
-fn outage(about: &str) -> (&'static str, Finding) {
+fn outage(about: &str) -> (&'static str, Violation) {
     (
         "AVAIL",
-        Finding {
+        Violation {
             about: Some(about.to_owned()),
-            ..finding("unavailable", None, Some(1))
+            ..violation("unavailable", None, Some(1))
         },
     )
 }
@@ -101,10 +101,10 @@ fn only_the_violations_of_one_workload_name_it() {
         ("AVAIL", "unavailable", Some("writes"), &[None][..]),
     ] {
         let found = [0, KEYS_PER_WORKLOAD].map(|key| {
-            let one = Finding {
+            let one = Violation {
                 key: Some(key),
                 about: about.map(str::to_owned),
-                ..finding(anomaly, None, Some(1))
+                ..violation(anomaly, None, Some(1))
             };
             (invariant, one)
         });
@@ -119,11 +119,11 @@ fn only_the_violations_of_one_workload_name_it() {
 #[test]
 fn deviations_of_one_command_share_an_id_but_not_a_kind() {
     let found = ["line 1: 5", "line 1: 6", "line 2: 5"].map(|deviation| {
-        let one = Finding {
+        let one = Violation {
             about: Some("commands".to_owned()),
             mechanism: Some("GET in script strings".to_owned()),
             deviation: Some(deviation.to_owned()),
-            ..finding("corrupt-value", None, Some(1))
+            ..violation("corrupt-value", None, Some(1))
         };
         ("OBJ", one)
     });

@@ -7,7 +7,7 @@ use super::*;
 
 #[test]
 fn a_shared_node_merges_nothing() {
-    let on_node = |anomaly| finding(anomaly, Some("n1"), None);
+    let on_node = |anomaly| violation(anomaly, Some("n1"), None);
     let found = [
         ("ROL-BARRIER", on_node("proposed-twice")),
         (
@@ -56,7 +56,7 @@ fn a_cause_must_explain_every_occurrence() {
 fn an_outage_follows_only_from_nodes_that_are_still_down() {
     let count = |down: &[&str], unserved, faults: &[_]| {
         let mut found = Vec::from_iter(down.iter().map(|node| exit(node, 3, "log is corrupt")));
-        found.push(("AVAIL", finding("unavailable", unserved, Some(9))));
+        found.push(("AVAIL", violation("unavailable", unserved, Some(9))));
         titles(&found, &with_faults(faults)).len()
     };
     assert_eq!(count(&["n1"], Some("n1"), &[]), 1);
@@ -79,7 +79,7 @@ fn a_damaged_node_costs_the_majority_only_while_it_stays_down() {
             }],
             ..Default::default()
         });
-        let outage = ("AVAIL", finding("unavailable", None, Some(9)));
+        let outage = ("AVAIL", violation("unavailable", None, Some(9)));
         titles(&[exit("n1", 3, "log is corrupt"), outage], &context).len()
     };
     assert_eq!(count("file-damage", 1, 30), 1);
@@ -91,9 +91,9 @@ fn a_damaged_node_costs_the_majority_only_while_it_stays_down() {
 #[test]
 fn one_outage_does_not_explain_another() {
     let found = [
-        ("AVAIL", finding("unavailable", Some("n2"), Some(1))),
-        ("AVAIL", finding("majority-unserved", Some("n2"), Some(5))),
-        ("AVAIL", finding("majority-unserved", None, Some(12))),
+        ("AVAIL", violation("unavailable", Some("n2"), Some(1))),
+        ("AVAIL", violation("majority-unserved", Some("n2"), Some(5))),
+        ("AVAIL", violation("majority-unserved", None, Some(12))),
     ];
     assert_eq!(names(&found).len(), 3);
 }
@@ -112,7 +112,7 @@ fn protocols_stay_apart_and_keep_their_released_id() {
 
 #[test]
 fn stale_leaders_stale_followers_and_cycles_stay_apart() {
-    let stale = |role| Finding {
+    let stale = |role| Violation {
         facts: Some(FindingFacts::StaleRead {
             role,
             during_fault: false,
@@ -137,9 +137,9 @@ fn stale_leaders_stale_followers_and_cycles_stay_apart() {
 
 #[test]
 fn stale_followers_do_not_explain_a_stable_leader_during_a_fault() {
-    let stale = |role, during_fault| Finding {
+    let stale = |role, during_fault| Violation {
         facts: Some(FindingFacts::StaleRead { role, during_fault }),
-        ..finding("stale-read", Some("n1"), Some(5))
+        ..violation("stale-read", Some("n1"), Some(5))
     };
     let found = [
         ("LIN", stale(ReaderRole::Follower, false)),
@@ -164,8 +164,8 @@ fn a_node_that_joined_without_keys_hides_no_exit() {
     };
     let found = [
         exit("n4", 9, "log is corrupt"),
-        ("ENC-OPEN", finding("key-missing-here", Some("n4"), None)),
-        ("ENC-AGREE", finding("sidecars-differ", Some("n4"), None)),
+        ("ENC-OPEN", violation("key-missing-here", Some("n4"), None)),
+        ("ENC-AGREE", violation("sidecars-differ", Some("n4"), None)),
     ];
     for found in [&found[..1], &found] {
         assert_eq!(
@@ -180,13 +180,13 @@ fn a_node_that_joined_without_keys_hides_no_exit() {
 
 #[test]
 fn repeated_watch_events_are_one_finding() {
-    let list = Finding {
+    let list = Violation {
         about: Some("watch".to_owned()),
         ..on_key("duplicate-elements", 1)
     };
     let found = [
         ("OBJ", list),
-        ("WATCH", finding("repeated-event", Some("n1"), Some(3))),
+        ("WATCH", violation("repeated-event", Some("n1"), Some(3))),
     ];
     assert_eq!(
         titles(&found, &with_faults(&[])),
@@ -197,9 +197,9 @@ fn repeated_watch_events_are_one_finding() {
 #[test]
 fn a_reactivated_key_hides_no_leftovers_of_another_key() {
     let of_key = |anomaly, key_id| {
-        let mut finding = in_file(anomaly, "fsm.db");
-        finding.location.key_id = Some(key_id);
-        finding
+        let mut violation = in_file(anomaly, "fsm.db");
+        violation.location.key_id = Some(key_id);
+        violation
     };
     let found = [
         ("RET-ID", of_key("retired-key-returned", 7)),
@@ -212,11 +212,11 @@ fn a_reactivated_key_hides_no_leftovers_of_another_key() {
 #[test]
 fn log_statements_that_leak_stay_apart_and_keep_their_released_id() {
     let leak = |statement: Option<&str>| {
-        let finding = Finding {
+        let violation = Violation {
             mechanism: statement.map(str::to_owned),
             ..in_file("canary-in-the-clear", "logs/n1.log")
         };
-        ("ENC-PLAIN", finding)
+        ("ENC-PLAIN", violation)
     };
     let all = occurrences(&[None, Some("slow command"), Some("applied entry")].map(leak));
     assert_eq!(all.len(), 3);

@@ -19,11 +19,11 @@ fn ids_and_titles_correspond_one_to_one() {
     ] {
         for anomaly in Anomaly::ALL {
             for (file, workload) in [("n1/wal/1", "counter"), ("n1/fsm.db", "bank")] {
-                let finding = Finding {
+                let violation = Violation {
                     about: Some(workload.to_owned()),
                     ..in_file(anomaly.as_str(), file)
                 };
-                let one = occurrences(&[(invariant, finding)]).remove(0);
+                let one = occurrences(&[(invariant, violation)]).remove(0);
                 let label = (one.title(), one.severity());
                 assert_eq!(
                     *by_id.entry(one.signature.clone()).or_insert(label.clone()),
@@ -66,7 +66,7 @@ fn a_write_that_is_logged_twice_is_not_called_lost() {
 
 #[test]
 fn a_misplaced_cutover_has_its_own_id_and_keeps_the_released_one() {
-    let entry = Finding {
+    let entry = Violation {
         mechanism: Some("the cutover entry".to_owned()),
         ..in_file("clear-above-cutover", "wal")
     };
@@ -121,11 +121,11 @@ fn lost(anomaly: &str, (fault, start): (&str, u64), next_write: u64) -> FindingO
     context
         .writes
         .insert(1, vec![(next_write * SECOND, next_write * SECOND)]);
-    let finding = Finding {
+    let violation = Violation {
         ops: vec![7],
         ..on_key(anomaly, 1)
     };
-    defects(&judgement(&[("DUR", finding)]), Some(&context)).remove(0)
+    defects(&judgement(&[("DUR", violation)]), Some(&context)).remove(0)
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn a_power_loss_does_not_explain_an_earlier_or_later_loss() {
 
 #[test]
 fn a_restarted_node_that_returns_errors_keeps_its_released_id() {
-    let unserved = finding("member-unserved", Some("n1"), Some(7));
+    let unserved = violation("member-unserved", Some("n1"), Some(7));
     let found = occurrences(&[("ROL-RESTART", unserved)]).remove(0);
     assert_eq!(found.title(), "A running node does not serve clients");
     assert!(found.has_id("F-xfmg"));
@@ -166,7 +166,7 @@ fn a_write_lost_at_the_cutover_has_one_id_however_it_is_noticed() {
 
 #[test]
 fn outages_keep_their_released_ids() {
-    let released = |outage: Finding| {
+    let released = |outage: Violation| {
         let found = occurrences(&[("AVAIL", outage)]).remove(0);
         Vec::from_iter(found.released_names().map(Signature::id)).join(" ")
     };
@@ -176,11 +176,11 @@ fn outages_keep_their_released_ids() {
         ("majority-unserved", None, "F-53hc F-yje8 F-12s0"),
         ("majority-unserved", Some("n1"), "F-53hc F-ayay F-6rt4"),
     ] {
-        assert_eq!(released(finding(anomaly, node, Some(7))), ids);
+        assert_eq!(released(violation(anomaly, node, Some(7))), ids);
     }
-    let of_command = Finding {
+    let of_command = Violation {
         about: Some("TYPE".to_owned()),
-        ..finding("unavailable", None, Some(7))
+        ..violation("unavailable", None, Some(7))
     };
     assert_eq!(released(of_command), "");
 }
@@ -197,20 +197,20 @@ fn a_shortened_error_shows_where_numbers_were() {
 
 #[test]
 fn a_failed_start_is_named_by_its_error_however_it_is_detected() {
-    let failed = |finding: &Finding, error: Option<&str>| {
+    let failed = |violation: &Violation, error: Option<&str>| {
         let start_error = error.map(str::to_owned);
         occurrences(&[(
             "ROL-RESTART",
-            Finding {
+            Violation {
                 start_error,
-                ..finding.clone()
+                ..violation.clone()
             },
         )])
         .remove(0)
     };
     for one in [
-        finding("member-unserved", Some("n1"), Some(7)),
-        finding("failed-restart", Some("n1"), Some(7)),
+        violation("member-unserved", Some("n1"), Some(7)),
+        violation("failed-restart", Some("n1"), Some(7)),
         step("start of n1: halts", Some("n1"), 7),
     ] {
         let (general, specific) = (
@@ -248,9 +248,9 @@ fn an_outage_is_named_by_most_of_its_errors_if_they_are_specific() {
             };
             context.operations.insert((None, index), write);
         }
-        let outage = Finding {
+        let outage = Violation {
             ops: vec![0, 1, 2],
-            ..finding("unavailable", node, Some(1))
+            ..violation("unavailable", node, Some(1))
         };
         let mut judgement = judgement(&[("AVAIL", outage)]);
         add_store_errors(&mut judgement, &context, None, "logs".as_ref());

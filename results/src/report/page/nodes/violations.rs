@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use keyquake_judge::{Finding, Verdict};
+use keyquake_judge::{Verdict, Violation};
 
 use super::shapes::{LaneMark, LaneSymbol};
 use crate::invariant_label;
@@ -19,7 +19,7 @@ pub fn marks(view: &View) -> Vec<LaneMark> {
             .collect();
     }
     let marks = judgement.causes.iter().filter_map(|cause| {
-        let is_of_cause = |finding: &&Finding| {
+        let is_of_cause = |finding: &&Violation| {
             let node = finding.location.node.as_ref();
             finding.anomaly == cause.anomaly
                 && node.is_none_or(|node| cause.nodes.is_empty() || cause.nodes.contains(node))
@@ -43,7 +43,7 @@ pub fn marks(view: &View) -> Vec<LaneMark> {
 fn earliest<'a>(
     view: &View,
     invariant: &str,
-    findings: impl Iterator<Item = &'a Finding>,
+    findings: impl Iterator<Item = &'a Violation>,
 ) -> Option<LaneMark> {
     let timed = findings.map(|finding| (time_of(view, finding), finding));
     let ((time_ns, when), finding) = timed.min_by_key(|((time_ns, _), _)| *time_ns)?;
@@ -62,7 +62,7 @@ fn earliest<'a>(
 
 /// Returns the time of a finding, and the words that introduce it. For a finding on disk, only the time at which the
 /// file was copied is known.
-fn time_of(view: &View, finding: &Finding) -> (u64, &'static str) {
+fn time_of(view: &View, finding: &Violation) -> (u64, &'static str) {
     let (collected, evidence) = (view.collected, &view.sources.evidence);
     let is_of_objects = finding.object_history(&collected.objects).is_some();
     if let Some(file) = finding.location.file.as_ref().filter(|_| !is_of_objects) {

@@ -12,7 +12,7 @@ use crate::place::Place;
 
 /// An anomaly that violates an invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct Violation {
     /// The anomaly's name: `stale-read`, `lost-update`, `canary-in-the-clear`, …
     pub anomaly: String,
     /// The client's key, if the anomaly concerns a single key.
@@ -43,7 +43,7 @@ pub struct Finding {
     /// For an outage, the class of most of the clients' errors. It can be part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_class: Option<String>,
-    /// Distinguishes this finding from others with the same anomaly, for example by naming the call or the workload. It
+    /// Distinguishes this violation from others with the same anomaly, for example by naming the call or the workload. It
     /// is part of finding IDs, so it must never be reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
@@ -54,8 +54,8 @@ pub struct Finding {
     /// For a wrong response in a script, identifies the line and the response. It is not part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,
-    /// The finding's structured details. Verdicts written by older versions of keyquake lack this field, so access it
-    /// through [`Finding::circumstances`].
+    /// The violation's structured details. Verdicts written by older versions of keyquake lack this field, so access it
+    /// through [`Violation::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<FindingFacts>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -69,7 +69,7 @@ pub struct OutageLength {
     pub duration_ns: u64,
     /// Whether the requests succeeded again before the run ended.
     pub has_ended: bool,
-    /// Whether only the workload of the finding's operations noticed the outage.
+    /// Whether only the workload of the violation's operations noticed the outage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_one_workload: bool,
 }
@@ -152,28 +152,28 @@ impl fmt::Display for Location {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (anomaly, explanation) = (&self.anomaly, &self.explanation);
         write!(f, "{anomaly}: {explanation} ({})", self.whereabouts())
     }
 }
 
-impl Finding {
-    /// Returns the finding's structured details. If an older version of keyquake wrote the finding, they are
+impl Violation {
+    /// Returns the violation's structured details. If an older version of keyquake wrote the violation, they are
     /// reconstructed from `about`.
     pub fn circumstances(&self) -> Option<FindingFacts> {
         let recovered = || legacy::finding(self.about.as_deref()?);
         self.facts.clone().or_else(recovered)
     }
 
-    /// Returns whether the finding has one of these anomalies.
+    /// Returns whether the violation has one of these anomalies.
     pub fn is_any(&self, anomalies: &[Anomaly]) -> bool {
         Anomaly::is_among(&self.anomaly, anomalies)
     }
 
-    /// Returns whether two findings of the same history name a common operation.
-    pub(crate) fn shares_operation(&self, other: &Finding) -> bool {
+    /// Returns whether two violations of the same history name a common operation.
+    pub(crate) fn shares_operation(&self, other: &Violation) -> bool {
         self.ops.iter().any(|op| other.ops.contains(op))
     }
 
@@ -192,31 +192,31 @@ impl Finding {
         }
     }
 
-    /// Returns a finding about a node or the cluster, rather than about operations.
-    pub(crate) fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Finding {
-        Finding {
+    /// Returns a violation about a node or the cluster, rather than about operations.
+    pub(crate) fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Violation {
+        Violation {
             anomaly: anomaly.into(),
             explanation,
             location: node.map(Location::of_node).unwrap_or_default(),
-            ..Finding::default()
+            ..Violation::default()
         }
     }
 }
 
-impl From<elle_rs::Finding> for Finding {
-    fn from(finding: elle_rs::Finding) -> Finding {
+impl From<elle_rs::Finding> for Violation {
+    fn from(violation: elle_rs::Finding) -> Violation {
         let elle_rs::Finding {
             anomaly,
             key,
             ops,
             explanation,
-        } = finding;
-        Finding {
+        } = violation;
+        Violation {
             anomaly,
             key,
             ops,
             explanation,
-            ..Finding::default()
+            ..Violation::default()
         }
     }
 }

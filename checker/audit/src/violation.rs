@@ -1,20 +1,20 @@
-//! Collects an audit's findings by invariant. One cause can occur in many locations.
+//! Collects an audit's violations by invariant. One cause can occur in many locations.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Finding, Location};
+use keyquake_judge::{Location, Violation};
 
-/// The number of findings to keep for each invariant and anomaly. The rest are only counted, except for the first of
+/// The number of violations to keep for each invariant and anomaly. The rest are only counted, except for the first of
 /// each [scope](is_first_in_scope).
 const KEPT_MAX: usize = 20;
 /// The maximum number of additional locations to keep for each cause. The rest are only counted.
 const MAX_KEPT_LOCATIONS: usize = 4;
 
-/// The findings of an audit, up to a limit for each invariant and anomaly.
+/// The violations of an audit, up to a limit for each invariant and anomaly.
 #[derive(Default)]
-pub(crate) struct Findings {
+pub(crate) struct Violations {
     kinds: BTreeMap<(Invariant, Anomaly), Kind>,
 }
 
@@ -22,26 +22,26 @@ pub(crate) struct Findings {
 struct Kind {
     count: u64,
     places: u64,
-    kept: Vec<Finding>,
-    /// Maps each cause to the index of its finding in `kept`, or to `None` if the finding was not kept.
+    kept: Vec<Violation>,
+    /// Maps each cause to the index of its violation in `kept`, or to `None` if the violation was not kept.
     causes: BTreeMap<String, Option<usize>>,
 }
 
 impl Kind {
-    fn add(&mut self, finding: Finding) -> Option<usize> {
+    fn add(&mut self, violation: Violation) -> Option<usize> {
         self.count += 1;
-        self.places += finding.places.unwrap_or(1);
-        let is_kept = self.kept.len() < KEPT_MAX || is_first_in_scope(&self.kept, &finding);
+        self.places += violation.places.unwrap_or(1);
+        let is_kept = self.kept.len() < KEPT_MAX || is_first_in_scope(&self.kept, &violation);
         is_kept.then(|| {
-            self.kept.push(finding);
+            self.kept.push(violation);
             self.kept.len() - 1
         })
     }
 }
 
-/// Returns whether no `earlier` finding has the same anomaly, mechanism, node and kind of place. Such a
-/// finding may be the only sign of another bug, so no limit applies to it.
-pub(crate) fn is_first_in_scope(earlier: &[Finding], new: &Finding) -> bool {
+/// Returns whether no `earlier` violation has the same anomaly, mechanism, node and kind of place. Such a
+/// violation may be the only sign of another bug, so no limit applies to it.
+pub(crate) fn is_first_in_scope(earlier: &[Violation], new: &Violation) -> bool {
     !earlier.iter().any(|old| {
         old.anomaly == new.anomaly
             && old.mechanism == new.mechanism
@@ -50,15 +50,15 @@ pub(crate) fn is_first_in_scope(earlier: &[Finding], new: &Finding) -> bool {
     })
 }
 
-/// The findings that were kept for one invariant, with the total counts.
-pub(crate) struct InvariantFindings {
+/// The violations that were kept for one invariant, with the total counts.
+pub(crate) struct InvariantViolations {
     pub(crate) findings: u64,
     pub(crate) places: u64,
-    pub(crate) kept: Vec<Finding>,
+    pub(crate) kept: Vec<Violation>,
 }
 
-impl Findings {
-    /// Adds a finding that is not merged with any other.
+impl Violations {
+    /// Adds a violation that is not merged with any other.
     pub(crate) fn add(
         &mut self,
         invariant: Invariant,
@@ -66,16 +66,20 @@ impl Findings {
         location: Location,
         explanation: impl Into<String>,
     ) {
-        self.push(invariant, anomaly, finding(anomaly, location, explanation));
+        self.push(
+            invariant,
+            anomaly,
+            violation(anomaly, location, explanation),
+        );
     }
 
-    /// Like [`Self::add`], but takes a [`Finding`] that the caller has built.
-    pub(crate) fn push(&mut self, id: Invariant, anomaly: Anomaly, finding: Finding) {
-        self.kinds.entry((id, anomaly)).or_default().add(finding);
+    /// Like [`Self::add`], but takes a [`Violation`] that the caller has built.
+    pub(crate) fn push(&mut self, id: Invariant, anomaly: Anomaly, violation: Violation) {
+        self.kinds.entry((id, anomaly)).or_default().add(violation);
     }
 
     /// Adds one occurrence of a cause. All occurrences on a node with the same invariant, anomaly and `cause` are
-    /// merged into one finding.
+    /// merged into one violation.
     pub(crate) fn add_by_cause(
         &mut self,
         invariant: Invariant,
@@ -88,17 +92,17 @@ impl Findings {
             invariant,
             anomaly,
             cause,
-            finding(anomaly, location, explanation),
+            violation(anomaly, location, explanation),
         );
     }
 
-    /// Like [`Self::add_by_cause`], but takes a [`Finding`]. Findings with different mechanisms are not merged.
+    /// Like [`Self::add_by_cause`], but takes a [`Violation`]. Findings with different mechanisms are not merged.
     pub(crate) fn push_by_cause(
         &mut self,
         invariant: Invariant,
         anomaly: Anomaly,
         cause: impl fmt::Display,
-        new: Finding,
+        new: Violation,
     ) {
         let node = new.location.node.as_deref().unwrap_or_default();
         let mechanism = new.mechanism.as_deref().unwrap_or_default();
@@ -106,10 +110,10 @@ impl Findings {
         let kind = self.kinds.entry((invariant, anomaly)).or_default();
         if let Some(known) = kind.causes.get(&cause) {
             kind.places += 1;
-            if let Some(finding) = known.and_then(|at| kind.kept.get_mut(at)) {
-                finding.places = finding.places.map(|location_count| location_count + 1);
-                if finding.also.len() < MAX_KEPT_LOCATIONS {
-                    finding.also.push(new.location);
+            if let Some(violation) = known.and_then(|at| kind.kept.get_mut(at)) {
+                violation.places = violation.places.map(|location_count| location_count + 1);
+                if violation.also.len() < MAX_KEPT_LOCATIONS {
+                    violation.also.push(new.location);
                 }
             }
             return;
@@ -118,7 +122,7 @@ impl Findings {
         kind.causes.insert(cause, at);
     }
 
-    /// Returns the number of findings of each violated invariant.
+    /// Returns the number of violations of each violated invariant.
     pub(crate) fn totals(&self) -> BTreeMap<&'static str, u64> {
         let mut totals = BTreeMap::new();
         for ((invariant, _), kind) in &self.kinds {
@@ -127,13 +131,13 @@ impl Findings {
         totals
     }
 
-    pub(crate) fn of(&self, invariant: Invariant) -> InvariantFindings {
+    pub(crate) fn of(&self, invariant: Invariant) -> InvariantViolations {
         let kinds = || {
             let all = self.kinds.iter();
             all.filter(move |((of, _), _)| *of == invariant)
                 .map(|(_, kind)| kind)
         };
-        InvariantFindings {
+        InvariantViolations {
             findings: kinds().map(|kind| kind.count).sum(),
             places: kinds().map(|kind| kind.places).sum(),
             kept: kinds().flat_map(|kind| kind.kept.clone()).collect(),
@@ -141,17 +145,17 @@ impl Findings {
     }
 }
 
-pub(crate) fn finding(
+pub(crate) fn violation(
     anomaly: Anomaly,
     location: Location,
     explanation: impl Into<String>,
-) -> Finding {
-    Finding {
+) -> Violation {
+    Violation {
         anomaly: anomaly.into(),
         location,
         explanation: explanation.into(),
         places: Some(1),
-        ..Finding::default()
+        ..Violation::default()
     }
 }
 
@@ -165,11 +169,11 @@ mod tests {
 
     #[test]
     fn merges_occurrences_of_one_cause() {
-        let mut findings = Findings::default();
+        let mut findings = Violations::default();
         let location =
             |node: &str, at| Location::new(node, Place::Tables, Path::new("t")).index(at);
         for at in 0..9000 {
-            let add = |findings: &mut Findings, node: &str, cause: u64| {
+            let add = |findings: &mut Violations, node: &str, cause: u64| {
                 let (location, text) = (location(node, at), format!("row {at}"));
                 findings.add_by_cause(
                     Invariant::EncOpen,
