@@ -48,6 +48,8 @@ pub(crate) struct CheckResult {
     pub totals: BTreeMap<String, i64>,
     /// The reads that demonstrate the first finding.
     pub shows: Option<Shows>,
+    /// Whether transfers were attempted, but none was acknowledged and no balance changed.
+    pub is_unchanged: bool,
     /// Notes on an inferred total and on omitted findings.
     pub notes: Vec<String>,
 }
@@ -69,6 +71,8 @@ pub(crate) fn check_with_evidence(
         tallies: BTreeMap::new(),
         counts: Counts::default(),
         open: HashMap::new(),
+        has_transfers: false,
+        has_changed: false,
     };
     while let Some(entry) = reader.next_entry()? {
         entries += 1;
@@ -98,6 +102,10 @@ pub(crate) fn check_with_evidence(
     } else if bank.counts.reads == 0 {
         Decision::Undecided {
             reason: "no read of the accounts succeeded".to_owned(),
+        }
+    } else if bank.counts.keys == 0 && total.is_none() {
+        Decision::Undecided {
+            reason: "no read returned any accounts".to_owned(),
         }
     } else {
         Decision::Valid
@@ -158,6 +166,7 @@ pub(crate) fn check_with_evidence(
         total: total.or(only),
         totals,
         shows,
+        is_unchanged: bank.has_transfers && !bank.has_changed,
         notes,
     })
 }
@@ -203,6 +212,8 @@ struct Branch {
     total: i64,
     /// The read that the total was taken from, if any.
     first: Option<u64>,
+    /// The balances in the first read.
+    balances: Vec<Option<i64>>,
 }
 
 struct Bank {
@@ -216,6 +227,9 @@ struct Bank {
     counts: Counts,
     /// The index of the invocation of each process's open operation.
     open: HashMap<i64, u64>,
+    has_transfers: bool,
+    /// Whether a transfer was acknowledged, or two reads of a bank differ.
+    has_changed: bool,
 }
 
 impl Bank {
@@ -223,6 +237,13 @@ impl Bank {
         let Some(process) = entry.client() else {
             return Ok(());
         };
+        let [key, value] = branch(entry);
+        let entry = &Entry {
+            key,
+            value,
+            ..*entry
+        };
+        self.has_transfers = self.has_transfers || is_transfer(entry);
         match entry.kind {
             Kind::Invoke => {
                 self.open.insert(process, entry.place);
@@ -236,20 +257,13 @@ impl Bank {
         if entry.kind != Kind::Ok {
             return Ok(());
         }
-        let [key, value] = branch(entry);
-        let entry = &Entry {
-            key,
-            value,
-            ..*entry
-        };
         if is_transfer(entry) {
             self.counts.appends += 1;
+            self.has_changed = true;
             return Ok(());
         }
         let balances = balances(entry)?;
-        if !balances.is_empty() || self.total.is_some() {
-            self.read(entry, invoked, &balances);
-        }
+        self.read(entry, invoked, &balances);
         Ok(())
     }
 
@@ -281,7 +295,9 @@ impl Bank {
         let branch = self.branches.entry(name).or_insert_with(|| Branch {
             total: given.unwrap_or(sum),
             first: given.is_none().then_some(invoked),
+            balances: balances.to_vec(),
         });
+        self.has_changed = self.has_changed || branch.balances != balances;
         let (total, first) = (branch.total, branch.first);
         if sum != total {
             let should = match first {

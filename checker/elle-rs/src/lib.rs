@@ -13,7 +13,6 @@ mod entry_order;
 mod finding;
 pub(crate) mod graph;
 pub mod history;
-mod independent;
 pub mod levels;
 pub mod linear;
 pub mod list_append;

@@ -4,13 +4,15 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
+use rustc_hash::FxHashSet;
+
 use crate::certificate::Certificate;
 use crate::history::stream::{Format, Reader, Torn, order};
 use crate::history::words::counted;
 use crate::levels::{Level, Ruled, nearest};
 use crate::proof::Subject;
 use crate::txn::{self, Decision, Outcome, Store, Transactions, TransactionsError};
-use crate::{bank, list_append, long_fork, monotonic, rmw, rw_register};
+use crate::{Finding, bank, list_append, long_fork, monotonic, rmw, rw_register};
 
 /// The kind of transactional workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -169,7 +171,7 @@ pub fn check_from(reader: Reader, model: Model, level: Level) -> Result<Report, 
 
 /// Checks a history from a reader, with custom options.
 pub fn check_with(reader: Reader, options: &Options) -> Result<Report, TransactionsError> {
-    order::check_in_order(reader, |reader| check_as_given(reader, options))
+    check_in_mode(reader, options, None, Mode::Plain)
 }
 
 /// Like [`check_with`], but for `rw-register`, `rmw` and `long-fork` histories in which every register starts with the
@@ -179,9 +181,42 @@ pub fn check_holding(
     options: &Options,
     initial: &str,
 ) -> Result<Report, TransactionsError> {
+    check_in_mode(reader, options, Some(initial), Mode::Plain)
+}
+
+/// Like [`check_with`], or [`check_holding`] if `initial` is given, but with further analysis for a human reader:
+///
+/// - If the level forbids them, the first findings are a `lost-append` or `stale-read` for each affected key, with the
+///   two or three transactions that prove it. At other levels, a note describes one that is part of an anomaly.
+/// - A cycle of register transactions is named `G0` or `G1c` only if the weakest level that forbids it is violated.
+/// - A valid report is vacuous if no write took effect.
+pub fn diagnose(
+    reader: Reader,
+    options: &Options,
+    initial: Option<&str>,
+) -> Result<Report, TransactionsError> {
+    check_in_mode(reader, options, initial, Mode::Diagnose)
+}
+
+/// Whether to add the analysis of [`diagnose`]. It is optional because callers derive stable IDs from anomaly names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Plain,
+    Diagnose,
+}
+
+fn check_in_mode(
+    reader: Reader,
+    options: &Options,
+    initial: Option<&str>,
+    mode: Mode,
+) -> Result<Report, TransactionsError> {
     let mut report = order::check_in_order(reader, |reader| {
-        check_as_given(reader.with_initial(Some(initial)), options)
+        check_as_given(reader.with_initial(initial), options, mode)
     })?;
+    let Some(initial) = initial else {
+        return Ok(report);
+    };
     if let Some(certificate) = &mut report.certificate {
         certificate.initial_value = Some(initial.to_owned());
     }
@@ -193,10 +228,14 @@ pub fn check_holding(
     Ok(report)
 }
 
-fn check_as_given(reader: Reader, options: &Options) -> Result<Report, TransactionsError> {
+fn check_as_given(
+    reader: Reader,
+    options: &Options,
+    mode: Mode,
+) -> Result<Report, TransactionsError> {
     let &Options { model, level, .. } = options;
     if model == Model::Bank {
-        return check_bank(reader, options);
+        return check_bank(reader, options, mode);
     }
     let compared_as_text = reader.compares_as_text();
     let reader = reader.with_error_results(&model.to_string());
@@ -206,7 +245,15 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
     };
     let store = &read.store;
     let mut outcome = decide(store, options);
+    if mode == Mode::Diagnose && model != Model::ListAppend {
+        rw_register::reclassify(&mut outcome, |level| {
+            decide(store, &Options { level, ..*options })
+        });
+    }
     discount_unknown_writes(store, &mut outcome);
+    if let Some(reason) = skipped_access(store, &outcome.decision) {
+        outcome.decision = Decision::Undecided { reason };
+    }
     if outcome.decision == Decision::Valid
         && let Some(reason) = doubt(&read, &outcome)
     {
@@ -231,10 +278,16 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
             ..with_names(store, certificate)
         })
     };
+    // The certificate and the levels that are ruled out depend only on the findings so far.
+    let note = match mode {
+        Mode::Diagnose => add_missed_writes(store, &mut outcome),
+        Mode::Plain => None,
+    };
     let keys = name_keys(store, &mut outcome);
     let mut report = Report::new(model, outcome, certified);
     report.keys = keys;
-    report.vacuous = vacuous(store, &report);
+    report.vacuous = vacuous(store, &report, mode);
+    report.notes.extend(note);
     if read.others > 0 {
         report.notes.push(format!(
             "skipped {} outside of transactions",
@@ -245,7 +298,7 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
     Ok(report)
 }
 
-fn check_bank(reader: Reader, options: &Options) -> Result<Report, TransactionsError> {
+fn check_bank(reader: Reader, options: &Options, mode: Mode) -> Result<Report, TransactionsError> {
     let compared_as_text = reader.compares_as_text();
     let result =
         bank::check_with_evidence(reader, options.total, options.allow_negative, options.level)?;
@@ -268,6 +321,11 @@ fn check_bank(reader: Reader, options: &Options) -> Result<Report, TransactionsE
             "{} allows reads of the accounts to return any total; check snapshot-isolation or a stronger level",
             options.level
         ));
+    } else if mode == Mode::Diagnose
+        && result.is_unchanged
+        && report.outcome.decision == Decision::Valid
+    {
+        report.vacuous = Some("no transfer is known to have taken effect".to_owned());
     }
     Ok(report)
 }
@@ -286,6 +344,68 @@ fn decide(store: &Store, options: &Options) -> Outcome {
         Model::Monotonic => monotonic::check_within(store, level, budget),
         Model::Bank | Model::RwRegister => rw_register::check_within(store, level, budget, false),
     }
+}
+
+/// Inserts lost appends and stale reads before the other findings if the level forbids them. Returns a note on writes
+/// that reads missed, if the findings need one.
+fn add_missed_writes(store: &Store, outcome: &mut Outcome) -> Option<String> {
+    let counts = outcome.counts;
+    let unread = (counts.reads > 1 && counts.appends > 0 && counts.unread == counts.appends)
+        .then(|| "no read observed any write".to_owned());
+    let Decision::Violated { findings } = &mut outcome.decision else {
+        return unread;
+    };
+    let mut missed = txn::missed_writes(store);
+    // A value that was read back corrupted is not also reported as missing.
+    let corrupt: FxHashSet<_> = (findings
+        .iter()
+        .filter(|finding| finding.anomaly == "thin-air"))
+    .map(|finding| finding.key)
+    .collect();
+    missed.retain(|finding| {
+        !corrupt.contains(&finding.key) && skipped_write(store, finding).is_none()
+    });
+    if outcome.level.forbids("G-single-realtime") {
+        findings.splice(..0, missed);
+        return unread;
+    }
+    let involved: FxHashSet<u64> = findings
+        .iter()
+        .flat_map(|finding| finding.ops.iter().copied())
+        .collect();
+    let related = missed
+        .iter()
+        .find(|finding| match finding.anomaly.as_str() {
+            "lost-append" => finding.ops.iter().any(|op| involved.contains(op)),
+            // Stale reads are normal at this level, so sharing one transaction with an anomaly means little.
+            _ => finding.ops.iter().all(|op| involved.contains(op)),
+        });
+    unread.or(related.map(|finding| format!("possible cause: {}", finding.explanation)))
+}
+
+/// Returns the reason why the skipped single-key operations could change a decision.
+fn skipped_access(store: &Store, decision: &Decision) -> Option<String> {
+    match decision {
+        Decision::Valid => {
+            let keys =
+                (0..store.keys.len() as u32).map(|key| store.names.restored(store.key_text(key)));
+            store.skipped.doubt(keys, true)
+        }
+        Decision::Violated { findings } => findings
+            .iter()
+            .find_map(|finding| skipped_write(store, finding)),
+        Decision::Undecided { .. } => None,
+    }
+}
+
+fn skipped_write(store: &Store, finding: &Finding) -> Option<String> {
+    let ids = finding
+        .ops
+        .iter()
+        .filter_map(|&op| store.invoke.binary_search(&(op as u32)).ok());
+    let steps = ids.flat_map(|id| store.steps_of(id as u32));
+    let keys = steps.map(|step| store.names.restored(store.key_text(step.key())));
+    store.skipped.doubt(keys, false)
 }
 
 /// Makes `thin-air` findings inconclusive if transactions with unknown steps may have written the value.
@@ -392,7 +512,7 @@ fn name_keys(store: &Store, outcome: &mut Outcome) -> Vec<Option<String>> {
     }
 }
 
-fn vacuous(store: &Store, report: &Report) -> Option<String> {
+fn vacuous(store: &Store, report: &Report, mode: Mode) -> Option<String> {
     if report.outcome.decision != Decision::Valid {
         return None;
     }
@@ -405,6 +525,9 @@ fn vacuous(store: &Store, report: &Report) -> Option<String> {
     }
     if report.outcome.counts.reads == 0 {
         return Some("no transaction read a value that another could have written".to_owned());
+    }
+    if mode == Mode::Diagnose && report.outcome.counts.appends == 0 && !store.seen_only {
+        return Some("no write is known to have taken effect".to_owned());
     }
     (report.model == Model::LongFork && !long_fork::has_groups(store)).then(|| {
         "no transaction read a group of keys, so no long fork could have been observed; use the rw-register model"

@@ -158,6 +158,7 @@ fn decided(
         model: options.model,
         initial,
     };
+    vacuous::note_unread_writes(operations, &decides, &mut reports);
     match vacuous::nothing(operations, &decides, &reports) {
         Some(undecided) => vec![undecided],
         None => reports,
@@ -230,7 +231,12 @@ fn leave_open(report: &mut PartReport, part: &Part, operations: &Operations<'_>)
         Outcome::Violated { proof, .. } => wrapped(proof),
         Outcome::Undecided { .. } => None,
     };
-    if let Some(reason) = reason {
+    let skipped = match report.outcome {
+        Outcome::Valid { .. } => operations.skipped.doubt(&report.object, true),
+        Outcome::Violated { .. } => operations.skipped.doubt(&report.object, false),
+        Outcome::Undecided { .. } => None,
+    };
+    if let Some(reason) = skipped.or(reason) {
         report.outcome = Outcome::Undecided { reason };
     }
 }

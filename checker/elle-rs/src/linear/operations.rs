@@ -13,8 +13,8 @@ use super::sorter::Sorter;
 use super::values::{ValueId, Values};
 use crate::history::pairs::Malformed;
 use crate::history::stream::{
-    Calls, KeyedCalls, Plain, ReadError, Reader, Symbol, Symbols, Token, Torn, Value, Valueless,
-    known, value_in,
+    Calls, KeyedCalls, Plain, ReadError, Reader, SkippedKeys, SkippedOperations, Symbol, Symbols,
+    Token, Torn, Value, Valueless, known, value_in,
 };
 use crate::history::{Event, Key};
 
@@ -56,6 +56,8 @@ pub(super) struct Operations<'a> {
     pub ops: Ops,
     pub symbols: Symbols,
     pub lines: Lines,
+    /// The keys of the transactions, which are not checked.
+    pub skipped: SkippedKeys,
     pub torn: Option<Torn>,
     /// The number of client operations, including failed ones and indeterminate reads.
     pub read: u64,
@@ -87,6 +89,7 @@ impl Operations<'_> {
 }
 
 pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'static>, CheckError> {
+    let mut skipped = SkippedOperations::new(&reader);
     let mut calls = Calls::new(reader.with_error_results(model.name()));
     let mut values = Values::default();
     let mut ops = Ops::default();
@@ -115,6 +118,7 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
             // to a different workload and is skipped.
             let refused = ops.of_call(&call, model, &mut values).err();
             transaction = transaction.or(refused.map(not_of_model));
+            skipped.add_call(&call);
             continue;
         }
         if has_keys(model) && *fields.get_or_insert(has_field) != has_field {
@@ -178,6 +182,7 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
         otherwise,
         values,
         ops,
+        skipped: skipped.finish(reader.symbols()),
         symbols: reader.into_symbols(),
         lines,
         torn,
@@ -220,6 +225,7 @@ pub(super) fn read_run(events: &[Event]) -> Result<(Vec<Key>, Operations<'_>), M
         ops,
         symbols: calls.into_symbols(),
         lines: Lines::default(),
+        skipped: SkippedKeys::default(),
         torn: None,
         read,
         entries: 0,

@@ -4,8 +4,8 @@ use super::ModelName;
 use super::responses;
 use super::values::{NIL, ValueId, Values};
 use crate::history::stream::error_results::indicates_missing;
+use crate::history::stream::independent;
 use crate::history::stream::{Call, Outcome, Shape, Token, Value, known};
-use crate::independent;
 
 /// The kind of an operation. `a` and `b` are the values of its [`Op`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -123,6 +123,32 @@ pub(super) fn nothing(
     Some(undecided(reports, reason))
 }
 
+/// Adds a note to the first finding if several reads all returned the initial value, which suggests a client bug.
+pub(super) fn note_unread_writes(
+    operations: &Operations<'_>,
+    decides: &InitialModel,
+    reports: &mut [PartReport],
+) {
+    let first = reports
+        .iter_mut()
+        .find_map(|report| match &mut report.outcome {
+            Outcome::Violated { finding, .. } => Some(finding),
+            _ => None,
+        });
+    let (Some(finding), ModelName::Register | ModelName::CasRegister | ModelName::KvMap) =
+        (first, decides.model)
+    else {
+        return;
+    };
+    let entries = operations.parts.iter().flat_map(|part| &part.entries);
+    let mut reads = entries.filter(|entry| {
+        !entry.is_pending() && matches!(entry.op.verb, OpKind::Read | OpKind::Update)
+    });
+    if reads.clone().nth(1).is_some() && reads.all(|entry| entry.op.a == decides.initial) {
+        finding.explanation += "; no read observed any write";
+    }
+}
+
 /// Compares the verdicts for a history whose pairs could be either plain values or `[key value]`. Returns an
 /// inconclusive report if they differ.
 pub(super) fn either(wrapped: &[PartReport], plain: &[PartReport]) -> Option<PartReport> {

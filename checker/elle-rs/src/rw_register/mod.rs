@@ -11,11 +11,13 @@
 
 mod edges;
 mod explain;
+mod reclassify;
 mod versions;
 mod zones;
 
 pub use crate::levels::Level;
 pub use crate::txn::{Counts, Decision, Outcome, Proof};
+pub(crate) use reclassify::reclassify;
 
 use crate::graph::{CycleKind, Graph, Kinds, View, sort, view_of};
 use crate::levels::Ruled;

@@ -6,8 +6,10 @@ use crate::Finding;
 use crate::graph::{Cycle, Hop, Kinds};
 use crate::history::words::{counted, elements};
 
-/// The maximum number of transactions to describe. In a longer cycle, the remaining transactions are only counted.
-const SHOWN: usize = 8;
+/// The length of the longest cycle that is described completely.
+const COMPLETE_MAX: usize = 8;
+/// The maximum number of edges to describe in a longer cycle.
+const DECISIVE_MAX: usize = 3;
 
 /// The key and values that order two transactions.
 pub(crate) struct Evidence {
@@ -39,24 +41,34 @@ pub(crate) trait Explain {
             .collect();
         keys.sort_by_key(|&key| store.keys[key as usize]);
         keys.dedup();
-        let mut descriptions = Vec::new();
-        for (at, hop) in hops.iter().enumerate().take(SHOWN) {
-            let (a, b) = (name(at), name(at + 1));
-            descriptions.push(format!(
-                "{a} comes before {b} because {}",
-                self.why(hop, &a, &b)
-            ));
-        }
-        if count > SHOWN {
-            descriptions.push(format!(
-                "the cycle returns to T1 through {}",
-                counted(count - SHOWN, "more transaction")
-            ));
+        let shown = self.shown_edges(hops);
+        let (mut descriptions, mut starts) = (Vec::new(), Vec::new());
+        let edges = Vec::from_iter(0..count);
+        for run in edges.chunk_by(|a, b| !shown.contains(a) && !shown.contains(b)) {
+            let at = run[0];
+            let (a, b) = (name(at), name(at + run.len()));
+            descriptions.push(match run.len() - 1 {
+                0 => format!(
+                    "{a} comes before {b} because {}",
+                    self.why(&hops[at], &a, &b)
+                ),
+                more => format!(
+                    "{a} comes before {b} through {}",
+                    counted(more, "more transaction")
+                ),
+            });
+            starts.push(at);
         }
         descriptions.push("so T1 would have to come before itself".to_owned());
-        for (at, hop) in hops.iter().enumerate().take(SHOWN) {
+        let shown_keys = Vec::from_iter(
+            shown
+                .iter()
+                .filter_map(|&at| Some(self.evidence(&hops[at])?.key)),
+        );
+        for at in starts {
+            let hop = &hops[at];
             let (what, when) = (
-                store.describe_on(hop.from, &keys),
+                store.describe_on(hop.from, &shown_keys),
                 store.describe_time(hop.from),
             );
             descriptions.push(format!("{} = {what} ({when})", name(at)));
@@ -72,6 +84,23 @@ pub(crate) trait Explain {
         };
         let ids: Vec<Id> = hops.iter().map(|hop| hop.from).collect();
         store.finding(&cycle.name(), key, &ids, subject + &descriptions.join("; "))
+    }
+
+    /// Returns the indexes of the edges to describe. Most edges of a long cycle follow the order of the invocations.
+    /// The decisive ones lead furthest back in time, and every cycle has at least one.
+    fn shown_edges(&self, hops: &[Hop]) -> Vec<usize> {
+        let mut edges = Vec::from_iter(0..hops.len());
+        if hops.len() > COMPLETE_MAX {
+            let store = self.store();
+            edges.sort_by_key(|&at| i64::from(hops[at].to) - i64::from(hops[at].from));
+            let furthest = edges[0];
+            edges.retain(|&at| {
+                at == furthest
+                    || store.ended[hops[at].to as usize] < store.begun[hops[at].from as usize]
+            });
+            edges.truncate(DECISIVE_MAX);
+        }
+        edges
     }
 
     fn why(&self, hop: &Hop, a: &str, b: &str) -> String {

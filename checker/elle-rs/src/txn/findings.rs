@@ -84,7 +84,7 @@ impl Store {
     }
 
     /// Formats the client of a transaction, such as "by process 1 on n2".
-    fn by_client(&self, id: Id) -> String {
+    pub(super) fn by_client(&self, id: Id) -> String {
         let mut description = format!("by process {}", self.process_name(id));
         let node = self.node[id as usize];
         if node != u16::MAX {

@@ -7,10 +7,11 @@ use super::malformed::Malformed;
 use super::names::{self, Names};
 use super::store::{Store, TimeUnit};
 use crate::history::Kind;
+use crate::history::stream::independent;
 use crate::history::stream::{
-    Entry, Format, Plain, ReadError, Reader, Shape, Symbols, Token, Torn, Value, known,
+    Entry, Format, Plain, ReadError, Reader, Shape, SkippedOperations, Symbols, Token, Torn, Value,
+    known,
 };
-use crate::independent;
 
 /// An error from reading a history as transactions.
 #[derive(Debug, thiserror::Error)]
@@ -74,6 +75,7 @@ fn feed(mut reader: Reader, lists: bool, maps: bool) -> Result<Transactions, Tra
         seen_only: None,
         names: Names::default(),
         others: [0; 2],
+        skipped: SkippedOperations::new(&reader),
         first_line: None,
         lines: None,
         latest_lines: [0; 2],
@@ -97,6 +99,7 @@ fn feed(mut reader: Reader, lists: bool, maps: bool) -> Result<Transactions, Tra
     let timestamps = feeder.moments();
     let mut store = feeder.builder.finish()?;
     store.names = feeder.names;
+    store.skipped = feeder.skipped.finish(reader.symbols());
     store.time_unit = timestamps;
     store.seen_only = feeder.seen_only == Some(true);
     let clients = store.processes.iter();
@@ -121,6 +124,7 @@ struct Feeder {
     names: Names,
     /// The numbers of completions and of invocations that were skipped as single-key operations.
     others: [u64; 2],
+    skipped: SkippedOperations,
     first_line: Option<u64>,
     /// Whether findings refer to line numbers. They do if the first event has no time.
     lines: Option<bool>,
@@ -155,6 +159,7 @@ impl Feeder {
         let is_unsaid = || entry.function == Some(known::TXN) && entry.value.is_nil();
         if !entry.key.is_nil() && !has_steps(entry.value) && !is_unsaid() {
             self.others[usize::from(entry.kind == Kind::Invoke)] += 1;
+            self.skipped.add_entry(process, entry);
             return Ok(());
         }
         self.steps(entry)

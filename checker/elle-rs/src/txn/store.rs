@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use super::names::Names;
 use super::numbers::Numbers;
 use crate::history::pairs::Outcome;
+use crate::history::stream::SkippedKeys;
 
 /// The ID of a transaction, assigned in invocation order.
 pub(crate) type Id = u32;
@@ -139,6 +140,8 @@ pub struct Store {
     pub(crate) seen_only: bool,
     /// The number of transactions with unknown steps, which may have written unknown values.
     pub(crate) unsaid: u32,
+    /// The keys of the single-key operations, which are not stored.
+    pub(crate) skipped: SkippedKeys,
     /// The current value of the logical clock that `begun` and `ended` are measured in.
     pub(crate) clock: u32,
 }

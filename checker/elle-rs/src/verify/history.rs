@@ -9,7 +9,8 @@ use super::operation::{Effect, NIL, Number, Operation};
 use super::responses::{self, Response};
 use crate::certificate::Certificate;
 use crate::history::stream::{
-    Kind, ReadError, Reader, Shape, Symbols, Token, Value, is_status, known, value_in,
+    Kind, ReadError, Reader, Shape, SkippedOperations, Symbols, Token, Value, is_status, known,
+    value_in,
 };
 use rustc_hash::FxHashMap;
 
@@ -100,6 +101,7 @@ pub(super) fn read(
         reason: String::new(),
     };
     let mut has_invocations = false;
+    let mut skipped = SkippedOperations::new(&reader);
     while let Some(entry) = reader.next_entry()? {
         let Some(process) = entry.client() else {
             continue;
@@ -107,6 +109,7 @@ pub(super) fn read(
         entries += 1;
         // Transactions that are mixed with single-key operations belong to another workload.
         if model != "multi-register" && entry.function == Some(known::TXN) && entry.key.is_nil() {
+            skipped.add_entry(process, &entry);
             continue;
         }
         let data = EntryData {
@@ -164,6 +167,16 @@ pub(super) fn read(
     }
     if ways.open.is_empty() {
         return Ok(Err(ways.reason));
+    }
+    let keys = certificate
+        .parts
+        .iter()
+        .filter_map(|part| part.key.as_ref());
+    if let Some(reason) = skipped
+        .finish(reader.symbols())
+        .doubt(keys, certificate.verdict == "valid")
+    {
+        return Ok(Err(reason));
     }
     ways.settle();
     let torn = reader.torn().is_some();

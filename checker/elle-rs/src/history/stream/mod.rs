@@ -25,6 +25,8 @@
 //! ```
 
 mod calls;
+mod case;
+mod completions;
 pub(crate) mod conventions;
 mod edn;
 mod edn_events;
@@ -32,8 +34,10 @@ mod entry;
 mod error;
 pub(crate) mod error_results;
 mod escape;
+mod failures;
 pub(crate) mod final_reads;
 mod format;
+pub(crate) mod independent;
 mod json;
 mod json_events;
 mod keyed;
@@ -48,6 +52,7 @@ mod preloaded;
 mod reader;
 mod run_events;
 mod set_reads;
+mod skipped;
 mod spelling;
 mod steps;
 mod token;
@@ -60,15 +65,18 @@ mod write;
 
 pub use crate::history::pairs::Outcome;
 pub use calls::{Call, Calls};
+pub use completions::Completions;
 pub use entry::{Entry, Kind};
 pub use error::{ReadError, Torn};
 pub use escape::Plain;
+pub use failures::{FailedOperation, FailureLookup};
 pub use format::{Format, UnknownFormat};
 pub(crate) use keyed::KeyedCalls;
 pub(crate) use names::is_status;
 pub use origin::LineCounter;
 pub use reader::Reader;
 pub(crate) use set_reads::SetReads;
+pub(crate) use skipped::{SkippedKeys, SkippedOperations};
 pub use token::{Display, Parts, Shape, Symbol, Symbols, Token, Value, known};
 pub(crate) use value::value_in;
 pub(crate) use valueless::Valueless;

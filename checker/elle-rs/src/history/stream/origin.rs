@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use super::completions::Completions;
 use super::format::Format;
 use super::watch::{LineCounts, Watch};
 
@@ -14,6 +15,8 @@ pub(crate) struct Origin {
     pub(super) buffered: Option<BufferedInput>,
     /// Whether the entries are in index and time order. Set by the first reader that reaches the end of the history.
     pub(super) watch: Arc<OnceLock<Watch>>,
+    /// How the operations completed. Set at the end of the history.
+    pub(super) completions: OnceLock<Completions>,
     pub(super) compares_as_text: bool,
     /// Whether the file is in keyquake's own format.
     pub(super) is_own: bool,
@@ -26,6 +29,7 @@ impl Origin {
             format: self.format,
             buffered: self.buffered.clone(),
             watch: Arc::clone(&self.watch),
+            completions: OnceLock::new(),
             compares_as_text: true,
             is_own: self.is_own,
         }

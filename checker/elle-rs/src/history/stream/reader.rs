@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use super::case;
+use super::completions::{CompletionCounter, Completions};
 use super::conventions::Conventions;
 use super::edn_events::EdnEvents;
 use super::entry::{Entry, Fields, Kind, Unlisted};
@@ -44,6 +46,7 @@ pub struct Reader {
     torn: Option<Torn>,
     ended: bool,
     watch: Watch,
+    completions: CompletionCounter,
     /// The information needed to reopen the input, or `None` if the history is replayed from memory.
     origin: Option<Arc<Origin>>,
     /// How numbers, strings and keywords are normalized, if at all.
@@ -193,6 +196,7 @@ impl Reader {
             format,
             buffered,
             watch: Arc::default(),
+            completions: OnceLock::new(),
             compares_as_text: false,
             is_own,
         };
@@ -228,6 +232,7 @@ impl Reader {
             torn: None,
             ended: false,
             watch: Watch::default(),
+            completions: CompletionCounter::default(),
             origin,
             spelling: None,
             conventions: None,
@@ -253,6 +258,10 @@ impl Reader {
 
     pub(super) fn watch(&self) -> Watch {
         self.watch
+    }
+
+    pub(super) fn completions(&self) -> Completions {
+        self.completions.summary(&self.symbols)
     }
 
     pub(super) fn load(mut self) -> Result<Loaded, ReadError> {
@@ -309,6 +318,7 @@ impl Reader {
         self.watch.entries = self.place as i64;
         match read {
             Ok(true) => {
+                case::normalize(&mut self.fields, &mut self.symbols);
                 self.watch.note(&self.fields, &self.symbols);
                 self.fields.note_unlisted();
                 if self.fields.is_final {
@@ -321,6 +331,7 @@ impl Reader {
                 if let Some(conventions) = &mut self.conventions {
                     conventions.apply(&mut self.fields, &mut self.symbols);
                 }
+                self.completions.count(&self.fields, &self.symbols);
                 if let Some(spelling) = self.spelling {
                     spelling.change(&mut self.fields, &mut self.symbols);
                 }
@@ -337,6 +348,7 @@ impl Reader {
         }
     }
 
+    #[inline(always)]
     pub(super) fn entry(&self) -> Result<Entry<'_>, ReadError> {
         self.fields
             .entry(self.place, &self.symbols)
@@ -385,6 +397,7 @@ impl Reader {
         self.form_error(line, SyntaxError::Bad(reason))
     }
 
+    #[cold]
     fn form_error(&self, line: u64, syntax_error: SyntaxError) -> ReadError {
         let reason = match syntax_error {
             SyntaxError::Bad(reason) => reason,
@@ -408,6 +421,7 @@ impl Reader {
             if run_events::event(&event, &mut self.symbols, &mut self.fields) {
                 self.place = event.index();
                 self.watch.note(&self.fields, &self.symbols);
+                self.completions.count(&self.fields, &self.symbols);
                 return Ok(true);
             }
         }
@@ -429,11 +443,12 @@ impl Reader {
         Ok(false)
     }
 
-    /// Records whether the entries were in index and time order, for later readers of the same history.
+    /// Records whether the entries were in order and how the operations completed, for use after this reader is gone.
     fn keep_watch(&self) {
         if let Some(origin) = &self.origin {
             // If another reader has already recorded this, it reached the same result.
             let _ = origin.watch.set(self.watch);
+            origin.completions.get_or_init(|| self.completions());
         }
     }
 

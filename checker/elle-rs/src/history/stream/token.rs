@@ -13,6 +13,13 @@ use super::escape::Plain;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Symbol(u32);
 
+impl Symbol {
+    /// Returns whether this is one of the symbols in [`known`].
+    pub(super) fn is_predefined(self) -> bool {
+        (self.0 as usize) < known::SPELLINGS.len()
+    }
+}
+
 macro_rules! known {
     ($($name:ident = $spelling:literal,)*) => {
         /// Predefined symbols, which are the same in every history.

@@ -5,7 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::super::keys::object_and_steps;
 use crate::history::Kind;
-use crate::history::stream::{Entry, ReadError, Reader, Shape, Symbols, Token, Value, known};
+use crate::history::stream::{
+    Entry, ReadError, Reader, Shape, SkippedKeys, SkippedOperations, Symbols, Token, Value, known,
+};
 
 pub(super) enum Access {
     Write(i64),
@@ -41,9 +43,29 @@ pub(super) struct History {
     pub growing: bool,
     /// Whether the history has no invocations, so that each completion is a transaction.
     pub completions_only: bool,
+    skipped: SkippedKeys,
+    /// The text of each key and value that was assigned a number.
+    names: HashMap<i64, String>,
 }
 
 impl History {
+    /// Returns the reason why skipped operations leave a verdict unproven. `cited` holds the transactions that prove a
+    /// violation.
+    pub fn doubt(&self, cited: &[u64], is_valid: bool) -> Option<String> {
+        let transactions = self
+            .transactions
+            .iter()
+            .filter(|one| is_valid || cited.contains(&one.invoked));
+        let steps = transactions.flat_map(|one| &one.steps);
+        let name = |step: &Step| {
+            self.names
+                .get(&step.key)
+                .cloned()
+                .unwrap_or_else(|| step.key.to_string())
+        };
+        self.skipped.doubt(steps.map(name), is_valid)
+    }
+
     pub fn at(&self, position: u64) -> Result<&Transaction, String> {
         let found = self
             .transactions
@@ -78,15 +100,24 @@ pub(super) fn read(mut reader: Reader, lists: bool) -> Result<Result<History, St
         lists,
         growing: false,
         completions_only: true,
+        skipped: SkippedKeys::default(),
+        names: HashMap::new(),
     };
     let mut names = Names::default();
     let mut open: HashMap<i64, usize> = HashMap::new();
+    let mut skipped = SkippedOperations::new(&reader);
     while let Some(entry) = reader.next_entry()? {
         history.entries += 1;
-        if let Err(reason) = history.take(&entry, &mut names, &mut open) {
+        if let Err(reason) = history.take(&entry, &mut names, &mut open, &mut skipped) {
             return Ok(Err(format!("line {}: {reason}", entry.line)));
         }
     }
+    history.skipped = skipped.finish(reader.symbols());
+    history.names = names
+        .0
+        .into_iter()
+        .map(|(name, number)| (number, name))
+        .collect();
     history.torn = reader.torn().is_some();
     history.completions_only &= !history.transactions.is_empty();
     Ok(Ok(history))
@@ -98,6 +129,7 @@ impl History {
         entry: &Entry<'_>,
         names: &mut Names,
         open: &mut HashMap<i64, usize>,
+        skipped: &mut SkippedOperations,
     ) -> Result<(), String> {
         let Some(process) = entry.client() else {
             return Ok(());
@@ -109,6 +141,7 @@ impl History {
         let is_unsaid = entry.value.is_nil() && entry.function == Some(known::TXN);
         if !entry.key.is_nil() && !has_steps && !is_unsaid {
             // Single-key operations belong to another workload.
+            skipped.add_entry(process, entry);
             return Ok(());
         }
         let field = (!entry.key.is_nil()).then_some(entry.key);

@@ -37,6 +37,11 @@ pub(super) fn verify(certificate: &Certificate, reader: Reader) -> Result<String
     let mut history = history::read(reader, lists)?.map_err(refuted)?;
     history.growing = certificate.model == "monotonic";
     super::same_length(certificate, history.entries)?;
+    let mut cited = Vec::from_iter(certificate.cycle.iter().flatten().map(|hop| hop.before));
+    cited.extend(certificate.shows.iter().flat_map(|shows| &shows.ops));
+    if let Some(reason) = history.doubt(&cited, certificate.verdict == "valid") {
+        return Err(refuted(reason));
+    }
     let shown = match certificate.verdict.as_str() {
         _ if history.completions_only && depends_on_real_time(certificate, level) => {
             Err("the history has no invocations, so its real-time order is unknown".to_owned())

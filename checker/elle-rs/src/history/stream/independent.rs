@@ -1,10 +1,10 @@
 //! Transactions on one of several objects, as recorded by Jepsen's `independent`. The object is given in a `:key`
 //! field, or precedes the steps as in `[key steps]`. Objects share no registers or lists.
 
-use crate::history::stream::{Shape, Token, Value, known};
+use super::token::{Shape, Token, Value, known};
 
 /// Returns whether a value is a step such as `[:r key value]`.
-fn is_step(value: Value<'_>) -> bool {
+pub(crate) fn is_step(value: Value<'_>) -> bool {
     let names = [known::R, known::W, known::APPEND, known::READ, known::WRITE];
     let is_sequence = matches!(value.token(), Token::Open(Shape::Sequence, _));
     let name = value.parts().and_then(|mut parts| parts.next()?.name());
