@@ -263,7 +263,7 @@ pub struct CheckArgs {
     /// exit code
     #[arg(value_name = "RUN|HISTORY", required = true)]
     pub subjects: Vec<String>,
-    #[arg(long, value_name = "MODEL", help = format!("Check a history from any tool against this model. Models for {}", model_names::listed()))]
+    #[arg(short, long, value_name = "MODEL", help = format!("Check a history from any tool against this model. Models for {}", model_names::listed()))]
     pub model: Option<String>,
     /// Replace the stored verdict and report of each run, so that `findings` and campaigns use the new verdict
     #[arg(long, conflicts_with = "model")]
@@ -284,7 +284,12 @@ pub struct HistoryArgs {
     #[arg(long, value_name = "FORMAT", requires = "model")]
     pub format: Option<String>,
     /// The isolation level to check transactions against [default: strict-serializable]
-    #[arg(long, value_name = "LEVEL", requires = "model")]
+    #[arg(
+        long,
+        alias = "consistency-models",
+        value_name = "LEVEL",
+        requires = "model"
+    )]
     pub level: Option<String>,
     /// The initial value of registers: a number, a string, or any EDN or JSON value [default: nil]
     #[arg(

@@ -13,7 +13,7 @@ use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_causes;
 
 use super::history::ModelArg;
-use super::history_files::history_files;
+use super::history_files::{history_files, of_other_tool};
 use crate::cli::CheckArgs;
 use crate::exit::{Done, Failure, input};
 
@@ -60,7 +60,10 @@ pub fn check(args: CheckArgs) -> Result<Done, Failure> {
 /// Returns the runs and files to check. With `--model`, runs are resolved to their history files.
 fn subjects(args: &CheckArgs) -> Result<Vec<PathBuf>, Failure> {
     let Some(model) = &args.model else {
-        return Ok(args.subjects.iter().map(PathBuf::from).collect());
+        let paths = args.subjects.iter().map(PathBuf::from);
+        return Ok(paths
+            .map(|path| of_other_tool(&path).unwrap_or(path))
+            .collect());
     };
     let runs = Runs::at(&args.results.root);
     let files = args

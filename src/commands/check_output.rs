@@ -4,14 +4,30 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use elle_rs::certificate::Certificate;
-use elle_rs::history::stream::{Format, LineCounter, LineCounts, Reader};
+use elle_rs::history::stream::{FailureLookup, Format, LineCounter, LineCounts, Reader};
 use elle_rs::picture::{self, PictureError};
 use keyquake_judge::InvariantVerdict;
 use keyquake_results::counted;
 use serde_json::{Map, Value, json};
 
+use super::{history_failures, history_findings};
 use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
+
+/// Provides details of a history after a checker has consumed its reader.
+pub struct HistorySource {
+    counter: LineCounter,
+    failures: FailureLookup,
+}
+
+impl HistorySource {
+    pub fn of(reader: &Reader) -> Self {
+        HistorySource {
+            counter: reader.line_counter(),
+            failures: FailureLookup::new(reader),
+        }
+    }
+}
 
 /// The requested files that were written.
 pub struct WrittenFiles<'a> {
@@ -87,26 +103,30 @@ fn render_svg(
 /// findings in the text output. `keys` gives each finding's key as EDN, because [`Violation`](keyquake_judge::Violation)
 /// can hold only numeric keys.
 pub fn print_verdict(
-    verdict: &InvariantVerdict,
+    mut verdict: InvariantVerdict,
     keys: &[Option<String>],
     written: &WrittenFiles<'_>,
     more: Map<String, Value>,
     lines: &[String],
-    counter: &LineCounter,
+    source: &HistorySource,
     as_json: bool,
 ) -> Result<Done, Failure> {
+    let HistorySource { counter, failures } = source;
+    let completions = failures.completions().map_err(input)?;
+    history_failures::quote_errors(&mut verdict.findings, failures);
     if as_json {
         let mut output = json!({
         "verdict": verdict.verdict,
         "certificate": written.certificate,
         "picture": written.picture,
         "without": written.without,
+        "completions": completions,
         });
         if let Some(output) = output.as_object_mut() {
             // `json!` would copy the findings.
             output.insert(
                 "invariants".to_owned(),
-                Value::Array(vec![with_keys(verdict, keys)?]),
+                Value::Array(vec![with_keys(&verdict, keys)?]),
             );
             output.extend(more);
             output.extend(
@@ -119,10 +139,9 @@ pub fn print_verdict(
         return Ok(Done::Judged(verdict.verdict));
     }
     let mut output = vec![verdict.to_string()];
-    for finding in &verdict.findings {
-        output.push(format!("  {}: {}", finding.anomaly, finding.explanation));
-    }
+    output.extend(history_findings::lines(&verdict.findings, keys));
     output.extend_from_slice(lines);
+    output.extend(history_failures::summary(&completions, &verdict));
     output.extend(counter.counts().map(describe_lines));
     for (what, file) in [
         ("certificate", written.certificate),

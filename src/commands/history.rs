@@ -105,7 +105,7 @@ fn check_linear(
         ..Options::new(model)
     };
     let reader = open(path, format, args)?;
-    let counter = reader.line_counter();
+    let source = check_output::HistorySource::of(&reader);
     // Minimize the counterexample only if a certificate or diagram was requested, because no other output shows it.
     let wants_proof = args.certificate.is_some() || args.picture.is_some();
     let counterexample = if wants_proof {
@@ -128,12 +128,12 @@ fn check_linear(
     let more = json!({"model": model.name(), "operations": report.read});
     let more = more.as_object().cloned().unwrap_or_default();
     check_output::print_verdict(
-        &verdict,
+        verdict,
         &keys(&report),
         &written,
         more,
         &[],
-        &counter,
+        &source,
         as_json,
     )
 }

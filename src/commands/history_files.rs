@@ -63,6 +63,17 @@ fn of_run(run: &RunDir, model: &str) -> Result<Vec<PathBuf>, Failure> {
     })
 }
 
+/// Returns the history in a directory that another tool wrote, or `None` if `dir` is a run or has no history.
+pub fn of_other_tool(dir: &Path) -> Option<PathBuf> {
+    if dir.join("run.json").exists() || dir.join("history.kqh").exists() {
+        return None;
+    }
+    FILE_NAMES
+        .iter()
+        .map(|name| dir.join(name))
+        .find(|file| file.is_file())
+}
+
 fn find_in_dir(path: &Path) -> Result<PathBuf, Failure> {
     let mut files = FILE_NAMES.iter().map(|name| path.join(name));
     if let Some(file) = files.find(|file| file.is_file()) {

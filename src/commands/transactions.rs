@@ -8,7 +8,7 @@ use elle_rs::history::stream::Format;
 use elle_rs::levels::Level;
 use elle_rs::transactions::{self, Model, Options};
 use elle_rs::txn::TransactionsError;
-use keyquake_judge::{Violation, by_model};
+use keyquake_judge::by_model;
 use serde_json::json;
 
 use super::check_output;
@@ -26,16 +26,13 @@ pub fn check(
 ) -> Result<Done, Failure> {
     let options = options(model, args)?;
     let reader = open(path, format, args)?;
-    let counter = reader.line_counter();
-    let checked = match &args.initial {
-        Some(initial) => transactions::check_holding(reader, &options, initial),
-        None => transactions::check_with(reader, &options),
-    };
+    let source = check_output::HistorySource::of(&reader);
+    let checked = transactions::diagnose(reader, &options, args.initial.as_deref());
     let report = checked.map_err(|error| match error {
         TransactionsError::Read(error) => input(error),
         error => input(anyhow!("{}: {error}", path.display())),
     })?;
-    let mut verdict = by_model::of_transactions(&report);
+    let verdict = by_model::of_transactions(&report);
     let certified = match (&report.vacuous, &report.certificate) {
         (Some(reason), _) => Err(reason.as_str()),
         (None, Some(certificate)) => Ok(certificate),
@@ -65,16 +62,13 @@ pub fn check(
     if has_unwritten_read && has_initial(model) && args.initial.is_none() {
         lines.push("if all keys held a value before the test, pass it with --initial".to_owned());
     }
-    if !as_json {
-        verdict.findings = merge_same_operations(verdict.findings);
-    }
     check_output::print_verdict(
-        &verdict,
+        verdict,
         &report.keys,
         &written,
         more,
         &lines,
-        &counter,
+        &source,
         as_json,
     )
 }
@@ -84,6 +78,12 @@ fn has_initial(model: Model) -> bool {
 }
 
 fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
+    if let Some(levels) = args.level.as_ref().filter(|level| level.contains(',')) {
+        return Err(input(anyhow!(
+            "cannot check several levels ({levels}) together; pass the strongest, and the output lists the weaker \
+             levels that are ruled out"
+        )));
+    }
     let level = args
         .level
         .as_deref()
@@ -117,24 +117,4 @@ pub fn reject_bank_options(args: &HistoryArgs, model: &str) -> Result<(), Failur
     Err(input(anyhow!(
         "{name} applies only to --model bank, not to {model}"
     )))
-}
-
-/// Merges findings on the same operations into one, which names all their anomalies.
-fn merge_same_operations(findings: Vec<Violation>) -> Vec<Violation> {
-    let mut merged: Vec<(Violation, Vec<String>)> = Vec::new();
-    for finding in findings {
-        match merged.iter_mut().find(|(one, _)| one.ops == finding.ops) {
-            Some((_, names)) => names.push(finding.anomaly),
-            None => merged.push((finding, Vec::new())),
-        }
-    }
-    let named = merged.into_iter().map(|(mut finding, mut names)| {
-        names.retain(|name| *name != finding.anomaly);
-        names.dedup();
-        if !names.is_empty() {
-            finding.explanation += &format!("; this is also {}", names.join(", "));
-        }
-        finding
-    });
-    named.collect()
 }

@@ -22,6 +22,8 @@ mod findings;
 mod gate;
 mod groups;
 mod histories;
+mod history_evidence;
+mod history_proofs;
 mod kms;
 mod library;
 mod links;

@@ -34,7 +34,7 @@ pub fn check(
     options.permits = args.permits;
     options.budget = args.budget.unwrap_or(options.budget);
     let reader = open(path, format, args)?;
-    let counter = reader.line_counter();
+    let source = check_output::HistorySource::of(&reader);
     let report = coordination::check(reader, &options).map_err(|error| match error {
         CheckError::Read(error) => input(error),
         CheckError::NoPermits => input(anyhow!(
@@ -56,7 +56,7 @@ pub fn check(
         .filter(violated)
         .map(|part| part.key.clone())
         .collect();
-    check_output::print_verdict(&verdict, &keys, &written, more, &[], &counter, as_json)
+    check_output::print_verdict(verdict, &keys, &written, more, &[], &source, as_json)
 }
 
 fn to_verdict(report: &coordination::Report) -> InvariantVerdict {

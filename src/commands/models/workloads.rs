@@ -40,7 +40,7 @@ pub fn check(
 ) -> Result<Done, Failure> {
     let options = options(model.parse().map_err(input)?, args)?;
     let reader = open(path, format, args)?;
-    let counter = reader.line_counter();
+    let source = check_output::HistorySource::of(&reader);
     let report = elle_rs::workloads::check(reader, &options).map_err(|error| match error {
         WorkloadError::Read(error) => input(error),
         error => input(anyhow!("{}: {error}; the model is {model}", path.display())),
@@ -59,12 +59,12 @@ pub fn check(
     let lines: Vec<String> = report.tallies.iter().filter_map(line).collect();
     let verdict = to_verdict(&report);
     check_output::print_verdict(
-        &verdict,
+        verdict,
         &report.keys,
         &written,
         more,
         &lines,
-        &counter,
+        &source,
         as_json,
     )
 }
