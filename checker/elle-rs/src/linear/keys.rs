@@ -80,6 +80,10 @@ pub(super) fn regrouped(call: &Call<'_>) -> Option<[Vec<Token>; 2]> {
     if !(is_cas || is_swap) || !call.key.is_nil() {
         return None;
     }
+    // A value with three elements has at least four tokens.
+    if call.input.tokens().len().max(call.output.tokens().len()) < 4 {
+        return None;
+    }
     let of = |value: Value<'_>| {
         let mut parts = match value.token() {
             Token::Open(Shape::Sequence, _) => value.parts()?,

@@ -1,6 +1,6 @@
 //! Parts of a history that can be checked independently, such as the operations on one key.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::drains::{Chain, Drain};
 use super::model::{NEVER, Operation, Question, Time};
@@ -78,8 +78,10 @@ impl Part {
 
     /// Builds the input for a search.
     pub fn question(&self) -> Question<Op> {
-        let mut classes = Vec::new();
-        let mut numbers: FxHashMap<Op, u32> = FxHashMap::default();
+        let capacity = self.entries.len().min(64);
+        let mut classes = Vec::with_capacity(capacity);
+        let mut numbers: FxHashMap<Op, u32> =
+            FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
         let operations = self.entries.iter().map(|entry| {
             let class = *numbers.entry(entry.op).or_insert_with(|| {
                 classes.push(entry.op);

@@ -14,7 +14,7 @@ use super::responses;
 use super::values::{NIL, ValueId, Values};
 use super::versions::Versions;
 use crate::history::stream::{Call, Outcome, Value, known};
-use crate::sort::sort_by_number;
+use crate::sort::{sort_by_number, sort_nearly_sorted};
 
 pub(super) struct Sorter {
     reading: Reading,
@@ -76,6 +76,10 @@ impl Sorter {
     }
 
     fn part(&mut self, key: ValueId) -> &mut Part {
+        // A history without keys needs no lookup.
+        if self.parts.len() == 1 && self.parts[0].key == key {
+            return &mut self.parts[0];
+        }
         let parts = &mut self.parts;
         let at = *self.by_key.entry(key).or_insert_with(|| {
             parts.push(Part::new(key, key));
@@ -181,7 +185,7 @@ impl Sorter {
             if let Some(versions) = &mut self.versions {
                 part.doubt = versions.contradiction(part.key);
             }
-            sort_by_number(&mut part.entries, |entry| entry.start.into());
+            sort_nearly_sorted(&mut part.entries, |entry| entry.start.into());
             sort_by_number(&mut part.drains, |drain| drain.start.into());
         }
         parts.retain(|part| !part.entries.is_empty() || !part.drains.is_empty());

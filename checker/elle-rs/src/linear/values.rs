@@ -24,6 +24,8 @@ pub struct Values {
     ends: Vec<usize>,
     /// An open-addressing hash table. A slot holds the ID plus one, or `0` if it is free.
     table: Vec<u32>,
+    /// The IDs of the smallest integers, which many tests use exclusively, or [`NIL`] if they are not cached yet.
+    small: [ValueId; 16],
 }
 
 impl Default for Values {
@@ -33,8 +35,9 @@ impl Default for Values {
             tape: Vec::new(),
             ends: Vec::new(),
             table: vec![0; 256],
+            small: [NIL; 16],
         };
-        values.intern(Value::NIL);
+        values.intern_token(Token::Nil);
         values
     }
 }
@@ -42,7 +45,16 @@ impl Default for Values {
 impl Values {
     /// Returns the ID of a value, adding the value if it is new.
     pub fn intern(&mut self, value: Value<'_>) -> ValueId {
-        self.number(value.tokens())
+        match *value.tokens() {
+            [Token::Nil] => NIL,
+            [Token::Int(number @ 0..16)] => {
+                if self.small[number as usize] == NIL {
+                    self.small[number as usize] = self.number(value.tokens());
+                }
+                self.small[number as usize]
+            }
+            _ => self.number(value.tokens()),
+        }
     }
 
     /// Returns the ID of a single-token value, adding the value if it is new.

@@ -79,11 +79,13 @@ impl Open {
 /// completions, each call starts and completes on a single line.
 pub struct Calls {
     reader: Reader,
-    open: FxHashMap<i64, Open>,
+    /// Invocations are boxed, because each one moves three times.
+    open: FxHashMap<i64, Box<Open>>,
     /// The invocation of the current call.
-    now: Open,
-    /// The token buffers of earlier calls, for reuse.
-    spare_tapes: Vec<Vec<Token>>,
+    now: Box<Open>,
+    /// The invocations of earlier calls, whose allocations are reused.
+    #[expect(clippy::vec_box)]
+    spare: Vec<Box<Open>>,
     /// The calls that never completed, latest first. Set at the end of the history.
     left: Option<Vec<Open>>,
     invoked: u64,
@@ -100,8 +102,8 @@ impl Calls {
         Calls {
             reader,
             open: FxHashMap::default(),
-            now: Open::default(),
-            spare_tapes: Vec::new(),
+            now: Box::default(),
+            spare: Vec::new(),
             left: None,
             invoked: 0,
             entries: 0,
@@ -135,7 +137,7 @@ impl Calls {
         let mut has_response = false;
         while self.left.is_none() && !has_response {
             if !self.reader.advance()? {
-                let mut left: Vec<Open> = self.open.drain().map(|(_, open)| open).collect();
+                let mut left: Vec<Open> = self.open.drain().map(|(_, open)| *open).collect();
                 // Sort the latest call first.
                 sort_by_number(&mut left, |open| !open.number);
                 self.left = Some(left);
@@ -147,7 +149,7 @@ impl Calls {
             let Some(open) = self.left.as_mut().and_then(Vec::pop) else {
                 return Ok(None);
             };
-            self.now = open;
+            *self.now = open;
             self.times_ns = [self.now.time_ns, None];
             return Ok(Some(self.now.call(self.reader.symbols())));
         }
@@ -181,10 +183,7 @@ impl Calls {
             if let Some((line, process)) = self.alone {
                 return Err(self.reader.error_at(line, not_invoked(process)));
             }
-            let mut open = Open {
-                tape: self.spare_tapes.pop().unwrap_or_default(),
-                ..Open::default()
-            };
+            let mut open = self.spare.pop().unwrap_or_default();
             fill(&mut open, &entry, process, self.invoked);
             self.invoked += 1;
             if let Some(before) = self.open.insert(process, open) {
@@ -222,7 +221,7 @@ impl Calls {
             return Err(self.reader.error_here(reason));
         }
         let previous = std::mem::replace(&mut self.now, open);
-        self.spare_tapes.push(previous.tape);
+        self.spare.push(previous);
         self.now.function = self.now.function.or(function);
         Ok(true)
     }
@@ -235,6 +234,7 @@ fn not_invoked(process: i64) -> String {
     )
 }
 
+#[inline(always)]
 fn fill(open: &mut Open, entry: &Entry<'_>, process: i64, number: u64) {
     open.number = number;
     open.process = process;
@@ -243,7 +243,12 @@ fn fill(open: &mut Open, entry: &Entry<'_>, process: i64, number: u64) {
     open.time_ns = entry.time_ns;
     open.function = entry.function;
     open.tape.clear();
-    open.tape.extend_from_slice(entry.key.tokens());
-    open.key_length = open.tape.len();
-    open.tape.extend_from_slice(entry.value.tokens());
+    open.key_length = entry.key.tokens().len();
+    for value in [entry.key, entry.value] {
+        match value.tokens() {
+            // This avoids a call to `memcpy`.
+            &[token] => open.tape.push(token),
+            tokens => open.tape.extend_from_slice(tokens),
+        }
+    }
 }

@@ -285,6 +285,7 @@ impl Fields {
         end > start
     }
 
+    #[inline(always)]
     pub fn entry<'a>(
         &'a self,
         position: u64,
@@ -293,7 +294,7 @@ impl Fields {
         let kind = self
             .kind
             .ok_or("the operation has no :type; expected :invoke, :ok, :fail or :info")?;
-        if self.like != [None; Role::ALL.len()] {
+        if self.like.iter().any(Option::is_some) {
             self.reject_misnamed(symbols)?;
         }
         Ok(Entry {
@@ -315,6 +316,7 @@ impl Fields {
 
     /// Rejects an entry that has a value under the wrong field name, because the value would otherwise be treated as
     /// empty.
+    #[cold]
     fn reject_misnamed(&self, symbols: &Symbols) -> Result<(), SyntaxError> {
         if client(self.process.unwrap_or(Token::Int(0)), symbols).is_none() {
             return Ok(());

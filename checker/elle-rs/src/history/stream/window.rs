@@ -195,6 +195,13 @@ impl<R: Read> Window<R> {
         }
     }
 
+    /// Returns the length of the current line if it is completely buffered and contains neither of two bytes.
+    #[inline]
+    pub fn line_length_without(&self, [a, b]: [u8; 2]) -> Option<usize> {
+        let buffered = &self.bytes[self.at..self.end];
+        memchr::memchr3(b'\n', a, b, buffered).filter(|&at| buffered[at] == b'\n')
+    }
+
     /// Returns the next bytes, which must have been peeked at.
     #[inline(always)]
     pub fn ahead(&self, length: usize) -> &[u8] {

@@ -1,6 +1,6 @@
 //! Depth-first search, which follows one order at a time and remembers the configurations that were dead ends.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashSet};
 
 use super::Event;
 use super::space::{NONE, Space};
@@ -112,6 +112,8 @@ pub(super) fn search(
             pending[operation.class as usize].push(id);
         }
     }
+    // Growing the buffers would dominate a short search.
+    let capacity = ring.min(256);
     let mut search = Search {
         space,
         operations,
@@ -125,12 +127,12 @@ pub(super) fn search(
         pending,
         invoked: vec![0; classes],
         used: vec![0; classes],
-        active: Vec::new(),
-        trail: Vec::new(),
-        order: Vec::new(),
-        frames: Vec::new(),
-        choices: Vec::new(),
-        visited: FxHashSet::default(),
+        active: Vec::with_capacity(capacity),
+        trail: Vec::with_capacity(3 * capacity),
+        order: Vec::with_capacity(capacity),
+        frames: Vec::with_capacity(capacity),
+        choices: Vec::with_capacity(4 * capacity),
+        visited: FxHashSet::with_capacity_and_hasher(2 * capacity, FxBuildHasher),
     };
     search.run(steps)
 }

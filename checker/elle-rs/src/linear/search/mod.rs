@@ -21,7 +21,7 @@ use rustc_hash::FxHashMap;
 
 use super::model::{Model, Operation, Question, Time};
 use super::ops::Op;
-use crate::sort::sort_by_number;
+use crate::sort::sort_nearly_sorted;
 use space::{Space, States};
 
 /// The result of a search.
@@ -52,18 +52,15 @@ enum Event {
 }
 
 fn events(operations: &[Operation]) -> Vec<Event> {
-    let mut events: Vec<(Time, Event)> = Vec::with_capacity(operations.len() * 2);
+    let mut events: Vec<(u64, Event)> = Vec::with_capacity(operations.len() * 2);
     for (id, operation) in (0..).zip(operations) {
-        events.push((operation.start, Event::Invoke(id)));
+        // If an operation starts and finishes at the same time, its invocation comes first.
+        events.push((u64::from(operation.start) * 2, Event::Invoke(id)));
         if !operation.is_pending() {
-            events.push((operation.finish, Event::Return(id)));
+            events.push((u64::from(operation.finish) * 2 + 1, Event::Return(id)));
         }
     }
-    // If an operation starts and finishes at the same time, its invocation comes first.
-    let sort_key = |&(time, event): &(Time, Event)| {
-        u64::from(time) * 2 + u64::from(matches!(event, Event::Return(_)))
-    };
-    sort_by_number(&mut events, sort_key);
+    sort_nearly_sorted(&mut events, |&(key, _)| key);
     events.into_iter().map(|(_, event)| event).collect()
 }
 

@@ -111,9 +111,20 @@ impl<'a> Space<'a> {
     }
 
     /// Returns the nth state that the operation may lead to.
-    #[inline]
+    #[inline(always)]
     pub fn step(&mut self, state: u32, class: u32, nth: usize) -> u32 {
         let at = state as usize * self.only_looks.len() + class as usize;
+        match self.table.get(at) {
+            Some(&NONE) => NONE,
+            Some(&next) if next < BRANCHES && nth == 0 => next,
+            Some(&next) if next < BRANCHES => NONE,
+            _ => self.step_slow(state, class, nth, at),
+        }
+    }
+
+    /// Handles transitions that are nondeterministic or not in the table.
+    #[inline(never)]
+    fn step_slow(&mut self, state: u32, class: u32, nth: usize, at: usize) -> u32 {
         let next = match self.table.get(at) {
             Some(&UNKNOWN) => self.first(state, class, at),
             Some(&next) => next,

@@ -168,6 +168,8 @@ struct Sweep<'s, 'a> {
     /// The configurations visited on the way to the current completion.
     seen: Visited,
     there: Visited,
+    /// Empty buffers for [`Sweep::close`].
+    levels: Vec<Vec<Reached>>,
     /// The orders that lead to the configurations, stored as a tree of (parent node, operation). A pending operation is
     /// encoded as `PENDING` plus its class.
     trail: Vec<(u32, u32)>,
@@ -217,7 +219,8 @@ pub(super) fn sweep(
         active: Vec::new(),
         seen: Visited::default(),
         there: Visited::default(),
-        trail: Vec::new(),
+        levels: Vec::new(),
+        trail: Vec::with_capacity(events.len()),
     };
     for &event in events {
         let proceeded = match event {
@@ -307,19 +310,18 @@ impl Sweep<'_, '_> {
     /// discarded immediately.
     fn close(
         &mut self,
-        from: Vec<Reached>,
+        mut layer: Vec<Reached>,
         bit: u128,
         steps: &mut u64,
     ) -> Result<Vec<Reached>, Stop> {
-        let mut kept = Vec::new();
         // Reuse the hash tables, because this function runs for every completion and usually visits few configurations.
         let mut seen = std::mem::take(&mut self.seen);
         let mut there = std::mem::take(&mut self.there);
         seen.forget();
         there.forget();
         // The configurations, grouped by how many pending operations they use.
-        let mut levels: Vec<Vec<Reached>> = Vec::new();
-        for reached in from {
+        let mut levels = std::mem::take(&mut self.levels);
+        for reached in layer.drain(..) {
             seen.is_new(reached.0, &self.used);
             let level = self.used.total(reached.0.used) as usize;
             if levels.len() <= level {
@@ -336,7 +338,7 @@ impl Sweep<'_, '_> {
             if state.taken & bit != 0 {
                 state.taken &= !bit;
                 if there.is_new(state, &self.used) {
-                    kept.push((state, way));
+                    layer.push((state, way));
                 }
                 continue;
             }
@@ -407,8 +409,10 @@ impl Sweep<'_, '_> {
                 }
             }
         }
-        (self.seen, self.there) = (seen, there);
-        Ok(kept)
+        // Keep only a few buffers, because every call iterates over all of them.
+        levels.truncate(16);
+        (self.seen, self.there, self.levels) = (seen, there, levels);
+        Ok(layer)
     }
 
     /// Records an operation in `trail`, followed by the reads that took effect after it. Those reads are the bits set
@@ -449,21 +453,19 @@ impl Sweep<'_, '_> {
         self.layer.sort_unstable_by_key(|reached| {
             (group(reached), used.total(reached.0.used), reached.0.used)
         });
-        let mut kept: Vec<Reached> = Vec::with_capacity(self.layer.len());
-        let mut first_of_group = 0;
-        for reached in self.layer.drain(..) {
-            if kept
-                .last()
-                .is_some_and(|last| group(last) != group(&reached))
-            {
-                first_of_group = kept.len();
+        let (mut kept, mut first_of_group) = (0, 0);
+        for at in 0..self.layer.len() {
+            let reached = self.layer[at];
+            if kept > 0 && group(&self.layer[kept - 1]) != group(&reached) {
+                first_of_group = kept;
             }
-            let mut compared = kept[first_of_group..].iter().take(COMPARED);
+            let mut compared = self.layer[first_of_group..kept].iter().take(COMPARED);
             if !compared.any(|less| used.covers(less.0.used, reached.0.used)) {
-                kept.push(reached);
+                self.layer[kept] = reached;
+                kept += 1;
             }
         }
-        self.layer = kept;
+        self.layer.truncate(kept);
         self.settle();
     }
 

@@ -5,7 +5,7 @@ use crate::history::stream::edn::{Edn, utf8};
 use crate::history::stream::entry::{Fields, Kind, client};
 use crate::history::stream::names::Field;
 use crate::history::stream::numbers::{number, whole};
-use crate::history::stream::token::{Symbol, Symbols, Token, known};
+use crate::history::stream::token::{Shape, Symbol, Symbols, Token, known};
 use crate::history::stream::window::{SyntaxError, Window};
 
 /// Parses one line at a time, so that a malformed value cannot consume the following lines.
@@ -88,7 +88,7 @@ impl ColumnParser {
     }
 
     /// Parses the value at the start of `text`, and returns the text after it.
-    #[inline]
+    #[inline(always)]
     fn value<'a>(
         &mut self,
         text: &'a [u8],
@@ -101,6 +101,14 @@ impl ColumnParser {
         };
         if let Some(token) = simple {
             tape.push(token);
+            return Ok(&[]);
+        }
+        if let Some([first, second]) = integer_pair(text) {
+            tape.extend([
+                Token::Open(Shape::Sequence, 2),
+                Token::Int(first),
+                Token::Int(second),
+            ]);
             return Ok(&[]);
         }
         self.0.window.replace(text);
@@ -118,6 +126,16 @@ impl ColumnParser {
         }
         fields.error = (start, fields.tape.len());
     }
+}
+
+/// Parses a value such as `[3 4]`, which is the usual form of a compare-and-set or of a key and its value.
+#[inline]
+fn integer_pair(text: &[u8]) -> Option<[i64; 2]> {
+    let [b'[', inner @ .., b']'] = text else {
+        return None;
+    };
+    let space = inner.iter().position(|&byte| byte == b' ')?;
+    Some([whole(&inner[..space])?, whole(&inner[space + 1..])?])
 }
 
 /// Returns whether the text after the value of an `:ok` completion is an `:error`, rather than more of the result.
@@ -159,10 +177,10 @@ fn function(word: &[u8], symbols: &mut Symbols) -> Result<Symbol, SyntaxError> {
 
 #[inline]
 fn process(word: &[u8], symbols: &mut Symbols) -> Result<Token, SyntaxError> {
-    let word = without_line_number(word);
-    if let Some(number @ 0..) = whole(word) {
+    if let Some(number @ 0..) = whole(word).or_else(|| whole(without_line_number(word))) {
         return Ok(Token::Int(number));
     }
+    let word = without_line_number(word);
     // Text copied from a web page may contain non-ASCII whitespace.
     let word = utf8(word)?.trim().trim_matches('"');
     let name = word.strip_prefix(':').unwrap_or(word);

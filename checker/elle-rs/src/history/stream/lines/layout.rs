@@ -27,12 +27,45 @@ pub(super) struct Columns<'a> {
     pub rest: &'a [u8],
     /// Whether a tab follows the type, as in all lines that Jepsen writes.
     has_tab: bool,
+    /// Whether the line has exactly the layout of the logs in Porcupine's tests, apart from a line number.
+    pub is_porcupine: bool,
 }
 
 impl<'a> Columns<'a> {
     /// Returns the columns of the operation on a line. `is_log` is true if an earlier line came from a Jepsen logger.
-    #[inline]
+    #[inline(always)]
     pub fn find(line: &'a [u8], is_log: bool) -> Option<Columns<'a>> {
+        Columns::unedited(line).or_else(|| Columns::search(line, is_log))
+    }
+
+    /// Splits a client's line of an unedited `history.txt` or Porcupine log in one pass.
+    #[inline(always)]
+    fn unedited(line: &'a [u8]) -> Option<Columns<'a>> {
+        const PORCUPINE: &[u8] = b"INFO  jepsen.util -";
+        let (prefix, text) = match line.strip_prefix(PORCUPINE) {
+            Some([b' ', text @ ..]) => (PORCUPINE, text),
+            _ => (&[][..], line),
+        };
+        let (process, text) = text.split_at(text.iter().position(|byte| !byte.is_ascii_digit())?);
+        let (kind, text) = KINDS.iter().find_map(|&(name, kind)| {
+            Some((
+                kind,
+                text.strip_prefix(b"\t")?.strip_prefix(name.as_bytes())?,
+            ))
+        })?;
+        let (function, rest) = first_word(text.strip_prefix(b"\t")?);
+        (!process.is_empty()).then_some(Columns {
+            prefix,
+            process,
+            kind,
+            function,
+            rest: rest.trim_ascii_start(),
+            has_tab: true,
+            is_porcupine: !prefix.is_empty(),
+        })
+    }
+
+    fn search(line: &'a [u8], is_log: bool) -> Option<Columns<'a>> {
         // The limit keeps the time linear on a long line of printed data.
         let splits = memchr_iter(b':', line).filter_map(|at| Columns::split(line, at));
         splits.take(4).find(|columns| columns.is_operation(is_log))
@@ -58,6 +91,7 @@ impl<'a> Columns<'a> {
             function,
             rest: rest.trim_ascii_start(),
             has_tab: after.first() == Some(&b'\t'),
+            is_porcupine: is_porcupine(prefix),
         })
     }
 
@@ -87,20 +121,18 @@ impl<'a> Columns<'a> {
         LOGGERS.iter().any(|name| prefix.ends_with(name.as_bytes()))
     }
 
-    /// Returns whether the line has exactly the layout of the logs in Porcupine's tests, apart from a line number.
-    #[inline]
-    pub fn is_porcupine(&self) -> bool {
-        let level = self.prefix.strip_suffix(b" jepsen.util -");
-        let before = level.and_then(|level| level.trim_ascii_end().strip_suffix(b"INFO"));
-        before.map(<[u8]>::trim_ascii).is_some_and(|before| {
-            before.is_empty() || is_digits(before.strip_suffix(b":").unwrap_or(before))
-        })
-    }
-
     /// Returns whether the prefix ends with a number, which could be the real process.
     pub fn follows_number(&self) -> bool {
         is_digits(last_word(self.prefix).1)
     }
+}
+
+fn is_porcupine(prefix: &[u8]) -> bool {
+    let level = prefix.strip_suffix(b" jepsen.util -");
+    let before = level.and_then(|level| level.trim_ascii_end().strip_suffix(b"INFO"));
+    before.map(<[u8]>::trim_ascii).is_some_and(|before| {
+        before.is_empty() || is_digits(before.strip_suffix(b":").unwrap_or(before))
+    })
 }
 
 #[inline]
@@ -229,10 +261,13 @@ impl Milestone {
     }
 }
 
+/// The bytes by which a terminal color and a no-break space are recognized.
+pub(super) const MARKUP: [u8; 2] = [0x1b, 0xa0];
+
 /// Returns the line without terminal colors, and with ordinary spaces instead of the no-break spaces of web pages.
 #[inline]
 pub(super) fn plain<'a>(line: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
-    if memchr::memchr2(0x1b, 0xa0, line).is_none() {
+    if memchr::memchr2(MARKUP[0], MARKUP[1], line).is_none() {
         return line;
     }
     buffer.clear();

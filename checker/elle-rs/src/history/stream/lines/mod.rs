@@ -88,10 +88,14 @@ impl<R: Read> Lines<R> {
     ) -> Result<bool, SyntaxError> {
         let (window, context) = (&mut self.window, &mut self.context);
         while window.peek().is_some() {
-            let length = window.line_length()?;
-            let has_newline = window.peek_at(length).is_some();
+            let plain_length = window.line_length_without(layout::MARKUP);
+            let length = plain_length.map_or_else(|| window.line_length(), Ok)?;
+            let has_newline = plain_length.is_some() || window.peek_at(length).is_some();
             let number = window.line();
-            let line = layout::plain(window.ahead(length), &mut self.plain);
+            let line = match plain_length {
+                Some(_) => window.ahead(length),
+                None => layout::plain(window.ahead(length), &mut self.plain),
+            };
             // The line counts as skipped until it has been read, which also covers a truncated line.
             context.summary.counts.skipped += 1;
             match Columns::find(line, context.is_log) {
@@ -123,7 +127,7 @@ impl Context {
     /// Returns whether an operation belongs to the history. It does not if another logger or the analysis quotes it.
     #[inline]
     fn admits(&mut self, columns: &Columns<'_>, line: u64) -> Result<bool, SyntaxError> {
-        let is_porcupine = columns.is_porcupine();
+        let is_porcupine = columns.is_porcupine;
         let is_logged = is_porcupine || columns.is_logged();
         if !is_logged && self.is_commentary(columns.prefix) {
             return Ok(false);
@@ -186,7 +190,11 @@ impl Context {
         let is_new = is_invocation || !self.has_invocations;
         if is_new {
             counts.operations += 1;
-            self.functions.extend(fields.function);
+            if let Some(function) = fields.function
+                && !self.functions.contains(&function)
+            {
+                self.functions.insert(function);
+            }
         }
         if !self.has_logged_operations
             && columns.follows_number()
@@ -206,7 +214,7 @@ impl Context {
             && fields.function == Some(known::CAS)
             && fields.part(fields.error).is_nil()
             && fields.part(fields.value).parts().is_some()
-            && columns.is_porcupine()
+            && columns.is_porcupine
         {
             fields.kind = Some(Kind::Ok);
             fields.swapped = Some(false);
