@@ -37,9 +37,9 @@ fn rejects_non_transactions_with_line_number() {
 /// keyquake's own histories mix single-key operations with transactions.
 #[test]
 fn single_key_operations_are_skipped_and_counted() {
-    let text = "{:process 1, :type :invoke, :f :write, :key 5, :value 2}
+    let text = "{:process 1, :type :invoke, :f :write, :key 6, :value 2}
         {:process 2, :type :invoke, :f :txn, :value [[:r 5 nil]]}
-        {:process 1, :type :ok, :f :write, :key 5, :value 2}
+        {:process 1, :type :ok, :f :write, :key 6, :value 2}
         {:process 2, :type :ok, :f :txn, :value [[:r 5 nil]]}";
     let options = Options::new(Model::RwRegister, Level::StrictSerializable);
     let report = check(text, &options).unwrap();
