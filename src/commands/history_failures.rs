@@ -1,7 +1,7 @@
 //! Describes the failed operations of a history, and quotes their errors.
 
 use elle_rs::history::stream::{Completions, FailureLookup};
-use keyquake_judge::{Violation, InvariantVerdict, Verdict};
+use keyquake_judge::{InvariantVerdict, Verdict, Violation};
 use keyquake_record::{counted, grouped};
 
 /// The anomalies in which a failed operation took effect.

@@ -19,7 +19,9 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
     for part in &report.parts {
         match &part.outcome {
             Outcome::Valid { .. } => {}
-            Outcome::Violated { finding: violation, .. } => findings.push(violation.clone().into()),
+            Outcome::Violated {
+                finding: violation, ..
+            } => findings.push(violation.clone().into()),
             Outcome::Undecided { reason } => undecided.push((part.operations, reason)),
         }
     }

@@ -94,7 +94,9 @@ impl Checker for Registers {
             }
             match part.outcome {
                 Outcome::Valid { .. } => {}
-                Outcome::Violated { finding: violation, .. } => findings.push((key, violation)),
+                Outcome::Violated {
+                    finding: violation, ..
+                } => findings.push((key, violation)),
                 Outcome::Undecided { reason } => self.undecided.push((key, reason)),
             }
         }
@@ -106,7 +108,9 @@ impl Checker for Registers {
                 let findings = registers
                     .into_iter()
                     .filter_map(|one| match one.part.outcome {
-                        Outcome::Violated { finding: violation, .. } => Some((one.key, violation)),
+                        Outcome::Violated {
+                            finding: violation, ..
+                        } => Some((one.key, violation)),
                         _ => None,
                     });
                 self.in_views.extend(with_details(run, findings.collect()));

@@ -204,7 +204,8 @@ fn excerpt(message: &str) -> String {
 fn message(line: &str) -> String {
     let line = json_message(line).unwrap_or_else(|| line.to_owned());
     let words = line.split_whitespace().skip_while(|word| {
-        is_of_logger(word) || word.starts_with(|first: char| first.is_ascii_digit())
+        let is_tag = word.starts_with('[') && word.ends_with(']');
+        is_tag || is_of_logger(word) || word.starts_with(|first: char| first.is_ascii_digit())
     });
     Vec::from_iter(words).join(" ")
 }

@@ -283,6 +283,14 @@ impl Explain<'_> {
         );
         if a_first == NONE {
             explanation += ", so the initial value had already been replaced";
+            let seen = self.describe.op(a_last).a;
+            let mut ops = self.describe.part.entries.iter().map(|entry| &entry.op);
+            if ops.any(|op| op.verb == OpKind::Update && op.puts() == Some(seen)) {
+                explanation += &format!(
+                    ", as had {}, which derives from it",
+                    self.describe.value(seen)
+                );
+            }
         } else {
             let subject = if b_first == b_last {
                 "the latter".to_owned()
