@@ -71,7 +71,7 @@ fn type_names_with_several_meanings_are_found() {
     assert_eq!(found(&["a/src/lib.rs", "b/src/lib.rs"], public), 0);
     let three = ["a/src/lib.rs", "b/src/lib.rs", "src/main.rs"];
     assert_eq!(found(&three, public), 1);
-    assert_eq!(found(&three, "pub enum Finding {"), 0);
+    assert_eq!(found(&three, "pub enum Entry {"), 0);
     assert_eq!(
         found(&three, "pub(crate) struct Outcome;\nstruct Outcome;"),
         0
