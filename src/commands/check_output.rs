@@ -10,7 +10,7 @@ use keyquake_judge::InvariantVerdict;
 use keyquake_results::counted;
 use serde_json::{Map, Value, json};
 
-use super::{history_failures, history_findings};
+use super::{history_failures, history_violations};
 use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
 
@@ -139,7 +139,7 @@ pub fn print_verdict(
         return Ok(Done::Judged(verdict.verdict));
     }
     let mut output = vec![verdict.to_string()];
-    output.extend(history_findings::lines(&verdict.findings, keys));
+    output.extend(history_violations::lines(&verdict.findings, keys));
     output.extend_from_slice(lines);
     output.extend(history_failures::summary(&completions, &verdict));
     output.extend(counter.counts().map(describe_lines));

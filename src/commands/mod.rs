@@ -21,7 +21,7 @@ pub mod heal;
 pub mod history;
 mod history_failures;
 mod history_files;
-mod history_findings;
+mod history_violations;
 pub mod install;
 pub mod list;
 pub mod look;

@@ -1,7 +1,7 @@
 //! Reads the counterexample of a finding from its run.
 
 use elle_rs::history::file::Reader;
-use keyquake_check::{object_histories, with_store};
+use keyquake_check::{object_histories, read_verdict, with_store};
 use keyquake_findings::{Background, FindingContext, FindingOccurrence};
 use keyquake_judge::{Judgement, Violation};
 use keyquake_plan::Plan;
@@ -11,8 +11,8 @@ use keyquake_results::{Collected, RunDir, node_name};
 /// The number of operations that are listed.
 const OPERATIONS: usize = 12;
 
-/// Looks up the full finding in a run's verdict, given its occurrence in the trial record.
-pub fn finding_of<'a>(
+/// Looks up the first violation of an occurrence in its run's verdict.
+pub fn violation_of<'a>(
     check_result: &'a Judgement,
     occurrence: &FindingOccurrence,
 ) -> Option<&'a Violation> {
@@ -38,16 +38,16 @@ pub struct Evidence {
 
 impl Evidence {
     pub fn read(run: &RunDir, occurrence: &FindingOccurrence) -> Evidence {
-        let check_result = run.read_verdict().ok();
+        let check_result = read_verdict(run).ok();
         match check_result
             .as_ref()
-            .and_then(|result| finding_of(result, occurrence))
+            .and_then(|result| violation_of(result, occurrence))
         {
-            Some(finding) => Evidence {
-                observed: finding.explanation.clone(),
-                node: finding.location.node.clone(),
-                counterexample: counterexample(run, finding).unwrap_or_default(),
-                background: background(run, finding).unwrap_or_default(),
+            Some(violation) => Evidence {
+                observed: violation.explanation.clone(),
+                node: violation.location.node.clone(),
+                counterexample: counterexample(run, violation).unwrap_or_default(),
+                background: background(run, violation).unwrap_or_default(),
             },
             None => Evidence {
                 observed: occurrence.explanation.clone(),
@@ -57,26 +57,27 @@ impl Evidence {
     }
 }
 
-fn background(run: &RunDir, finding: &Violation) -> Option<Vec<String>> {
+fn background(run: &RunDir, violation: &Violation) -> Option<Vec<String>> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let recorded = RecordedRun::read_timeline(&run.history()).ok()?;
-    let context = with_store(FindingContext::of(&recorded, [finding])?, &plan);
-    Some(Background::read(&recorded, &context, &run.logs()).describe(finding))
+    let context = with_store(FindingContext::of(&recorded, [violation])?, &plan);
+    Some(Background::read(&recorded, &context, &run.logs()).describe(violation))
 }
 
-fn counterexample(run: &RunDir, finding: &Violation) -> Option<Vec<String>> {
-    if finding.ops.is_empty() {
-        let location = finding.whereabouts();
-        let is_new = finding.location.file.is_some() && !finding.explanation.contains(&location);
+fn counterexample(run: &RunDir, violation: &Violation) -> Option<Vec<String>> {
+    if violation.ops.is_empty() {
+        let location = violation.whereabouts();
+        let is_new =
+            violation.location.file.is_some() && !violation.explanation.contains(&location);
         return is_new.then(|| vec![location]);
     }
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let events = Reader::open(&run.history()).ok()?.map_while(Result::ok);
-    let wanted = finding
+    let wanted = violation
         .ops
         .iter()
         .take(OPERATIONS)
-        .map(|index| (finding, *index));
+        .map(|index| (violation, *index));
     let collected = Collected::read(
         events,
         &Default::default(),
@@ -85,7 +86,7 @@ fn counterexample(run: &RunDir, finding: &Violation) -> Option<Vec<String>> {
         None,
     );
     let info = run.read_run().ok();
-    let operations = wanted.filter_map(|(finding, index)| collected.operation(finding, index));
+    let operations = wanted.filter_map(|(violation, index)| collected.operation(violation, index));
     Some(
         operations
             .map(|one| one.line(|node| node_name(info.as_ref(), node)))

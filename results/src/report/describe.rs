@@ -124,17 +124,24 @@ pub fn violations_of(cause: &RootCause) -> String {
 }
 
 /// Lists the violations that followed from a root cause, such as "ROL-RESTART (Node restarts) exit; DUR (Durability)
-/// lost-write, 2 times". Those with their own ID start with their name.
+/// lost-write, 2 times". Those with their own ID are listed once, by their name.
 pub fn consequences(cause: &RootCause) -> String {
-    let all = cause.consequences.iter().map(|one| {
-        let invariant = invariant_label(&one.invariant);
-        let violations = format!("{invariant} {}{}", one.anomaly, times(one.count));
-        match &one.name {
-            Some(name) => format!("{name}, as {violations}"),
-            None => violations,
+    let mut all = Vec::new();
+    for one in &cause.consequences {
+        let text = match &one.name {
+            Some(name) => name.to_string(),
+            None => format!(
+                "{} {}{}",
+                invariant_label(&one.invariant),
+                one.anomaly,
+                times(one.count)
+            ),
+        };
+        if !all.contains(&text) {
+            all.push(text);
         }
-    });
-    all.collect::<Vec<_>>().join("; ")
+    }
+    all.join("; ")
 }
 
 fn times(count: u64) -> String {

@@ -1,7 +1,7 @@
 //! The page of a finding: its history, affected releases, smallest plan, commands, bug report and log lines.
 
 use keyquake_campaigns::campaign::bug_report;
-use keyquake_campaigns::findings::evidence::{Evidence, finding_of};
+use keyquake_campaigns::findings::evidence::{Evidence, violation_of};
 use keyquake_campaigns::findings::listed::without_duplicates;
 use maud::{Markup, html};
 
@@ -123,7 +123,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Mark
     let finding = open
         .judgement
         .as_ref()
-        .and_then(|judgement| finding_of(judgement, occurrence));
+        .and_then(|judgement| violation_of(judgement, occurrence));
     html! {
         @if let Some(finding) = finding {
             h2 { "Counterexample" }
@@ -189,7 +189,7 @@ fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let occurrence = &one.listed.finding.occurrence;
     let time_ns = occurrence.time_ns.or_else(|| {
         open.recording
-            .last_operation_ns(finding_of(open.judgement.as_ref()?, occurrence)?)
+            .last_operation_ns(violation_of(open.judgement.as_ref()?, occurrence)?)
     });
     let nodes = time_ns.map(|time_ns| log_lines::around(&open.run.dir, time_ns));
     html! {
