@@ -29,6 +29,9 @@ pub struct OccurrenceScope {
     /// Whether clients saw a write take effect twice.
     #[serde(skip_serializing_if = "Not::not")]
     pub is_duplicate: bool,
+    /// Whether a read is stale only if concurrent writes were applied in the order that their responses imply.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub may_be_lost_update: bool,
     /// Whether writes are missing after a power loss.
     #[serde(skip_serializing_if = "Not::not")]
     pub is_after_power_loss: bool,

@@ -34,7 +34,7 @@ pub(crate) struct StaleRead {
     faults: Vec<String>,
 }
 
-/// Returns the stale reads among the register violations, by key. Findings that turn out to be lost updates are renamed.
+/// Returns the stale reads among the register violations, by key. Those that turn out to be lost updates are renamed.
 pub(crate) fn find(
     run: &Run<'_>,
     violations: &mut [(Key, elle_rs::Finding)],
@@ -64,6 +64,11 @@ pub(crate) fn find(
             violation.explanation +=
                 "; a swap or compare-and-set still found the old value, so the newer write is lost";
             of_keys.remove(key);
+        } else if let Some(text) = of_keys
+            .get(key)
+            .and_then(|operations| unnamed_update(operations, &violation.ops))
+        {
+            violation.explanation += &text;
         }
     }
     let found = of_keys.iter().filter_map(|(key, operations)| {
@@ -91,6 +96,29 @@ fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
         && operations.iter().any(|one| {
             one.invocation.index >= last.invocation.index && replaced(one.action()) == old
         })
+}
+
+/// Describes the swap or compare-and-set that wrote the value of a violation's last read, unless the proof includes it.
+fn unnamed_update(operations: &[Operation<'_>], named: &[u64]) -> Option<String> {
+    let (named, others): (Vec<&Operation<'_>>, Vec<&Operation<'_>>) = operations
+        .iter()
+        .partition(|one| named.contains(&one.invocation.index));
+    let value = held(
+        named
+            .iter()
+            .max_by_key(|one| one.invocation.index)?
+            .action(),
+    )??;
+    let update = others
+        .iter()
+        .find(|one| changes(one.action()) && held(one.action()) == Some(Some(value)))?;
+    let old =
+        replaced(update.action())?.map_or("the initial value".to_owned(), |old| old.to_string());
+    Some(format!(
+        "; a swap or compare-and-set replaced {old} with {value} between {} and {}",
+        words::time(update.invocation.time_ns),
+        words::time(update.response?.time_ns)
+    ))
 }
 
 /// Returns the names of the faults that were active at this time or shortly before, in the order in which they

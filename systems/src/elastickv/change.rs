@@ -182,7 +182,8 @@ fn check_report(
     } else {
         "not encryption-capable"
     };
-    let shown = format!("build {build}, {has} sidecar path, {can}");
+    let label = if build.is_empty() { "unknown" } else { build };
+    let shown = format!("build {label}, {has} sidecar path, {can}");
     let release = change.release.as_deref().map(|name| split_build(name).0);
     let other_release = name == SystemName::Reference
         && release.is_some_and(|release| build.rsplit('-').next() != Some(release));

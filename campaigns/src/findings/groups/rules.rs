@@ -103,7 +103,13 @@ impl<'a> ProbableCause<'a> {
     ) -> Self {
         let one = detected(one, trial).unwrap_or(one);
         let one = key_failure(one, trial).unwrap_or(one);
+        let one = same_plaintext(one, trial).unwrap_or(one);
+        // Diverged replicas and partial commits lose writes without any conflict.
+        let has_other_losses = trial.iter().any(|other| {
+            Invariant::is_among(&other.invariant, &[Invariant::Conv, Invariant::GroupAtomic])
+        });
         by_symptom(one, background)
+            .filter(|cause| *cause != ProbableCause::Conflicts || !has_other_losses)
             .unwrap_or_else(|| ProbableCause::Finding(&one.signature, one.title()))
     }
 
@@ -169,6 +175,31 @@ fn key_failure<'a>(
         .map(|(_, other)| other)
 }
 
+/// For plaintext in any kind of file, returns a representative of the leaks that involve exactly the same nodes.
+fn same_plaintext<'a>(
+    one: &FindingOccurrence,
+    trial: &[&'a FindingOccurrence],
+) -> Option<&'a FindingOccurrence> {
+    let own = one
+        .scope
+        .as_ref()
+        .filter(|_| one.invariant == Invariant::EncPlain.as_str())?;
+    let is_same = |other: &&FindingOccurrence| {
+        // Unrelated leaks affect all nodes alike, so only a single node is evidence of one cause.
+        other.invariant == one.invariant
+            && own.nodes.len() == 1
+            && other
+                .scope
+                .as_ref()
+                .is_some_and(|scope| scope.nodes == own.nodes)
+    };
+    trial
+        .iter()
+        .copied()
+        .filter(is_same)
+        .min_by_key(|other| &other.signature)
+}
+
 fn by_symptom<'a>(
     one: &'a FindingOccurrence,
     background: &Background,
@@ -188,6 +219,13 @@ fn by_symptom<'a>(
         return Some(ProbableCause::Command(command));
     }
     if one.invariant == Invariant::Lin.as_str() && one.anomaly == Anomaly::StaleRead {
+        if scope.may_be_lost_update {
+            return background.if_common(ProbableCause::Conflicts);
+        }
+        // A follower's lag cannot explain a stale read on the current leader.
+        if scope.reader == Some(ReaderRole::Leader) {
+            return None;
+        }
         let deposed = (scope.reader == Some(ReaderRole::FormerLeader))
             .then_some(ProbableCause::DeposedLeader);
         return background

@@ -99,4 +99,31 @@ fn a_fault_is_the_cause_unless_the_symptom_is_common_without_it() {
     let c = stale("c", ReaderRole::Follower, Some(Protocol::Grpc));
     assert_eq!(grouped(&[&[&a, &b]]), ["a b"]);
     assert_eq!(grouped(&[&[&a, &b, &c], &[&c]]), ["b c"]);
+    let leader = stale("leader", ReaderRole::Leader, Some(Protocol::Grpc));
+    assert!(grouped(&[&[&leader, &c], &[&c]]).is_empty());
+}
+
+#[test]
+fn a_loss_is_no_conflict_if_the_replicas_diverge() {
+    let lost = found("lost DUR lost-append n1", |_| ());
+    let update = found("update LIN stale-read n1", |one| {
+        one.may_be_lost_update = true
+    });
+    let differs = found("differs CONV row-missing n2", |_| ());
+    assert_eq!(grouped(&[&[&lost], &[&lost], &[&update]]), ["lost update"]);
+    assert!(grouped(&[&[&lost], &[&lost], &[&update, &differs]]).is_empty());
+}
+
+#[test]
+fn leaks_on_a_single_node_have_one_cause() {
+    let [database, snapshot, other] = [
+        "database ENC-PLAIN clear-value n1",
+        "snapshot ENC-PLAIN clear-value n1",
+        "other ENC-PLAIN clear-value n2",
+    ]
+    .map(|text| found(text, |_| ()));
+    assert_eq!(
+        grouped(&[&[&database, &snapshot, &other]]),
+        ["database snapshot"]
+    );
 }

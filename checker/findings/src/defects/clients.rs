@@ -249,7 +249,7 @@ fn of_key(violation: &Violation, context: &FindingContext) -> Name {
     } else if power_loss(violation, context).is_some() {
         Name {
             signature: LOST_WITH_POWER.to_owned(),
-            ..symptom.name(Kind::PowerLoss, ("", " after a power loss"))
+            ..symptom.name(Kind::PowerLoss, ("", " after a power loss or disk error"))
         }
     } else {
         symptom.name(Kind::Responses(symptom), ("", ""))

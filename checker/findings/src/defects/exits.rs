@@ -177,7 +177,7 @@ fn excerpt(message: &str) -> String {
         let words = layer
             .split(' ')
             .filter_map(|word| match word.split_once('=') {
-                _ if matches!(word, "…" | "<" | "<=" | ">=" | "==" | "!=") => {
+                _ if matches!(word, "…" | "…," | "<" | "<=" | ">=" | "==" | "!=") => {
                     Some(word.to_owned())
                 }
                 Some((name, _)) if is_plain(name) && !word.contains(')') => {

@@ -49,6 +49,10 @@ pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
         }),
         key_failure,
         is_duplicate: group.first.is_of_clients() && Symptom::of(first) == Symptom::Twice,
+        // With known leaders, every read that misses a strictly newer write has circumstances.
+        may_be_lost_update: first.anomaly == Anomaly::StaleRead
+            && !context.leaders.is_empty()
+            && all().all(|one| one.circumstances().is_none()),
         is_after_power_loss: kind == Kind::PowerLoss,
     }
 }

@@ -199,6 +199,12 @@ fn explanation(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> String {
         _ => attempts.times.span().start,
     };
     match cause::near(run.timeline, scope.node, since_ns) {
+        Some(cause) if since_ns + bound_ns < outage.first.required.span().start => {
+            format!(
+                "{text}. Requests had been failing since {}, when {cause}",
+                seconds(since_ns)
+            )
+        }
         Some(cause) => format!("{text}. It started when {cause}"),
         None => format!("{text}. No node exit, fault or operator step explains the outage"),
     }

@@ -128,8 +128,8 @@ fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Mark
         @if let Some(finding) = finding {
             h2 { "Counterexample" }
             article.finding {
-                // A finding about an operator step has no operations or file to show, so show its explanation.
-                @if finding.ops.is_empty() && finding.location.file.is_none() { p.wrap { (finding.explanation) } }
+                // Repeat the explanation only if there is nothing else to show.
+                @if finding.ops.is_empty() && finding.location.file.is_none() && background.is_empty() { p.wrap { (finding.explanation) } }
                 (super::run::evidence_of(open, finding))
                 @for line in background { p.wrap { (line) } }
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
