@@ -42,6 +42,10 @@ pub(super) trait Binding {
     const PURPOSE: Purpose;
     /// Returns the associated data of an envelope in this location.
     fn aad(&self, envelope: &Envelope) -> Vec<u8>;
+    /// Returns each form of the associated data that omits a part, with the name of that part.
+    fn incomplete_aads(&self, _: &Envelope) -> Vec<(Vec<u8>, &'static str)> {
+        Vec::new()
+    }
     /// Tries to explain a decryption failure by a difference in the associated data.
     fn explain(&self, envelope: &Envelope, ring: &Keyring) -> Option<Diagnosis>;
 }
@@ -94,11 +98,17 @@ pub(super) fn diagnose<B: Binding>(
         );
         return Diagnosis::new(Anomaly::KeyIdChanged, text);
     }
-    // The store may have used another key's bytes under this key ID.
-    let aad = binding.aad(envelope);
-    let maker = ring
-        .keys()
-        .find(|(_, key)| key.open(envelope, &aad).is_some());
+    // The store may have used another key's bytes under this key ID, even if it also has a bug in the associated data.
+    let mut aads = vec![binding.aad(envelope)];
+    aads.extend(
+        binding
+            .incomplete_aads(envelope)
+            .into_iter()
+            .map(|(aad, _)| aad),
+    );
+    let maker = ring.keys().find(|(id, key)| {
+        *id != key_id && aads.iter().any(|aad| key.open(envelope, aad).is_some())
+    });
     if let Some((maker, _)) = maker {
         let text = format!(
             "the envelope names key {key_id}, but was encrypted with the key material of key {maker}"
@@ -228,6 +238,17 @@ impl Binding for RowBinding<'_> {
         envelope.storage_aad(self.header, self.key)
     }
 
+    fn incomplete_aads(&self, envelope: &Envelope) -> Vec<(Vec<u8>, &'static str)> {
+        vec![
+            (envelope.storage_aad(self.header, &[]), "the row key"),
+            (envelope.storage_aad(&[], self.key), "the value header"),
+            (
+                envelope.storage_aad(&[], &[]),
+                "the row key and the value header",
+            ),
+        ]
+    }
+
     fn explain(&self, envelope: &Envelope, ring: &Keyring) -> Option<Diagnosis> {
         let opens = |header: &[u8], key: &[u8]| {
             let aad = envelope.storage_aad(header, key);
@@ -241,12 +262,8 @@ impl Binding for RowBinding<'_> {
                 format!("the envelope was moved here from row {key:?}"),
             ));
         }
-        for (header, key, omitted) in [
-            (self.header, &[][..], "the row key"),
-            (&[][..], self.key, "the value header"),
-            (&[][..], &[][..], "the row key and the value header"),
-        ] {
-            if opens(header, key) {
+        for (aad, omitted) in self.incomplete_aads(envelope) {
+            if ring.open(envelope, Self::PURPOSE, &aad).is_ok() {
                 let text =
                     format!("the value was encrypted without {omitted} in its associated data");
                 return Some(Diagnosis::new(Anomaly::BindingIncomplete, text));

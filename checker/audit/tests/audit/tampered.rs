@@ -171,6 +171,10 @@ fn distinguishes_wrong_encryption_from_corruption() {
         is(&found, "ENC-OPEN", "binding-incomplete");
         assert!(found.explanation.contains(expected), "{found}");
     }
+    let both = with_row(INDEX, |disks, value| {
+        *value = disks.sealed_with(INDEX, OLD_KEY, STORAGE_KEY, &HEADER, fresh);
+    });
+    is(&both, "ENC-OPEN", "sealed-under-another-key");
     let bound = [&HEADER[..], &row_key(INDEX)].concat();
     let found = with_row(INDEX, |disks, value| {
         *value = disks.sealed_with(INDEX, OLD_KEY, STORAGE_KEY, &bound, fresh);

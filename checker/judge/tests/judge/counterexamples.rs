@@ -1,6 +1,8 @@
 //! A counterexample starts with the key and the elements that differ.
 
-use crate::build::{History, append, list, on};
+use elle_rs::history::{Action, Kind};
+
+use crate::build::{History, append, list, on, read, write};
 use crate::groups::together;
 
 fn explanations(history: &mut History, anomaly: &str) -> Vec<String> {
@@ -53,4 +55,22 @@ fn every_key_gets_a_counterexample() {
         history.ok(together([append(key, 1), list(key, &[])]));
     }
     assert_eq!(explanations(&mut history, "internal").len(), 20);
+}
+
+#[test]
+fn a_stale_read_names_the_update_that_wrote_its_value() {
+    let mut history = History::new();
+    history.ok(write(1, 10));
+    let swap = history.start_operation(Action::Swap {
+        key: 1,
+        value: 12,
+        old: Some(10),
+    });
+    history
+        .ok(write(1, 11))
+        .ok(read(1, Some(12)))
+        .end(&swap, Kind::Ok);
+    let result = history.check();
+    let text = &on(&result, "LIN").findings[0].explanation;
+    assert!(text.contains("replaced 10 with 12 between"), "{text}");
 }
