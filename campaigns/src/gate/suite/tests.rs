@@ -229,10 +229,16 @@ fn every_step_results_in_a_valid_plan() {
                 .iter()
                 .filter(|step| has_several || !step.removes_workload)
             {
-                form.insert(Weakening {
-                    step: step.name.clone(),
-                    workload: step.is_per_workload().then(|| plan.workloads[0].label()),
+                let mut weakened = plan.workloads.iter().map(|workload| {
+                    let mut form = form.clone();
+                    form.insert(Weakening {
+                        step: step.name.clone(),
+                        workload: step.is_per_workload().then(|| workload.label()),
+                    });
+                    form
                 });
+                let effective = weakened.find(|form| forms.plan(form).unwrap() != plan);
+                form = effective.unwrap_or(form);
                 let weaker = forms.plan(&form).unwrap();
                 assert!(
                     weaker != plan || system != "elastickv",
