@@ -6,6 +6,7 @@ use toml::Table;
 
 use crate::kind::FaultKind;
 use crate::rng::SeededRng;
+use crate::store_progress::StoreProgress;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;
@@ -28,6 +29,8 @@ pub struct PlannedFault {
     pub target: Target,
     /// The kind-specific fields, as written in the plan.
     pub details: Table,
+    /// The state of the store when this entry started in the run that the plan repeats.
+    pub progress: StoreProgress,
 }
 
 impl PlannedFault {
@@ -41,6 +44,7 @@ impl PlannedFault {
             kind,
             target,
             details: Table::new(),
+            progress: StoreProgress::default(),
         }
     }
 

@@ -6,6 +6,7 @@ use keyquake_invariants::Invariant;
 use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts, fault_number};
 
 use crate::kind::FaultKind;
+use crate::store_progress::StoreProgress;
 
 /// A state change of a fault, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,8 @@ pub struct OutcomeRecord {
 /// Receives records in chronological order. The methods must not block.
 pub trait FaultSink: Send + Sync {
     fn record(&self, record: FaultRecord);
+    /// Records the state of the store at the start of an entry.
+    fn started(&self, _fault: u32, _progress: StoreProgress) {}
     /// Records the outcome of an operator step.
     fn outcome(&self, record: OutcomeRecord);
     /// Records the start (`starts`) or end of a period in which the cluster is expected to be unavailable.

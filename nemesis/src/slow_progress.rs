@@ -5,18 +5,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A wait lasts at most this many times as long as planned.
-const SLOWDOWN_MAX: u32 = 6;
+pub(crate) const SLOWDOWN_MAX: u32 = 6;
 /// How long a count may stall. This exceeds the pauses of the workloads.
-const STALL_MAX: Duration = Duration::from_secs(5);
+pub(crate) const STALL_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) struct SlowProgress {
+pub struct SlowProgress {
     deadline: Instant,
     count: Option<u64>,
     advanced: Option<Instant>,
 }
 
 impl SlowProgress {
-    pub(crate) fn start(planned: Duration) -> Self {
+    pub fn start(planned: Duration) -> Self {
         SlowProgress {
             deadline: Instant::now() + planned * SLOWDOWN_MAX,
             count: None,
@@ -24,14 +24,14 @@ impl SlowProgress {
         }
     }
 
-    pub(crate) fn observe(&mut self, count: u64) {
+    pub fn observe(&mut self, count: u64) {
         if self.count.replace(count).is_some_and(|last| last < count) {
             self.advanced = Some(Instant::now());
         }
     }
 
     /// Returns whether to keep waiting after the planned time.
-    pub(crate) fn continues(&self) -> bool {
+    pub fn continues(&self) -> bool {
         Instant::now() < self.deadline && self.advanced.is_some_and(|at| at.elapsed() < STALL_MAX)
     }
 }

@@ -25,7 +25,7 @@ pub use report::{
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,
-    RUN_FORMAT, RunInfo,
+    RUN_FORMAT, RunInfo, RunProgress,
 };
 pub use store::{
     DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs,

@@ -4,6 +4,7 @@
 
 use elle_rs::history::words;
 use jiff::Timestamp;
+use keyquake_nemesis::StoreProgress;
 use keyquake_record::counted;
 use keyquake_rollout::UNNAMED_RELEASE;
 use serde::{Deserialize, Serialize};
@@ -63,11 +64,25 @@ pub struct RunInfo {
     /// The periods in which the load was reduced, because the store could not keep up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backoff: Vec<BackoffPeriod>,
+    /// What a replay waits for. `None` in unfinished runs and in those of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<RunProgress>,
     /// The emulated VM of an exact run, or `None` for a run on real hardware.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<ExactRun>,
     /// The version of keyquake that recorded the run.
     pub suite_version: String,
+}
+
+/// The store's progress during the workloads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunProgress {
+    /// The progress before each entry of the plan. It is empty for an entry that did not start.
+    pub faults: Vec<StoreProgress>,
+    /// The number of acknowledged writes when the workloads ended.
+    pub writes: u64,
+    /// How long the workloads ran.
+    pub ms: u64,
 }
 
 /// Returns the default runtime for runs that predate the `runtime` field.

@@ -11,9 +11,10 @@ use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
 use keyquake_results::{counted, describe_backoff, describe_targets};
 use keyquake_systems::Canary;
-use keyquake_workloads::{Backoff, LeaderHint, Pass, RunSummary, ScriptRunner, Setup};
+use keyquake_workloads::{LeaderHint, Pass, RunSummary, ScriptRunner, Setup};
 use tokio::sync::{SetOnce, watch};
 
+use super::awaited_finding::wait_for_finding;
 use super::backoff::watch_backoff;
 use super::catch_up::wait_for_catch_up;
 use super::disk_steps::write_disk_steps;
@@ -24,6 +25,7 @@ use super::exits::watch_exits;
 use super::groups::keep_leaders;
 use super::overtime::overtime;
 use super::probe::Probe;
+use super::progress::restore_leader;
 use super::running_cluster::RunningCluster;
 use super::scheduling::DelayWatch;
 use crate::observer::RunState;
@@ -84,7 +86,16 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
         stop_run.send_replace(true);
         reason
     });
-    let result = phases(environment, &stop, stopped).await;
+    let (token, mut evidence) = (environment.stop.clone(), None);
+    let result = tokio::select! {
+        biased;
+        result = phases(environment, &mut evidence, &stop, stopped) => result,
+        () = token.expired() => Err(stopped_early()),
+    };
+    // The collector would otherwise keep writing to the run's directory after the run has ended.
+    if let Some(evidence) = evidence {
+        evidence.abandon().await;
+    }
     early.abort();
     if let Ok(reason) = early.await {
         environment.info.ended_early = Some(reason);
@@ -92,18 +103,19 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     result
 }
 
-/// Returns the error for a run that was stopped before its workloads started.
+/// Returns the error for a run that was stopped before its workloads started, or was canceled.
 pub fn stopped_early() -> anyhow::Error {
     RunError::stopped().into()
 }
 
 async fn phases(
     environment: &mut Environment,
+    evidence: &mut Option<Evidence>,
     stop: &watch::Sender<bool>,
     mut stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let (cluster, evidence) = tokio::select! {
-        startup = start(environment) => startup?,
+    let cluster = tokio::select! {
+        startup = start(environment, evidence) => startup?,
         _ = stopped.wait_for(|stop| *stop) => return Err(stopped_early()),
     };
     let requests = evidence.as_ref().map(Evidence::requests);
@@ -121,7 +133,7 @@ async fn phases(
         leader: running.leader.clone(),
         nodes: running.plan.cluster.nodes,
         recorder: running.recorder.clone(),
-        backoff: Backoff::new(running.system.facts().recovery_bound),
+        backoff: running.load.clone(),
     };
     let revisions = running.recorder.revision_log();
     setup.connect.record_revisions(revisions);
@@ -134,12 +146,15 @@ async fn phases(
     running.recorder.phase(Phase::Main)?;
     let probe = Probe::default();
     let overtime = overtime(&running, &probe, &delays);
-    let (result, probes, backoff) = tokio::join!(
+    let started = Instant::now();
+    let (found, result, probes, backoff) = tokio::join!(
+        stop_at_finding(environment, &running, stop),
         main_phase(&running, &setup, overtime, stop, stopped.clone()),
         probe.run(&running, stopped.clone()),
         watch_backoff(&running, &setup.backoff, stopped)
     );
     let (summary, early) = result?;
+    environment.info.progress = Some(running.progress.finish(started.elapsed()));
     if let Some(text) = describe_backoff(&backoff) {
         running.observer.note(&text);
         environment.info.backoff = backoff;
@@ -150,7 +165,7 @@ async fn phases(
         None if running.plan.cluster.groups > 1 => FINAL_READS_TIMEOUT + LOCK_EXPIRY,
         None => FINAL_READS_TIMEOUT,
     };
-    environment.info.ended_early = early.cause();
+    environment.info.ended_early = early.cause().or(found);
     repair(environment, &running).await?;
     // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
     // ignored, since the reads themselves reveal a group that has no leader.
@@ -180,7 +195,7 @@ async fn phases(
         ..settled
     };
     running.recorder.phase(Phase::End)?;
-    let finished = match evidence {
+    let finished = match evidence.take() {
         Some(evidence) => evidence.finish(known).await,
         None => without_keys(&environment.folder, known),
     };
@@ -197,23 +212,35 @@ async fn phases(
 }
 
 /// Starts the cluster and prepares it for the workloads.
-async fn start(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, Option<Evidence>)> {
+async fn start(
+    environment: &mut Environment,
+    evidence: &mut Option<Evidence>,
+) -> anyhow::Result<Arc<Cluster>> {
     let cluster = environment.start_cluster().await?;
+    restore_leader(environment).await?;
     environment.end_phase("start");
-    let evidence = environment
-        .plan
-        .needs_keys()
-        .then(|| Evidence::start(environment, &cluster))
-        .transpose()?;
-    let encrypted = environment.encrypt().await;
-    if let Err(error) = encrypted {
-        // The collector would otherwise keep writing to the run's directory after the run has ended.
-        if let Some(evidence) = evidence {
-            evidence.abandon().await;
-        }
+    if environment.plan.needs_keys() {
+        *evidence = Some(Evidence::start(environment, &cluster)?);
+    }
+    if let Err(error) = environment.encrypt().await {
         return Err(environment.exited_member(&cluster).await.unwrap_or(error));
     }
-    Ok((cluster, evidence))
+    Ok(cluster)
+}
+
+/// Stops the run once it shows the finding that its caller waits for, and returns the reason to record.
+async fn stop_at_finding(
+    environment: &Environment,
+    running: &Arc<RunningCluster>,
+    stop: &watch::Sender<bool>,
+) -> Option<String> {
+    let (id, mut stopped) = (environment.stop.finding.as_deref()?, stop.subscribe());
+    tokio::select! {
+        _ = stopped.wait_for(|stop| *stop) => return None,
+        () = wait_for_finding(running, &environment.folder, id) => {}
+    }
+    stop.send_replace(true);
+    Some(format!("{id} was reproduced"))
 }
 
 /// Runs the workloads and the nemesis concurrently, until the plan's time, its schedule and then `overtime` are over, or
@@ -229,6 +256,7 @@ async fn main_phase(
         tokio::spawn(report_progress(running.clone())),
         tokio::spawn(watch_exits(running.clone())),
         tokio::spawn(keep_leaders(running.clone())),
+        tokio::spawn(running.clone().watch_snapshots()),
     ];
     let workloads = async {
         let summary = keyquake_workloads::run(setup, stopped.clone(), running.plan.time).await;
@@ -253,7 +281,7 @@ async fn main_phase(
             time_left.max(TAIL)
         };
         let rest = async {
-            tokio::time::sleep(tail).await;
+            running.progress.wait_for_end(&running.plan, tail).await;
             overtime.await;
         };
         let mut stopped = stopped.clone();

@@ -55,6 +55,7 @@ pub fn run_info(
         phases: Vec::new(),
         ended_early: None,
         backoff: Vec::new(),
+        progress: None,
         exact: None,
         suite_version: env!("CARGO_PKG_VERSION").to_owned(),
     }

@@ -3,6 +3,7 @@
 //! `environment` creates what a run needs, and `drive` runs the workloads and the nemesis on it. The history is
 //! written to disk before [`keyquake_check`] reads it, so that a bug in a checker never loses a run.
 
+mod awaited_finding;
 mod backoff;
 mod catch_up;
 mod disk_steps;
@@ -23,6 +24,7 @@ mod majority;
 mod observer;
 mod overtime;
 mod probe;
+mod progress;
 mod rehearsal;
 mod releases;
 mod running_cluster;

@@ -10,7 +10,7 @@ use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_judge::ReconnectBackoff;
 use keyquake_nemesis::{
     ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
-    OutcomeRecord, Probes, Progress, ScheduleReport, Supervisor, Watcher,
+    OutcomeRecord, Probes, Progress, ScheduleReport, StoreProgress, Supervisor, Watcher,
 };
 use keyquake_operator::{
     LeaderKeeper, Maintained, Operator, Outcome, Release, Rollout, Rotations, Supervision,
@@ -18,12 +18,13 @@ use keyquake_operator::{
 use keyquake_plan::Plan;
 use keyquake_record::{EventFacts, RotationFacts, TimeApart};
 use keyquake_systems::{LeaderWatch, System};
-use keyquake_workloads::Recorder;
+use keyquake_workloads::{Backoff, LeaderHint, Recorder};
 use tokio::sync::watch;
 
 use super::environment::Environment;
 use super::error::with_relative_paths;
 use super::evidence::Requests;
+use super::progress::ProgressLog;
 use super::releases::RecordedReleases;
 use super::starts::StartWatch;
 use crate::observer::{Observer, StepChange, StepEvent};
@@ -44,6 +45,9 @@ pub struct RunningCluster {
     pub starts: Arc<StartWatch>,
     pub rollout: Rollout,
     pub active: ActiveFaults,
+    pub progress: ProgressLog,
+    /// The limits on the load of the workloads.
+    pub load: Backoff,
     /// The handle for requesting evidence collection, or `None` if the run does not collect evidence.
     pub requests: Option<Requests>,
     releases: RecordedReleases,
@@ -80,6 +84,8 @@ impl RunningCluster {
             observer: environment.observer.clone(),
             rollout: rollout(environment),
             active: environment.active.clone(),
+            progress: ProgressLog::new(environment),
+            load: Backoff::new(system.facts().recovery_bound),
             requests,
             keeper: LeaderKeeper::default(),
             times_apart: Mutex::default(),
@@ -119,6 +125,12 @@ impl RunningCluster {
         };
         let (faults, cluster) = (&self.plan.faults, self.cluster.clone());
         keyquake_nemesis::run(faults, cluster, probes, self, &self.active, faults_done).await
+    }
+
+    pub async fn watch_snapshots(self: Arc<Self>) {
+        self.progress
+            .watch_snapshots(self.operator.as_deref(), &*self.leader)
+            .await;
     }
 
     /// Returns the time on the history's clock.
@@ -234,6 +246,14 @@ impl Watcher for RunningCluster {
         self.recorder.completed()
     }
 
+    fn store_progress(&self) -> StoreProgress {
+        self.progress.now(self.leader.leader())
+    }
+
+    fn limit_writes(&self, limit: Option<u64>) {
+        self.load.limit_writes(limit);
+    }
+
     async fn query(&self, node: u16, query: &str) -> Result<String, String> {
         self.require_operator()?.query(node, query).await
     }
@@ -279,6 +299,10 @@ impl FaultSink for RunningCluster {
         if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
             requests.after_fault(record.fault, name);
         }
+    }
+
+    fn started(&self, fault: u32, progress: StoreProgress) {
+        self.progress.record(fault, progress);
     }
 
     fn outcome(&self, record: OutcomeRecord) {

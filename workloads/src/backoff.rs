@@ -51,6 +51,7 @@ struct Limits {
     held_until: Option<Instant>,
     counts: BackoffCounts,
     next_id: u64,
+    write_limit: Option<u64>,
 }
 
 impl Limits {
@@ -71,6 +72,16 @@ impl Backoff {
     /// Prevents the limits from falling for `duration`. Call this while a fault explains slow responses.
     pub fn hold(&self, duration: Duration) {
         self.limits().held_until = Some(Instant::now() + duration);
+    }
+
+    /// Makes all workloads skip their arrivals once the run has this many acknowledged writes. A replay uses this on a
+    /// store that is ahead of the original run.
+    pub fn limit_writes(&self, limit: Option<u64>) {
+        self.limits().write_limit = limit;
+    }
+
+    pub(crate) fn write_limit(&self) -> Option<u64> {
+        self.limits().write_limit
     }
 
     /// Returns the counts since the previous call.

@@ -157,6 +157,9 @@ pub async fn run(
     })
 }
 
+/// The interval between a workload's operations at the write limit. Without any, an outage would have no observed end.
+const LIMITED_INTERVAL: Duration = Duration::from_secs(1);
+
 struct Driver {
     options: WorkloadOptions,
     leader: Arc<dyn LeaderHint>,
@@ -169,6 +172,9 @@ struct Driver {
     planned_end: Instant,
     /// `None` if the rate is fixed.
     backoff: Option<Backoff>,
+    /// The shared limits. Their write limit also applies to a workload that does not back off.
+    limits: Backoff,
+    last_sent: Instant,
     seed: u64,
     idle: VecDeque<LogicalClient>,
     open: FuturesUnordered<PendingOperation>,
@@ -209,6 +215,8 @@ impl Driver {
             client_bugs: 0,
             first_client_bug: None,
             backoff,
+            limits: setup.backoff.clone(),
+            last_sent: start,
             options,
             context,
         }
@@ -308,6 +316,13 @@ impl Driver {
     fn send(&mut self, now: Instant) -> Result<(), RunError> {
         let lag = now.saturating_duration_since(self.arrivals.due);
         self.arrivals.advance();
+        let is_reached = |limit| self.context.recorder.acknowledged_writes() >= limit;
+        if self.limits.write_limit().is_some_and(is_reached)
+            && now < self.last_sent + LIMITED_INTERVAL
+        {
+            return Ok(());
+        }
+        self.last_sent = now;
         let chosen = self.choose_client();
         if let Some(backoff) = &self.backoff {
             backoff.count_arrival(chosen.is_some());

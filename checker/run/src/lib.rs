@@ -15,6 +15,7 @@ mod names;
 mod object_canaries;
 mod report;
 mod subject;
+mod unfinished;
 
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -36,6 +37,7 @@ use self::integrity::Integrity;
 use self::manifest::Manifest;
 pub use self::names::{name_findings, plan_context, read_verdict, with_store};
 pub use self::subject::canaries;
+pub use self::unfinished::shows_finding;
 use keyquake_plan::Plan;
 
 /// A run on disk, with the inputs that are needed to check it.

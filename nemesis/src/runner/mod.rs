@@ -8,8 +8,10 @@ mod life;
 mod log;
 mod pace;
 mod progress;
+mod replay;
 mod resolve_target;
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -23,10 +25,12 @@ use tokio::time::Instant;
 use self::log::FaultLog;
 use self::pace::Pace;
 use self::progress::{EntryState, ScheduleProgress};
+use self::replay::ReplayPace;
 use crate::active::ActiveFaults;
 use crate::fault::{Context, Fault, Health, LeaderFinder, Supervisor};
 use crate::planned::PlannedFault;
 use crate::record::{FAILED_HEALS_MAX, FaultOutcome, FaultSink, ScheduleReport};
+use crate::store_progress::StoreProgress;
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::timeout::Timeout;
 use crate::trigger::{Fired, Watcher, When};
@@ -66,12 +70,18 @@ pub async fn run(
         watcher: probes.watcher,
         progress: &progress,
         pace: Pace::start(&progress),
+        replay: ReplayPace::new(probes.watcher),
         failed_heals: AtomicUsize::new(0),
         is_leaderless: AtomicBool::new(false),
         sink,
         active,
     };
-    let mut reached = runner.all(stop).await;
+    let mut reached = tokio::select! {
+        biased;
+        reached = runner.all(stop) => reached,
+        never = runner.limit_writes(schedule) => match never {},
+    };
+    probes.watcher.limit_writes(None);
     reached.sort_by_key(|outcome| outcome.fault);
     ScheduleReport {
         not_reached: (schedule.len() - reached.len()) as u32,
@@ -104,6 +114,7 @@ struct Runner<'a> {
     watcher: &'a dyn Watcher,
     progress: &'a ScheduleProgress<'a>,
     pace: Pace<'a>,
+    replay: ReplayPace<'a>,
     failed_heals: AtomicUsize,
     /// Whether no leader has been found since a search for one ran out of time.
     is_leaderless: AtomicBool,
@@ -138,6 +149,19 @@ impl Runner<'_> {
             reached.extend(outcome);
         }
         reached
+    }
+
+    /// Keeps the workloads from passing the `progress` of the next entry before that entry is due.
+    async fn limit_writes(&self, schedule: &[PlannedFault]) -> Infallible {
+        for (number, planned) in schedule.iter().enumerate() {
+            if planned.when.is_none() && planned.progress.writes.is_some() {
+                self.progress.wait_for_previous_group(number).await;
+                self.watcher.limit_writes(self.replay.write_limit(planned));
+                self.pace.reach(planned.at).await;
+                self.watcher.limit_writes(None);
+            }
+        }
+        std::future::pending().await
     }
 
     /// Runs one entry. Returns `None` if the run was stopped, or too many faults failed to heal, before it started.
@@ -176,6 +200,10 @@ impl Runner<'_> {
             Some(when) => self.ready_when(number, when).await,
             None => {
                 self.pace.wait_for_turn(number).await;
+                let is_overlapping = self.active.now().iter().any(|fault| !fault.kind.step);
+                self.replay.wait_for(planned, is_overlapping).await;
+                // A triggered step may have started in the meantime.
+                self.progress.wait_for_predecessors(number).await;
                 self.progress.set_state(number, EntryState::Armed);
                 self.progress.wait_for_armed_triggers(number).await;
                 let resolved = self.resolve_target(number).await;
@@ -247,6 +275,11 @@ impl Runner<'_> {
                 Err(other.and_then(Result::err).unwrap_or_default())
             }
         };
+        let progress = StoreProgress {
+            node: log.first,
+            ..self.watcher.store_progress()
+        };
+        self.sink.started(log.fault, progress);
         let missed = |reason| format!("the trigger did not fire: {reason}");
         let fault_and_trigger = match (ready.fired.map_err(missed), resolved) {
             (Err(reason), _) | (_, Err(reason)) => Err(reason),

@@ -55,7 +55,9 @@ impl Runner<'_> {
                     self.active.is_damaged(node) && !self.context.cluster.status(node).is_up()
                 };
                 let is_free = |node: &&u16| !self.progress.holds_node(**node) && !is_lost(**node);
-                let follower = others.iter().find(is_free).or(others.first());
+                let recorded = planned.progress.node.filter(|node| others.contains(node));
+                let mut candidates = recorded.iter().chain(&others);
+                let follower = candidates.find(is_free).or(others.first());
                 let follower = *follower.ok_or("the leader is the only member")?;
                 let how = format!(
                     "target: follower {} (the leader is {})",

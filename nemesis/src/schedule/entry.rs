@@ -16,13 +16,14 @@ use crate::faults::FAULTS;
 use crate::kind::{FaultKind, Isolation};
 use crate::planned::PlannedFault;
 use crate::seconds::Seconds;
+use crate::store_progress::StoreProgress;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;
 
 /// The fields that all kinds share.
-const FIELDS: [&str; 8] = [
-    "at", "when", "after", "within", "for", "until", "fault", "target",
+const FIELDS: [&str; 9] = [
+    "at", "when", "after", "within", "for", "until", "fault", "target", "progress",
 ];
 
 impl<'de> DeserializeSeed<'de> for &Catalogue {
@@ -80,6 +81,7 @@ impl<'de> Visitor<'de> for OneEntry<'_> {
                 "for" => entry.hold = Some(map.next_value::<Seconds>()?.0),
                 "until" => entry.until = Some(map.next_value()?),
                 "target" => entry.target = Some(map.next_value()?),
+                "progress" => entry.progress = map.next_value()?,
                 "when" => {
                     let trigger = read(|written: WrittenTrigger| written.read(catalogue, earlier));
                     entry.when = Some(map.next_value_seed(trigger)?);
@@ -150,6 +152,7 @@ struct Entry {
     kind: Option<&'static FaultKind>,
     target: Option<Target>,
     details: Table,
+    progress: StoreProgress,
 }
 
 impl Entry {
@@ -184,6 +187,7 @@ impl Entry {
             kind,
             target,
             details: self.details,
+            progress: self.progress,
         })
     }
 
@@ -294,6 +298,9 @@ impl Serialize for PlannedFault {
             if let Some(value) = self.details.get(field.name) {
                 entry.serialize_field(field.name, value)?;
             }
+        }
+        if !self.progress.is_unknown() {
+            entry.serialize_field("progress", &self.progress)?;
         }
         entry.end()
     }

@@ -83,7 +83,15 @@ pub fn validate(
                 "it needs at least {min} nodes, but the cluster has {nodes}"
             )));
         }
-        if let Some(&stranger) = planned.target.named().iter().find(|&&node| node >= all) {
+        let mut named = planned.target.named();
+        named.extend(
+            planned
+                .progress
+                .leader
+                .into_iter()
+                .chain(planned.progress.node),
+        );
+        if let Some(stranger) = named.into_iter().find(|&node| node >= all) {
             return Err(refuse(no_such_node(stranger, all)));
         }
         if planned.target == Target::Follower && nodes < 2 {

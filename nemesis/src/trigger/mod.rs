@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::{HeldStep, StepPattern, WriteTrap, node_name};
 
+use crate::store_progress::StoreProgress;
+
 /// The default timeout of a trigger.
 const WITHIN: Duration = Duration::from_secs(10);
 
@@ -104,11 +106,19 @@ pub struct Progress {
     pub snapshot: u64,
 }
 
-/// Provides the state that triggers poll. Queries must be cheap and have no side effects.
+/// Provides the state that triggers and replays poll. Queries must be cheap and have no side effects.
 #[async_trait]
 pub trait Watcher: Send + Sync {
     /// Returns the number of operations that all workloads have completed so far.
     fn operations_done(&self) -> u64;
+
+    /// Returns the last known state of the store, without querying it.
+    fn store_progress(&self) -> StoreProgress {
+        StoreProgress::default()
+    }
+
+    /// Makes the workloads wait once this many writes have been acknowledged, until the limit is removed.
+    fn limit_writes(&self, _limit: Option<u64>) {}
 
     /// Sends a query to a node. Fails if the node does not respond in time. A reply that there is no value, or that the
     /// query is unsupported, counts as a response.

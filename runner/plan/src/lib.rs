@@ -53,6 +53,9 @@ pub struct Plan {
     /// How long the workloads run. They continue if the faults and steps take longer.
     #[serde(with = "duration_text")]
     pub time: Duration,
+    /// The number of acknowledged writes for which the workloads continue beyond `time` on a slow host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writes: Option<u64>,
     /// The requested faults that did not fit in the schedule. They make the run inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untried: Vec<String>,

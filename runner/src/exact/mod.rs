@@ -76,7 +76,7 @@ impl ExactRuns {
             job: &job,
             halt: Some((at, Halt::Shell(&tools))),
         };
-        let mut keep_on = |_| !options.stop.is_stopped();
+        let mut keep_on = |_| !options.stop.is_stopped_or_expired();
         vm.run(&order, Screen::Terminal, &mut keep_on)?;
         Ok(())
     }
@@ -117,7 +117,7 @@ impl ExactRuns {
             if std::mem::replace(&mut last, elapsed) != elapsed {
                 options.observer.progress(Some(&RunState::at(elapsed)));
             }
-            !options.stop.is_stopped() && elapsed <= limit
+            !options.stop.is_stopped_or_expired() && elapsed <= limit
         };
         let outcome = match seed.then {
             None => vm.run(&order, Screen::None, &mut watch),
@@ -128,7 +128,7 @@ impl ExactRuns {
         };
         options.observer.progress(None);
         let outcome = match outcome {
-            Err(_) if options.stop.is_stopped() => return Err(RunError::stopped()),
+            Err(_) if options.stop.is_stopped_or_expired() => return Err(RunError::stopped()),
             Err(_) if last > limit => {
                 let seconds = limit.as_secs();
                 return Err(anyhow!(

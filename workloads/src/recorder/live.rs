@@ -151,6 +151,10 @@ struct Workload {
 }
 
 impl Counters {
+    pub(super) fn acknowledged_writes(&self) -> u64 {
+        self.workloads.iter().map(|one| one.ok_writes).sum()
+    }
+
     fn workload(&mut self, position: u16) -> &mut Workload {
         let position = usize::from(position);
         while self.workloads.len() <= position {

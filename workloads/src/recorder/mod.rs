@@ -372,6 +372,10 @@ impl Recorder {
         self.shared.completed.load(Ordering::Relaxed)
     }
 
+    pub fn acknowledged_writes(&self) -> u64 {
+        lock(&self.shared.live).acknowledged_writes()
+    }
+
     pub fn snapshot(&self) -> Live {
         lock(&self.shared.live).snapshot()
     }

@@ -220,6 +220,7 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         cluster,
         workloads,
         faults,
+        writes: None,
         must: None,
     };
     plan.check()?;

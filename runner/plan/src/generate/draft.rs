@@ -67,6 +67,7 @@ impl<'a> Draft<'a> {
             cluster,
             workloads,
             faults: Vec::new(),
+            writes: None,
             must: None,
         };
         let mut draft = Draft {

@@ -86,6 +86,7 @@ pub fn plan(
         },
         workloads: workloads.collect(),
         faults: scenario.schedule(seed, time, cluster.kms.is_some()),
+        writes: None,
         must: None,
     };
     if !store.has_rollout {
