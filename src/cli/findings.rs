@@ -156,7 +156,7 @@ pub struct ReplayArgs {
 pub struct ShrinkArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// How long to search for a smaller plan
+    /// The time limit, which includes measuring how often the smallest plan reproduces the finding
     #[arg(long, value_name = "TIME", default_value = "20m", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
     /// The maximum number of trials in the search; ten more trials then measure how often the smallest plan reproduces

@@ -16,6 +16,7 @@ use keyquake_campaigns::findings::store;
 use keyquake_campaigns::findings::tracked::{self, TrackedFinding};
 use keyquake_campaigns::repeat::frequencies;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
+use keyquake_campaigns::repeat::observed::with_progress;
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_plan::{Must, Plan};
@@ -307,7 +308,8 @@ fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
     let run = Runs::at(&args.results.root)
         .find(&finding.shortest)
         .map_err(input)?;
-    let mut plan = Plan::parse(&run.read_plan()?)?;
+    let progress = run.read_run()?.progress;
+    let mut plan = with_progress(Plan::parse(&run.read_plan()?)?, progress.as_ref());
     let on = if args.on.is_empty() {
         vec![plan.cluster.release.clone()]
     } else {

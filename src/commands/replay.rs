@@ -2,6 +2,7 @@
 //! that the plan expects.
 
 use anyhow::{anyhow, ensure};
+use keyquake_campaigns::repeat::difference::first_difference;
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
 use keyquake_campaigns::repeat::rate::{MOST, Tally, enough, missed};
 use keyquake_campaigns::repeat::result::{ReplayResult, expected};
@@ -75,9 +76,14 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
         session.remember(&plan, tally);
     }
     tally += earlier;
-    let parallel = session.trials.parallel;
+    let parallel = session.trials.concurrency(&plan);
     let mut result = ReplayResult::new(&session.subject, &plan, tally, parallel)?;
     result.until_found = args.until_found;
+    let (original, miss) = (
+        &session.subject.observed.timeline,
+        session.trials.first_miss.as_ref(),
+    );
+    result.difference = miss.and_then(|trial| first_difference(&plan, original, trial));
     result.run = session.close(args.until_found)?;
     let (text, verdict) = match job.filter(|job| !job.part.shard.is_unsharded()) {
         Some(job) => (result.render_shard(&job, args.json)?, None),

@@ -78,7 +78,7 @@ fn find(session: &mut Session, plan: &Plan, most: u32) -> anyhow::Result<Option<
         ));
     }
     // Try a truncated plan first. Events after the finding rarely matter, and a shorter run is faster.
-    let seen_at = session.subject.seen_at;
+    let seen_at = session.subject.observed.seen_at(plan);
     let short = seen_at.and_then(|seen_at| until(plan, seen_at));
     let plans: Vec<&Plan> = short.as_ref().into_iter().chain([plan]).collect();
     reproduce_exactly(session, &plans, most)

@@ -1,16 +1,19 @@
 //! `keyquake shrink`: finds the smallest plan that still reproduces a finding.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::anyhow;
 use keyquake_campaigns::repeat::exact::reproduce_exactly;
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
+use keyquake_campaigns::repeat::observed::with_progress;
 use keyquake_campaigns::repeat::rate::Tally;
-use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
+use keyquake_campaigns::repeat::session::Session;
 use keyquake_campaigns::repeat::shrink::Shrinking;
 use keyquake_campaigns::repeat::subject::Subject;
 use keyquake_campaigns::repeat::trials::PlanRunner;
+use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
 use keyquake_trials::clock;
 use keyquake_trials::progress::print_timestamped;
@@ -24,9 +27,15 @@ const SHOWN: usize = 300;
 
 /// The number of trials that measure the reproduction rate of the shrunk plan.
 const MEASURED: u32 = 10;
+/// The share of `--time` that is reserved for that measurement.
+const MEASURED_SHARE: f64 = 0.2;
+/// The time that is reserved for stopping the last trials and saving the plan.
+const CLEANUP: Duration = Duration::from_secs(5);
 
 /// Shrinks the plan and writes the result to a file.
 pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
+    let end = clock::now() + args.time.saturating_sub(CLEANUP);
+    let search_end = clock::now() + args.time.mul_f64(1.0 - MEASURED_SHARE);
     let mut session = open_session(&args.repeat, args.trials, args.time)?;
     select_binaries(&mut session, &args.repeat)?;
     let id = session.subject.id.clone();
@@ -39,58 +48,109 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         )));
     }
     print_timestamped(size(&session.subject.plan));
+    let trials = &mut session.trials;
+    (trials.until, trials.cancels_late_trials) = (search_end.min(end), true);
+    trials.weighs_load = args.repeat.side_by_side.is_none() && !args.repeat.exact;
+    // Only the final check can tell an outage from host load.
+    if !session.subject.is_timing_related {
+        trials.options.stop = trials.options.stop.at_finding(&id);
+    }
     let mut shrinking = Shrinking {
         plan: session.subject.plan.clone(),
         tally: Tally::default(),
-        seen_at: session.subject.seen_at,
         is_exact: args.repeat.exact,
-        trials: &mut session.trials,
+        trials,
         on_shrunk: &|plan| print_timestamped(size(plan)),
     };
-    let reproduced = shrinking.shrink()?;
-    let (mut plan, found) = (shrinking.plan, shrinking.tally);
-    if !reproduced {
-        let hints = hints(&session.subject, session.trials.parallel, found.trials);
+    let reproduced = shrinking.shrink(&session.subject.observed)?;
+    let (mut plan, searched) = (shrinking.plan, shrinking.tally);
+    let is_out_of_time = session.trials.is_out_of_time();
+    if !reproduced && !is_out_of_time {
+        let (trials, parallel) = (session.trials.done, session.trials.concurrency(&plan));
+        let hints = hints(&session.subject, parallel, searched.trials);
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
-            "cannot shrink the plan, because the full plan reproduced {id} in {found}. Try:\n  {}",
+            "cannot shrink the plan, because {id} did not reproduce in {}. Try:\n  {}",
+            keyquake_results::counted(trials, "trial"),
             hints.join("\n  ")
         )));
     }
-    // Measure with fresh trials, because the trials that selected this plan overestimate its reproduction rate.
-    session.trials.until = clock::now() + NO_LIMIT;
-    if args.repeat.exact {
-        return keep_exact(session, plan, &path);
-    }
-    session.trials.left = MEASURED;
-    let last = session.trials.run_times(&plan, MEASURED)?;
-    session.remember(&plan, last);
-    let how_often = match last.trials {
-        0 => String::new(),
-        _ => format!(" in {last}"),
+    let which = if plan == session.subject.plan {
+        "unchanged"
+    } else {
+        "shrunk"
     };
-    let comment = comment(&session.subject, &how_often, &path);
-    // Record the finding in the plan, so that `keyquake replay` can look for it.
+
+    let found_before = session.trials.found;
+    (session.trials.until, session.trials.left) = (end, MEASURED);
+    let (measured, frequency) = if args.repeat.exact {
+        let found = reproduce_exactly(&mut session, &[&plan], MEASURED)?;
+        let command = |seed| {
+            format!(
+                "every time under `keyquake run --plan {} --exact {seed}`",
+                path.display()
+            )
+        };
+        (found.map(|found| command(found.run.seed)), None)
+    } else {
+        let tally = measure(&mut session, &mut plan)?;
+        (
+            (tally.trials > 0).then(|| format!("in {tally}")),
+            tally.frequency(),
+        )
+    };
+    let in_search = || {
+        format!(
+            "in {} of {} trials of the search",
+            searched.shown, searched.trials
+        )
+    };
+    let how_often = measured.or_else(|| (searched.trials > 0).then(in_search));
     let subject = &session.subject;
-    let must = plan
-        .must
-        .get_or_insert_with(|| subject.must(subject.title()));
-    must.frequency = last.frequency();
-    let trials = session.trials.done;
-    let run = session.close(true)?;
-    write_new(&path, &comment, &plan)?;
-    let how_often = match last.trials {
-        0 => "the reproduction rate of the shrunk plan was not measured".to_owned(),
-        _ => format!("reproduced in {last} with the shrunk plan"),
-    };
-    println!(
-        "{id}: {how_often}; total trials: {trials}\nplan     {}",
-        path.display()
+    // Record the finding in the plan, so that `keyquake replay` can look for it.
+    plan.must
+        .get_or_insert_with(|| subject.must(subject.title()))
+        .frequency = frequency;
+    write_new(&path, &comment(subject, how_often.as_deref(), &path), &plan)?;
+
+    let (trials, found) = (session.trials.done, session.trials.found);
+    // An earlier run may belong to a plan that was rejected.
+    let run = session.close(found > found_before)?;
+    let result = how_often.map_or_else(
+        || "no trial finished".to_owned(),
+        |text| format!("reproduced {text}"),
     );
+    println!("{id}: {result} with the {which} plan; total trials: {trials}");
+    if is_out_of_time {
+        println!("the search ran out of time; a longer --time may find a smaller plan");
+    }
+    println!("plan     {} ({})", path.display(), size(&plan));
     if let Some(run) = run {
         println!("report   {}", run.join("report.html").display());
     }
-    Ok(Done::Fine)
+    Ok(if found == 0 {
+        Done::Judged(Verdict::Inconclusive)
+    } else {
+        Done::Fine
+    })
+}
+
+/// Adds the progress of a typical reproduction to the plan, and measures the result in new trials. The trials that
+/// selected the plan overestimate its reproduction rate.
+fn measure(session: &mut Session, plan: &mut Plan) -> anyhow::Result<Tally> {
+    let runs = session.trials.reproductions(plan);
+    let mut recorded = Vec::from_iter(runs.iter().filter_map(|run| run.progress.as_ref()));
+    recorded.sort_by_key(|progress| progress.writes);
+    *plan = with_progress(plan.clone(), recorded.get(recorded.len() / 2).copied());
+    let before = session.trials.left;
+    let mut tally = session.trials.run_times(plan, MEASURED)?;
+    // A reproduction ends its trial early, so the trials that the deadline cancels are mostly misses. Omitting them
+    // would overstate the rate, and a pinned plan would get too few trials.
+    if tally.trials > 0 {
+        tally.trials = before - session.trials.left;
+    }
+    session.remember(plan, tally);
+    Ok(tally)
 }
 
 fn size(plan: &Plan) -> String {
@@ -103,39 +163,16 @@ fn size(plan: &Plan) -> String {
     )
 }
 
-/// Writes the plan with a seed that reproduces the finding every time.
-fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done, Failure> {
-    let id = session.subject.id.clone();
-    let found = reproduce_exactly(&mut session, &[&plan], MEASURED)?.ok_or_else(|| {
-        Failure::Suite(anyhow!(
-            "{id} did not reproduce in {MEASURED} runs of the shrunk plan"
-        ))
-    })?;
-    let seed = found.run.seed;
-    let how_often = format!(
-        " every time with `keyquake run --plan {} --exact {seed}`",
-        path.display()
-    );
-    let comment = comment(&session.subject, &how_often, path);
-    let subject = &session.subject;
-    plan.must
-        .get_or_insert_with(|| subject.must(subject.title()));
-    let trials = session.trials.done;
-    let run = session.close(true)?;
-    write_new(path, &comment, &plan)?;
-    println!(
-        "{id}: reproduces every time with seed {seed}; total trials: {trials}\nplan     {}",
-        path.display()
-    );
-    if let Some(run) = run {
-        println!("report   {}", run.join("report.html").display());
-    }
-    Ok(Done::Fine)
-}
-
-fn comment(subject: &Subject, how_often: &str, path: &Path) -> String {
+fn comment(subject: &Subject, how_often: Option<&str>, path: &Path) -> String {
     let what = keyquake_findings::shortened(&subject.what, SHOWN);
-    let mut lines = vec![format!("Reproduces {}{how_often}.", subject.id), what];
+    let headline = match how_often {
+        Some(text) => format!("Reproduces {} {text}.", subject.id),
+        None => format!(
+            "The plan of {}. Its reproduction rate is unknown.",
+            subject.id
+        ),
+    };
+    let mut lines = vec![headline, what];
     lines.extend(subject.builds.iter().map(|one| format!("Seen on {one}.")));
     lines.push(String::new());
     let is_built_in = keyquake_systems::facts(subject.plan.cluster.system).is_built_in;

@@ -46,11 +46,21 @@ pub fn shrink_keeps_the_fault_that_the_bug_needs(cli: &FakeCli) {
 }
 
 pub fn shrink_stops_at_its_time_limit(cli: &FakeCli) {
-    let (stdout, faults) = shrink(cli, "--parallel 6 --time 10s");
+    // Six trials of 15 s reproduce the finding, and no time remains for a cut or a measurement.
+    let (stdout, faults) = shrink(cli, "--parallel 6 --time 25s");
     assert_eq!(faults, ["pause", "partition-one", "kill"]);
-    // Six trials start before the time limit. The ten trials that measure the final reproduction rate are exempt from
-    // the limit.
-    assert_contains(&stdout, "total trials: 16\n");
+    assert_contains(
+        &stdout,
+        "in 6 of 6 trials of the search with the unchanged plan; total trials: 6\n",
+    );
+    assert_contains(&stdout, "ran out of time");
+
+    let too_short = cli.run("shrink plan.toml --time 1s");
+    assert_eq!(too_short.code, 3);
+    assert_contains(
+        &too_short.stdout,
+        "no trial finished with the unchanged plan",
+    );
 }
 
 pub fn replay_counts_the_trials_that_reproduce_the_finding(cli: &FakeCli) {

@@ -6,15 +6,19 @@ use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_plan::Plan;
 use keyquake_workloads::Load;
 
+use super::nodes::keep_three;
+
 /// How long clients keep running after the last fault. Some findings appear only then.
-const AFTERWARDS: Duration = Duration::from_secs(4);
+pub(super) const AFTERWARDS: Duration = Duration::from_secs(4);
 /// The minimum duration of a shrunk plan, and the minimum duration of a fault in it.
-const SHORTEST: Duration = Duration::from_secs(6);
+pub(super) const SHORTEST: Duration = Duration::from_secs(6);
 const SHORTEST_HOLD: Duration = Duration::from_secs(1);
 /// Shrinking tries to remove individual options of faults only once the schedule has at most this many entries.
 const FEW: usize = 4;
 /// The first fault is not moved before this time, so that clients are already running.
 const FIRST: Duration = Duration::from_secs(1);
+/// The longest time without an active entry in a plan without gaps.
+const GAP: Duration = Duration::from_secs(2);
 
 /// A simplification of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +81,18 @@ pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     parts.map(<[Cut]>::to_vec).collect()
 }
 
+/// Returns one group of simplifications for each workload, which removes all others.
+pub fn single_workloads(plan: &Plan) -> Vec<Vec<Cut>> {
+    let all = 0..plan.workloads.len();
+    let others = |kept| {
+        all.clone()
+            .filter(|at| *at != kept)
+            .map(Cut::Workload)
+            .collect()
+    };
+    all.clone().map(others).collect()
+}
+
 /// Applies simplifications to a plan. Returns `None` if they change nothing or make the plan invalid.
 pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     let mut next = plan.clone();
@@ -105,7 +121,8 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
                 entries[at + 1] = false;
             }
             Cut::Workload(at) => workloads[at] = false,
-            Cut::Nodes => next.cluster.nodes = next.cluster.nodes.min(3),
+            // This depends on the remaining entries.
+            Cut::Nodes => {}
             Cut::Spares => {
                 next.cluster.spares = 0;
                 next.cluster.collide = false;
@@ -128,15 +145,35 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     next.faults.retain(|_| left.next() == Some(true));
     let mut left = workloads.into_iter();
     next.workloads.retain(|_| left.next() == Some(true));
-    (next != *plan && !next.workloads.is_empty())
-        .then_some(next)
-        .and_then(runnable)
+    if cuts.contains(&Cut::Nodes) {
+        keep_three(&mut next)?;
+    }
+    if next == *plan || next.workloads.is_empty() {
+        return None;
+    }
+    forget_counts(&mut next);
+    runnable(next)
+}
+
+/// Removes the recorded counts, which don't hold for a different load or schedule. An entry that followed a snapshot
+/// still waits for one.
+pub(super) fn forget_counts(plan: &mut Plan) {
+    plan.writes = None;
+    let (nodes, has_interval) = (plan.all_nodes(), plan.cluster.snapshot_every.is_some());
+    for entry in &mut plan.faults {
+        let progress = &mut entry.progress;
+        progress.writes = None;
+        progress.snapshots = (has_interval && progress.snapshots > Some(0)).then_some(1);
+        progress.leader.take_if(|node| *node >= nodes);
+        progress.node.take_if(|node| *node >= nodes);
+    }
 }
 
 /// Returns a simplified plan if it is valid. It requires no invariants, because it may no longer exercise them, and
 /// would then stay inconclusive after the bug is fixed.
-fn runnable(mut plan: Plan) -> Option<Plan> {
+pub(super) fn runnable(mut plan: Plan) -> Option<Plan> {
     plan.require.clear();
+    plan.untried.clear();
     plan.check().is_ok().then_some(plan)
 }
 
@@ -168,12 +205,40 @@ pub fn until(plan: &Plan, seen_at: Duration) -> Option<Plan> {
     next.time = next.time.min((rounded(seen_at) + AFTERWARDS).max(SHORTEST));
     let end = keyquake_nemesis::validate(&next.faults, next.cluster.nodes, next.cluster.spares);
     next.time = next.time.max(end.ok()? + AFTERWARDS).min(plan.time);
+    next.writes = None;
     (next.time < plan.time).then_some(next).and_then(runnable)
 }
 
 /// Returns the plan without the idle time after its last fault.
 pub fn without_end(plan: &Plan) -> Option<Plan> {
     trim_duration(plan, plan.clone())
+}
+
+/// Shortens the periods in which no entry is active. Faults keep their durations and overlaps.
+pub(super) fn without_gaps(mut plan: Plan) -> Option<Plan> {
+    let (nodes, spares) = (plan.cluster.nodes, plan.cluster.spares);
+    let end = |entries: &[PlannedFault]| keyquake_nemesis::validate(entries, nodes, spares).ok();
+    let mut saved = Duration::ZERO;
+    for at in 0..plan.faults.len() {
+        if plan.faults[at].when.is_none() {
+            let latest = end(&plan.faults[..at])? + GAP;
+            saved = saved.max(plan.faults[at].at.saturating_sub(latest));
+            plan.faults[at].at -= saved;
+        }
+    }
+    if !plan.faults.is_empty() {
+        plan.time = plan
+            .time
+            .min((end(&plan.faults)? + AFTERWARDS).max(SHORTEST));
+    }
+    Some(plan)
+}
+
+/// Returns the plan without gaps, if that makes it noticeably shorter.
+pub fn compacted(plan: &Plan) -> Option<Plan> {
+    let mut next = without_gaps(plan.clone())?;
+    forget_counts(&mut next);
+    trim_duration(plan, next)
 }
 
 /// Returns the plan at twice the speed, with shorter faults and shorter gaps between them.
@@ -195,13 +260,14 @@ pub fn faster(plan: &Plan) -> Option<Plan> {
         }
     }
     if next.faults.is_empty() {
-        next.time = (next.time / 2).max(SHORTEST);
+        next.time = rounded(next.time / 2).max(SHORTEST);
     }
+    forget_counts(&mut next);
     trim_duration(plan, next)
 }
 
 /// Rounds down to a tenth of a second, so that the plan stays readable.
-fn rounded(time: Duration) -> Duration {
+pub(super) fn rounded(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64 / 100 * 100)
 }
 
@@ -212,6 +278,7 @@ fn trim_duration(before: &Plan, mut next: Plan) -> Option<Plan> {
         let end = keyquake_nemesis::validate(&next.faults, nodes.0, nodes.1).ok()?;
         next.time = next.time.min((end + AFTERWARDS).max(SHORTEST));
     }
+    next.writes = None;
     // A reduction of less than 10 % is not worth the extra trials.
     (next.time * 10 <= before.time * 9)
         .then_some(next)
@@ -252,11 +319,19 @@ mod tests {
     #[test]
     fn cuts_keep_the_plan_valid() {
         let plan = plan();
-        // Neither the nodes nor the workload can be removed, because a step targets n5 and every plan needs a workload.
+        // Every plan needs a workload.
         assert_eq!(
             cuts(&plan),
-            [Cut::Entry(0), Cut::Entry(1), Cut::Entry(2), Cut::Entry(3)]
+            [
+                Cut::Entry(0),
+                Cut::Entry(1),
+                Cut::Entry(2),
+                Cut::Entry(3),
+                Cut::Nodes
+            ]
         );
+        let smaller = without(&plan, &[Cut::Nodes]).unwrap();
+        assert_eq!(smaller.faults[3].target, Target::Nodes(vec![2]));
         let both = without(&plan, &[Cut::Entry(3), Cut::Nodes]).unwrap();
         assert_eq!((both.faults.len(), both.cluster.nodes), (3, 3));
     }

@@ -37,7 +37,7 @@ pub fn reproduce_exactly(
             |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < each;
         let plan = std::slice::from_ref(*plan);
         if session.trials.run(plan, &needs_more)?[0].shown > 0 {
-            return prove(session, &plan[0]).map(Some);
+            return prove(session, &plan[0]);
         }
     }
     Ok(None)
@@ -53,12 +53,13 @@ pub fn show_again(
     session.trials.left = 1;
     match session.trials.run_times(plan, 1)?.shown {
         0 => Ok(None),
-        _ => prove(session, plan).map(Some),
+        _ => prove(session, plan),
     }
 }
 
-/// Repeats the run that showed the finding, and checks that both runs produced identical output.
-fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<ExactFinding> {
+/// Repeats the run that showed the finding, and checks that both runs produced identical output. Returns `None` if
+/// the second run was stopped.
+fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<Option<ExactFinding>> {
     let first = shown(session)?;
     let seed = first.run.seed;
     print_timestamped(format_args!(
@@ -66,14 +67,17 @@ fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<ExactFinding> {
     ));
     use_seeds(session, std::iter::once(seed))?;
     session.trials.left = 1;
-    session.trials.run_times(plan, 1)?;
+    let repeated = session.trials.run_times(plan, 1)?;
+    if repeated.trials == 0 {
+        return Ok(None);
+    }
     let second = shown(session)?;
     ensure!(
-        first.run == second.run,
+        repeated.shown == 1 && first.run == second.run,
         "two runs with seed {seed} differ, so the VM is not deterministic on this host; use `keyquake replay` \
          without --exact"
     );
-    Ok(second)
+    Ok(Some(second))
 }
 
 /// Makes the following trials exact runs with these seeds.

@@ -9,17 +9,19 @@ use keyquake_plan::{Frequency, Plan};
 use keyquake_trials::ledger::Ledger;
 use keyquake_trials::work_dir::ledger_below;
 
+use super::observed::without_progress;
+
 /// The work directory of replay, shrink and bisect.
 pub const WORK_DIR: &str = ".repeat";
 
 /// Separates the plan from the job name in a key. No plan contains such a line.
 const JOB: &str = "\njob ";
 
-/// Returns the ledger key, which consists of the finding and the plan without its `[must]` table.
+/// Returns the ledger key, which consists of the finding and the plan without its `[must]` table and progress.
 fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     let plan = Plan {
         must: None,
-        ..plan.clone()
+        ..without_progress(plan.clone())
     };
     Ok(format!("{finding}\n{}", plan.to_toml()?))
 }

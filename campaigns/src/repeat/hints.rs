@@ -40,9 +40,13 @@ pub fn hints(subject: &Subject, parallel: u32, trials: u32) -> Vec<String> {
     hints
 }
 
-/// Returns the first target that depends on which node is the leader.
+/// Returns the first target that depends on which node is the leader, and has no recorded node.
 fn moving_target(plan: &Plan) -> Option<String> {
-    let mut targets = plan.faults.iter().map(|fault| &fault.target);
+    let mut targets = plan
+        .faults
+        .iter()
+        .filter(|fault| fault.progress.is_unknown())
+        .map(|fault| &fault.target);
     let moving = targets.find(|target| {
         matches!(
             target,

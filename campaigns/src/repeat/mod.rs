@@ -6,12 +6,16 @@
 
 pub mod binaries;
 pub mod bisect;
+pub mod candidates;
 pub mod cuts;
+pub mod difference;
 pub mod exact;
 pub mod frequencies;
 pub mod hints;
 pub mod kept_plan;
 pub mod merge;
+mod nodes;
+pub mod observed;
 pub mod rate;
 pub mod result;
 pub mod revisions;

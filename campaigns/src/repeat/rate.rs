@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 
 /// The false positive rate and the false negative rate of the sequential test.
 pub const ERROR: f64 = 0.05;
-/// The two hypotheses of the sequential test, as fractions of the original reproduction rate. At `USEFUL`, a finding
-/// still reproduces often enough. At `USELESS`, it reproduces too rarely.
-const USEFUL: f64 = 0.8;
-const USELESS: f64 = 0.2;
+/// The two hypotheses of the sequential test. A finding reproduces often enough at `USEFUL` times the original rate, and
+/// too rarely at `USELESS_ODDS` times the odds of that. Odds keep the test strict for a reliable finding, where it
+/// separates 90 % from 50 %, and short for a rare one.
+const USEFUL: f64 = 0.95;
+const USELESS_ODDS: f64 = 1.0 / 9.0;
 /// The z-score of a 95 % confidence interval.
 const DEVIATE: f64 = 1.96;
 /// The range to which an estimated rate is clamped. With a more extreme rate, a single trial would decide the
@@ -124,9 +125,11 @@ pub struct UsefulRate {
 impl UsefulRate {
     /// Creates a test relative to the rate of the original plan.
     pub fn beside(before: Tally) -> UsefulRate {
+        let useful = before.rate() * USEFUL;
+        let odds = USELESS_ODDS * useful / (1.0 - useful);
         UsefulRate {
-            useful: before.rate() * USEFUL,
-            useless: before.rate() * USELESS,
+            useful,
+            useless: odds / (1.0 + odds),
         }
     }
 

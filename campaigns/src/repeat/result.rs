@@ -26,6 +26,8 @@ pub struct ReplayResult {
     hints: Vec<String>,
     /// Whether the replay stopped at the first trial with the finding.
     pub until_found: bool,
+    /// How the first trial without the finding differed from the original run.
+    pub difference: Option<String>,
     /// The directory of a run that reproduced the finding, if one was kept.
     pub run: Option<PathBuf>,
     /// Messages that describe which results are missing from a sharded job.
@@ -64,6 +66,7 @@ impl ReplayResult {
             tally,
             hints,
             until_found: false,
+            difference: None,
             run: None,
             missing: Vec::new(),
         })
@@ -81,6 +84,11 @@ impl ReplayResult {
             return Ok((serde_json::to_string_pretty(&self.json(verdict))?, verdict));
         }
         let mut lines = vec![self.rate()];
+        lines.extend(
+            self.difference
+                .iter()
+                .map(|text| format!("first difference in a trial without the finding: {text}")),
+        );
         lines.extend(self.hints.iter().map(|hint| format!("try      {hint}")));
         if let Some(run) = &self.run {
             lines.push(format!("report   {}", run.join("report.html").display()));
@@ -127,6 +135,7 @@ impl ReplayResult {
             "finding": self.id, "shown": self.tally.shown, "valid": self.tally.valid, "trials": self.tally.trials,
             "low": low, "high": high, "as_expected": verdict.map(|verdict| verdict == Verdict::Valid),
             "verdict": verdict.map(Verdict::as_str), "run": self.run, "hints": self.hints, "lacks": self.missing,
+            "difference": self.difference,
         })
     }
 }

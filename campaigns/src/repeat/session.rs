@@ -65,14 +65,18 @@ impl Session {
         let trials = Trials {
             wanted: subject.id.clone(),
             parallel: Width::fixed(parallel.or(alone)).now as u32,
+            weighs_load: parallel.or(alone).is_none() && subject.plan.writes.is_some(),
             options: setup.options,
             progress: Arc::new(setup.progress),
             until_found: false,
             until: clock::now() + time,
+            cancels_late_trials: false,
             left: trials,
             done: 0,
             found: 0,
             shown: None,
+            reproductions: Vec::new(),
+            first_miss: None,
             share: None,
         };
         Ok(Session {

@@ -1,24 +1,34 @@
 //! Finds the smallest plan that still reproduces a finding.
 //!
-//! A cut is one simplification of the plan. First, each cut is tried in a single trial, and these trials run
-//! concurrently. The cuts that preserve the finding are then applied together, and a sequential test checks that the
-//! result still reproduces it. If it does not, the cuts are split in half, and each half is tried recursively. A long
-//! schedule makes trials slow, so shrinking starts by removing whole quarters of it.
+//! The search starts with the [`candidates`] that the finding's evidence suggests, and then applies cuts. A cut is one
+//! simplification of the plan. First, each cut is tried in a single trial, and these trials run concurrently. The cuts
+//! that preserve the finding are then applied together, and a sequential test checks that the result still reproduces
+//! it. If it does not, the cuts are split in half, and each half is tried recursively. The cuts that make trials cheaper
+//! come first.
 
+use std::slice::from_ref;
 use std::time::Duration;
 
 use keyquake_plan::Plan;
 
-use super::cuts::{Cut, cuts, faster, quarters, until, without, without_end};
+use super::candidates::candidates;
+use super::cuts::{Cut, compacted, cuts, faster, quarters, single_workloads, until, without};
+use super::observed::ObservedRun;
 use super::rate::{ERROR, StillShown, Tally, UsefulRate};
 use super::trials::PlanRunner;
 
-/// The number of trials that measure the rate of the finding in the original plan.
-const FIRST: u32 = 6;
+/// The number of trials in which a candidate must show the finding at least once.
+const ATTEMPTS: u32 = 3;
+/// The number of trials that estimate the rate of a candidate.
+const SAMPLE: u32 = 6;
+/// A candidate with this rate makes the larger ones unnecessary.
+const RELIABLE: f64 = 0.8;
 /// The number of seeds to try for a smaller plan.
 const SEEDS: u32 = 4;
 /// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
 const FIRST_MAX: u32 = 20;
+/// A plan without faults lasts this many times as long as its slowest reproduction.
+const TIME_MARGIN: f64 = 1.5;
 
 /// A search for the smallest plan.
 pub struct Shrinking<'a> {
@@ -28,7 +38,6 @@ pub struct Shrinking<'a> {
     /// The trial counts that led to `plan` being chosen. They overestimate its reproduction rate, because a plan that
     /// reproduced the finding more often by chance is more likely to be chosen.
     pub tally: Tally,
-    pub seen_at: Option<Duration>,
     /// Whether the trials are exact runs, which can be reproduced from a seed.
     pub is_exact: bool,
     /// Called with each smaller plan.
@@ -36,20 +45,10 @@ pub struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// Simplifies the plan until no simplification is left or the trial budget is exhausted. Returns false if the
-    /// finding does not reproduce at all.
-    pub fn shrink(&mut self) -> anyhow::Result<bool> {
-        // The part of the plan after the finding rarely matters, and dropping it shortens all further trials.
-        let original = self.plan.clone();
-        let short = self
-            .seen_at
-            .and_then(|seen_at| until(&original, seen_at))
-            .or_else(|| without_end(&original));
-        if self.is_exact {
-            self.find_seed(short, original)?
-        } else {
-            self.find_rate(short, original)?
-        }
+    /// Simplifies the plan until no simplification is left or the budget is exhausted. Returns false if no trial
+    /// reproduced the finding.
+    pub fn shrink(&mut self, original: &ObservedRun) -> anyhow::Result<bool> {
+        self.choose_start(original)?;
         let first = self.tally;
         if first.shown == 0 {
             return Ok(false);
@@ -59,14 +58,17 @@ impl Shrinking<'_> {
         } else {
             StillShown::Often(UsefulRate::beside(first))
         };
+        self.cut(single_workloads(&self.plan), test)?;
         while self.cut(quarters(&self.plan), test)? {
-            self.try_plan(faster, test)?;
+            self.try_plan(compacted(&self.plan), test)?;
         }
-        while self.try_plan(faster, test)? {}
         // A single trial can easily miss a rare finding, so allow several rounds without progress.
-        let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).ceil() as u32;
+        let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).round() as u32;
         let mut in_vain = 0;
         while in_vain < rounds && !self.trials.is_exhausted() {
+            if in_vain == 0 {
+                self.shorten(test)?;
+            }
             let single = cuts(&self.plan).into_iter().map(|cut| vec![cut]);
             if self.cut(single.collect(), test)? {
                 in_vain = 0
@@ -74,45 +76,78 @@ impl Shrinking<'_> {
                 in_vain += 1
             }
         }
-        while self.try_plan(faster, test)? {}
         Ok(true)
     }
 
-    /// Chooses the plan to start shrinking from, and measures its reproduction rate. `short` is the plan truncated
-    /// after the finding. It is chosen if at least half of its trials reproduce the finding, and otherwise `original`
-    /// is.
-    fn find_rate(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
-        if let Some(short) = short {
-            self.tally = self.trials.run_times(&short, FIRST)?;
-            self.plan = short;
-        }
-        if 2 * self.tally.shown < FIRST {
-            let needs_more = |tally: Tally, in_progress| {
-                tally.trials + in_progress < if tally.shown == 0 { FIRST_MAX } else { FIRST }
-            };
-            self.plan = original;
-            let plans = std::slice::from_ref(&self.plan);
-            self.tally = self.trials.run(plans, &needs_more)?[0];
-            return Ok(());
-        }
-        (self.on_shrunk)(&self.plan);
-        Ok(())
-    }
-
-    /// Chooses the plan to start shrinking from, and searches for a seed that reproduces the finding with it. Tries
-    /// `short`, the plan truncated after the finding, before `original`.
-    fn find_seed(&mut self, short: Option<Plan>, original: Plan) -> anyhow::Result<()> {
-        let short = short.map(|plan| (plan, SEEDS));
-        for (plan, most) in short.into_iter().chain([(original, FIRST_MAX)]) {
-            let needs_more =
-                |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < most;
-            self.tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
-            self.plan = plan;
-            if self.tally.shown > 0 {
+    /// Adopts the candidate that reproduces the finding most often. The original plan, whose trials are the slowest,
+    /// runs only if no candidate does.
+    fn choose_start(&mut self, original: &ObservedRun) -> anyhow::Result<()> {
+        for tier in candidates(&self.plan, original) {
+            let attempts = if self.is_exact { SEEDS } else { ATTEMPTS };
+            let mut shown = Vec::from_iter(self.sample(&tier, attempts)?.into_iter().zip(tier));
+            shown.retain(|(tally, _)| tally.shown > 0);
+            shown.sort_by_key(|(_, plan)| (plan.faults.len(), plan.time));
+            let before = self.tally;
+            for (tally, plan) in shown {
+                // The lower bound prefers 5 of 6 trials to 1 of 1, which remains if the time runs out.
+                if tally.interval().0 > self.tally.interval().0 {
+                    (self.plan, self.tally) = (plan, tally);
+                }
+            }
+            if self.tally != before {
                 (self.on_shrunk)(&self.plan);
+            }
+            // An unreliable candidate is compared with one more tier.
+            if before.shown > 0
+                || self.tally.rate() >= RELIABLE
+                || self.is_exact && self.tally.shown > 0
+            {
                 break;
             }
         }
+        if self.tally.shown == 0 {
+            let plan = self.plan.clone();
+            self.tally = self.sample(from_ref(&plan), FIRST_MAX)?[0];
+        }
+        Ok(())
+    }
+
+    /// Runs each plan until it reproduces the finding, at most `attempts` times, and then estimates its rate.
+    fn sample(&mut self, plans: &[Plan], attempts: u32) -> anyhow::Result<Vec<Tally>> {
+        let needs_more =
+            |tally: Tally, in_progress| tally.shown == 0 && tally.trials + in_progress < attempts;
+        let mut tallies = self.trials.run(plans, &needs_more)?;
+        let mut order = Vec::from_iter(plans.iter().zip(&mut tallies));
+        order.retain(|(_, tally)| tally.shown > 0 && !self.is_exact);
+        order.sort_by_key(|(plan, tally)| {
+            (tally.trials - tally.shown, plan.faults.len(), plan.time)
+        });
+        for (plan, tally) in order {
+            // Trials of several workloads are better spent on removing some.
+            if plan.workloads.len() == 1 {
+                *tally += self
+                    .trials
+                    .run_times(plan, SAMPLE.saturating_sub(tally.trials))?;
+            }
+            if tally.shown == tally.trials {
+                break;
+            }
+        }
+        Ok(tallies)
+    }
+
+    /// Reduces the duration of the plan.
+    fn shorten(&mut self, test: StillShown) -> anyhow::Result<()> {
+        let runs = self.trials.reproductions(&self.plan);
+        let times: Option<Vec<Duration>> = runs.iter().map(|run| run.seen_at(&self.plan)).collect();
+        let slowest = times.into_iter().flatten().max();
+        if let Some(slowest) = slowest.filter(|_| self.plan.faults.is_empty()) {
+            // Halving the time until the test fails would leave a plan that barely passes it.
+            self.try_plan(until(&self.plan, slowest.mul_f64(TIME_MARGIN)), test)?;
+            return Ok(());
+        }
+        self.try_plan(compacted(&self.plan), test)?;
+        while self.try_plan(faster(&self.plan), test)? {}
         Ok(())
     }
 
@@ -162,15 +197,8 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    fn try_plan(
-        &mut self,
-        change: fn(&Plan) -> Option<Plan>,
-        test: StillShown,
-    ) -> anyhow::Result<bool> {
-        match change(&self.plan) {
-            Some(plan) => self.take(plan, test),
-            None => Ok(false),
-        }
+    fn try_plan(&mut self, plan: Option<Plan>, test: StillShown) -> anyhow::Result<bool> {
+        plan.map_or(Ok(false), |plan| self.take(plan, test))
     }
 
     /// Adopts `plan` if it shows the finding often enough, and returns whether it did.
@@ -184,8 +212,11 @@ impl Shrinking<'_> {
             };
             test.decide(tally).is_none() && test.decide(projected) != Some(true)
         };
-        let tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
-        let is_taken = test.decide(tally) == Some(true);
+        let tally = self.trials.run(from_ref(&plan), &needs_more)?[0];
+        // If the budget ends the test, keep a plan that has reproduced the finding repeatedly and without a miss.
+        let is_taken = test
+            .decide(tally)
+            .unwrap_or(tally.shown == tally.trials && tally.shown > 1);
         if is_taken {
             (self.plan, self.tally) = (plan, tally);
             (self.on_shrunk)(&self.plan);
@@ -235,6 +266,10 @@ mod tests {
         fn is_exhausted(&self) -> bool {
             self.done > 2_000
         }
+
+        fn reproductions(&self, _: &Plan) -> Vec<&ObservedRun> {
+            Vec::new()
+        }
     }
 
     /// Shrinks a plan without faults. Returns whether the finding reproduced, and the number of trials.
@@ -250,19 +285,21 @@ mod tests {
         let mut shrinking = Shrinking {
             plan: Plan::parse(text).unwrap(),
             tally: Tally::default(),
-            seen_at: None,
             is_exact,
             trials: &mut store,
             on_shrunk: &|_| {},
         };
-        (shrinking.shrink().unwrap(), store.done)
+        (
+            shrinking.shrink(&ObservedRun::default()).unwrap(),
+            store.done,
+        )
     }
 
     #[test]
     fn exact_shrink_skips_the_rate_measurement() {
         let [exact, timed] = [true, false].map(|is_exact| shrink_small_plan(100, 1, is_exact));
         assert!(exact.0 && timed.0);
-        assert!(exact.1 + FIRST - 1 <= timed.1, "{exact:?} {timed:?}");
+        assert!(exact.1 + SAMPLE - 1 <= timed.1, "{exact:?} {timed:?}");
     }
 
     #[test]
@@ -270,7 +307,7 @@ mod tests {
         let shrunk = (0..100).filter(|seed| shrink_small_plan(20, *seed, false).0);
         assert!(shrunk.count() >= 95);
         let (reproduced, trials) = shrink_small_plan(0, 1, false);
-        assert!(!reproduced && trials <= FIRST + FIRST_MAX, "{trials}");
+        assert!(!reproduced && trials <= ATTEMPTS + FIRST_MAX, "{trials}");
     }
 
     #[test]
@@ -301,12 +338,11 @@ mod tests {
             let mut shrinking = Shrinking {
                 plan: Plan::parse(&text).unwrap(),
                 tally: Tally::default(),
-                seen_at: None,
                 is_exact: false,
                 trials: &mut store,
                 on_shrunk: &|_| {},
             };
-            if shrinking.shrink().unwrap() {
+            if shrinking.shrink(&ObservedRun::default()).unwrap() {
                 let left: Vec<_> = shrinking
                     .plan
                     .faults

@@ -2,7 +2,6 @@
 //! occurred.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use keyquake_findings::is_timing_related;
@@ -11,6 +10,7 @@ use keyquake_results::{ExactRun, RunDir, RunInfo, Runs};
 use keyquake_trials::read::read_trial;
 
 use super::binaries::binaries_of;
+use super::observed::{ObservedRun, with_progress};
 use crate::findings::find::find;
 use crate::findings::tracked::TrackedFinding;
 
@@ -22,8 +22,8 @@ pub struct Subject {
     pub id: String,
     /// The invariant, the anomaly and the explanation.
     pub what: String,
-    /// The time of the finding in the run, if it has one.
-    pub seen_at: Option<Duration>,
+    /// What the original run observed. It is empty if the user specified a plan file.
+    pub observed: ObservedRun,
     /// Whether host load can also cause the finding.
     pub is_timing_related: bool,
     /// The nodes' builds, as release and digest.
@@ -39,25 +39,26 @@ impl Subject {
     /// `[must]`.
     ///
     /// If `name` is a run, `finding` selects one of its findings, and defaults to the first. If `name` is a finding,
-    /// its shortest run is used, unless `exact` is set and an exact run exists.
+    /// its shortest run is used, unless `is_exact` is set and an exact run exists.
     pub fn read(
         results: &Path,
         name: &str,
         finding: Option<&str>,
-        exact: bool,
+        is_exact: bool,
     ) -> anyhow::Result<Subject> {
         if name.ends_with(".toml") {
             return Subject::of_plan(Path::new(name));
         }
         if is_finding(name) {
             let tracked = find(results, name)?;
-            let exact = exact.then(|| exact_run(results, &tracked)).flatten();
+            let exact = is_exact.then(|| exact_run(results, &tracked)).flatten();
             let shortest = || Runs::at(results).find(&tracked.shortest);
             let run = exact.map_or_else(shortest, Ok)?;
-            return Subject::of_run(&run, Some(&tracked.id));
+            return Subject::of_run(&run, Some(&tracked.id), is_exact);
         }
         let run = Runs::at(results).find(name)?;
-        Subject::of_run(&run, finding).with_context(|| format!("cannot replay run {}", run.id()))
+        Subject::of_run(&run, finding, is_exact)
+            .with_context(|| format!("cannot replay run {}", run.id()))
     }
 
     fn of_plan(path: &Path) -> anyhow::Result<Subject> {
@@ -77,7 +78,7 @@ impl Subject {
         Ok(Subject {
             name,
             parallel: 1,
-            seen_at: None,
+            observed: ObservedRun::default(),
             is_timing_related: is_timing_related(anomaly),
             id: must.show,
             what: must.what,
@@ -87,7 +88,7 @@ impl Subject {
         })
     }
 
-    fn of_run(run: &RunDir, wanted: Option<&str>) -> anyhow::Result<Subject> {
+    fn of_run(run: &RunDir, wanted: Option<&str>, is_exact: bool) -> anyhow::Result<Subject> {
         let record = read_trial(run)?.context("the run has no verdict")?;
         let shown: Vec<String> = (record.occurrences.iter())
             .map(|one| one.signature.id())
@@ -103,16 +104,20 @@ impl Subject {
             ),
             _ => anyhow!("the run has no findings to reproduce"),
         })?;
+        let plan = Plan::parse(&run.read_plan()?)?;
+        let observed = ObservedRun::read(run, &plan, &occurrence.signature.id())?;
+        // The seed of an exact run reproduces it only with an unchanged plan.
+        let plan = with_progress(plan, observed.progress.as_ref().filter(|_| !is_exact));
         Ok(Subject {
             name: wanted.unwrap_or(run.id()).to_owned(),
             parallel: record.note.parallel,
-            plan: Plan::parse(&run.read_plan()?)?,
+            plan,
             id: occurrence.signature.id(),
             what: format!(
                 "{} {}: {}",
                 occurrence.invariant, occurrence.anomaly, occurrence.explanation
             ),
-            seen_at: occurrence.time_ns.map(Duration::from_nanos),
+            observed,
             is_timing_related: occurrence.is_timing_related(),
             builds: record.builds,
             run: Some(run.read_run()?),

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
+use keyquake_results::RunDir;
 use keyquake_runner::{RunOptions, with_causes};
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue, run_all};
 use keyquake_trials::plan_features::features;
@@ -17,12 +18,17 @@ use keyquake_trials::width::Width;
 use keyquake_trials::work_dir::remove;
 use keyquake_trials::{TrialRecord, clock};
 
+use super::observed::ObservedRun;
 use super::rate::Tally;
 use super::shard::ReplayWork;
 use crate::share::uploads::Uploads;
 
 /// The command fails after this many consecutive trials without a verdict.
 const FAILURES: usize = 3;
+/// The least time in which a trial can reproduce a finding.
+const TRIAL_MIN: Duration = Duration::from_secs(8);
+/// The operations per second, times the number of nodes, that count as one of the default concurrent trials.
+const LOAD_PER_TRIAL: f64 = 600.0;
 
 /// Decides whether a plan needs another trial, given its results so far and its number of running trials.
 pub type NeedsMore<'a> = dyn Fn(Tally, u32) -> bool + 'a;
@@ -39,6 +45,9 @@ pub trait PlanRunner {
 
     /// Returns whether the time limit or the trial budget is exhausted.
     fn is_exhausted(&self) -> bool;
+
+    /// Returns the runs of a plan that showed the finding.
+    fn reproductions(&self, plan: &Plan) -> Vec<&ObservedRun>;
 }
 
 /// The trials of one command.
@@ -46,12 +55,17 @@ pub struct Trials {
     /// The ID of the finding.
     pub wanted: String,
     pub parallel: u32,
+    /// Whether a plan with a heavy load counts as several trials. Trials that wait for the store's progress gain nothing
+    /// from overloading the host.
+    pub weighs_load: bool,
     pub options: RunOptions,
     pub progress: Arc<TrialProgress>,
     /// Whether the first trial that shows the finding stops all others.
     pub until_found: bool,
     /// The deadline for starting trials.
     pub until: Instant,
+    /// Whether trials must also end by the deadline.
+    pub cancels_late_trials: bool,
     /// The remaining trial budget.
     pub left: u32,
     /// The number of finished trials.
@@ -60,17 +74,52 @@ pub struct Trials {
     pub found: u32,
     /// The last run that showed the finding.
     pub shown: Option<PathBuf>,
+    /// The trials that showed the finding.
+    pub reproductions: Vec<(Plan, ObservedRun)>,
+    /// The first trial that did not.
+    pub first_miss: Option<ObservedRun>,
     /// Uploads results to the shared results location, if the replay is sharded.
     pub share: Option<Uploads<ReplayWork>>,
 }
 
+impl Trials {
+    /// Returns whether it is too late to start another trial.
+    pub fn is_out_of_time(&self) -> bool {
+        clock::now() + TRIAL_MIN * u32::from(self.cancels_late_trials) >= self.until
+    }
+
+    /// Returns the number of concurrent trials that one trial of this plan counts as.
+    fn weight(&self, plan: &Plan) -> u32 {
+        let rate: f64 = plan.workloads.iter().map(|one| one.rate).sum();
+        let weight = (rate * f64::from(plan.cluster.nodes) / LOAD_PER_TRIAL).ceil() as u32;
+        if self.weighs_load {
+            weight.clamp(1, self.parallel)
+        } else {
+            1
+        }
+    }
+
+    /// Returns how many trials of this plan run concurrently.
+    pub fn concurrency(&self, plan: &Plan) -> u32 {
+        self.parallel / self.weight(plan)
+    }
+}
+
 impl PlanRunner for Trials {
+    fn reproductions(&self, plan: &Plan) -> Vec<&ObservedRun> {
+        let of_plan = self.reproductions.iter().filter(|(other, _)| other == plan);
+        of_plan.map(|(_, run)| run).collect()
+    }
+
     fn is_exhausted(&self) -> bool {
-        self.options.stop.is_stopped() || self.left == 0 || clock::now() >= self.until
+        self.options.stop.is_stopped() || self.left == 0 || self.is_out_of_time()
     }
 
     fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {
-        let (options, progress) = (self.options.clone(), self.progress.clone());
+        let (mut options, progress) = (self.options.clone(), self.progress.clone());
+        if self.cancels_late_trials {
+            options.stop = options.stop.with_deadline(self.until);
+        }
         let width = Width::fixed(Some(self.parallel));
         let mut round = Round {
             plans,
@@ -97,7 +146,7 @@ impl TrialQueue for Round<'_> {
     /// The index of the plan.
     type About = usize;
     /// `None` if the trial was stopped.
-    type Result = Result<Option<(TrialRecord, PathBuf)>, String>;
+    type Result = Result<Option<(TrialRecord, RunDir)>, String>;
 
     fn next(&mut self) -> anyhow::Result<NextTrial<usize>> {
         if self.trials.is_exhausted() {
@@ -112,6 +161,13 @@ impl TrialQueue for Round<'_> {
         let Some(at) = next.map(|(at, _)| at) else {
             return Ok(NextTrial::Nothing);
         };
+        let running = self.plans.iter().zip(&self.tallies);
+        let load: u32 = running
+            .map(|(plan, (_, in_progress))| in_progress * self.trials.weight(plan))
+            .sum();
+        if load + self.trials.weight(&self.plans[at]) > self.trials.parallel {
+            return Ok(NextTrial::Nothing);
+        }
         self.tallies[at].1 += 1;
         self.trials.left -= 1;
         let plan = self.plans[at].clone();
@@ -123,9 +179,8 @@ impl TrialQueue for Round<'_> {
             return Ok(None);
         };
         let run = run.map_err(|error| error.to_string())?;
-        let dir = run.folder.path().to_owned();
-        let record = read_finished(&dir).map_err(|error| with_causes(&error))?;
-        Ok(Some((record, dir)))
+        let record = read_finished(run.folder.path()).map_err(|error| with_causes(&error))?;
+        Ok(Some((record, run.folder)))
     }
 
     fn name(trial: &Trial<usize>) -> String {
@@ -142,7 +197,7 @@ impl TrialQueue for Round<'_> {
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
         let (tally, in_progress) = &mut self.tallies[trial.about];
         *in_progress -= 1;
-        let (record, run_dir) = match result {
+        let (record, run) = match result {
             Ok(None) => return Ok(()),
             Ok(Some(finished)) => finished,
             Err(reason) => {
@@ -155,12 +210,20 @@ impl TrialQueue for Round<'_> {
             }
         };
         self.failures = 0;
+        let run_dir = run.path().to_owned();
         if self.trials.until_found && self.trials.found > 0 {
             // Another trial has already shown the finding, and this one finished before it could be stopped. Discard
             // it.
             return remove(&run_dir);
         }
         let shows = record.find(&self.trials.wanted).is_some();
+        let observe = || ObservedRun::read(&run, &trial.plan, &self.trials.wanted);
+        if shows {
+            let observed = observe()?;
+            self.trials.reproductions.push((trial.plan, observed));
+        } else if self.trials.first_miss.is_none() {
+            self.trials.first_miss = Some(observe()?);
+        }
         let one = Tally {
             shown: u32::from(shows),
             valid: u32::from(record.verdict == Some(Verdict::Valid)),

@@ -108,7 +108,7 @@ impl<'a> Defect<'a> {
 
     /// Whether the defect is an incorrect response to a client. Such a defect is not blamed on the node in the finding,
     /// which is merely the node that the client happened to contact.
-    fn is_of_clients(&self) -> bool {
+    pub fn is_of_clients(&self) -> bool {
         matches!(
             self.name.kind,
             Kind::Responses(_)

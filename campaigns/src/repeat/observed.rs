@@ -1,0 +1,73 @@
+//! What one run observed of a finding and its circumstances.
+
+use std::time::Duration;
+
+use keyquake_check::name_findings;
+use keyquake_findings::Involvement;
+use keyquake_plan::Plan;
+use keyquake_record::{RecordedRun, Timeline};
+use keyquake_results::{RunDir, RunProgress};
+
+/// Each part is empty if the run predates it, or if its data was deleted.
+#[derive(Clone, Debug, Default)]
+pub struct ObservedRun {
+    pub timeline: Timeline,
+    pub progress: Option<RunProgress>,
+    pub involvement: Involvement,
+}
+
+impl ObservedRun {
+    pub fn read(run: &RunDir, plan: &Plan, finding: &str) -> anyhow::Result<ObservedRun> {
+        let recorded = RecordedRun::read_timeline(&run.history()).ok();
+        let involvement = run.read_verdict().ok().and_then(|mut judgement| {
+            let context = name_findings(&mut judgement, run, plan, recorded.as_ref());
+            Involvement::of(&judgement, &context, finding)
+        });
+        Ok(ObservedRun {
+            timeline: recorded.map(|run| run.timeline).unwrap_or_default(),
+            progress: run.read_run()?.progress,
+            involvement: involvement.unwrap_or_default(),
+        })
+    }
+
+    /// Returns the time of the violation in terms of the plan, which excludes the delays of earlier entries.
+    pub fn seen_at(&self, plan: &Plan) -> Option<Duration> {
+        let seen_ns = *self.involvement.period_ns.as_ref()?.end();
+        let entries = (0..)
+            .zip(&plan.faults)
+            .filter(|(_, entry)| entry.when.is_none());
+        let mut seen_at = Duration::from_nanos(seen_ns.saturating_sub(self.timeline.main_ns?));
+        for (number, entry) in entries {
+            let interval = self.timeline.faults.get(&number);
+            match interval.and_then(|one| seen_ns.checked_sub(one.start_ns())) {
+                Some(since_ns) => seen_at = entry.at + Duration::from_nanos(since_ns),
+                None => {
+                    return Some(seen_at.min(entry.at.saturating_sub(Duration::from_millis(1))));
+                }
+            }
+        }
+        Some(seen_at)
+    }
+}
+
+/// Returns a plan that waits for the recorded progress of one of its runs.
+pub fn with_progress(mut plan: Plan, recorded: Option<&RunProgress>) -> Plan {
+    if let Some(recorded) = recorded {
+        for (entry, progress) in plan.faults.iter_mut().zip(&recorded.faults) {
+            entry.progress = *progress;
+        }
+        // A run that ended early would have continued at the same rate.
+        let planned_ms = (plan.time.as_millis() as u64).max(recorded.ms);
+        plan.writes = (recorded.writes * planned_ms).checked_div(recorded.ms);
+    }
+    plan
+}
+
+/// Returns a plan that depends only on its times.
+pub fn without_progress(mut plan: Plan) -> Plan {
+    plan.writes = None;
+    for entry in &mut plan.faults {
+        entry.progress = Default::default();
+    }
+    plan
+}
