@@ -5,6 +5,18 @@
 //! Each process is a [`session`], which [`uploads`] writes to a [`store`] while the trials run. [`results`] reads the
 //! sessions back, and [`jobs`] groups them by job and shard. [`planned`] resumes and validates jobs with a fixed set of
 //! trials. Each command defines the content of its sessions, and how they are merged.
+//!
+//! A share holds these objects. Run IDs have a random suffix to keep them unique.
+//!
+//! - `jobs/JOB/SESSION/session.json`: `job`, `shard`, `campaign`, `machine`, `began`, `seen`, `is_done`; updated after
+//!   every trial and once a minute
+//! - `jobs/JOB/SESSION/trials-0001.json.zst`: `format`, up to 250 `trials`, and the IDs of the uploaded runs (`stored`)
+//! - `data/ID.tar.zst`: a run's histories, `nodes`, `logs`, `evidence` and `certificates`
+//! - `runs/ID.tar.zst`: the run's remaining files
+//! - `gates/JOB/SHARD-SESSION.json`: a gate's definition (`outline`), its results (`done`) and its comparisons with the
+//!   previous release (`compared`)
+//! - `gates/JOB/runs/`, `gates/JOB/data/`: the archives of the gate's runs, except the `data` archives of valid runs
+//! - `replays/JOB/SHARD-SESSION.json`: a replay's plan and trial count (`outline`), and results by run ID (`done`)
 
 pub mod archive;
 mod credentials;

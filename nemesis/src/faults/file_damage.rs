@@ -3,6 +3,9 @@
 //! From then on, the node is allowed to exit or stop serving at any time. It is never restored from a copy or given an
 //! empty disk. That would be unsafe, because the node may have voted or acknowledged log entries even if it never
 //! served a client.
+//!
+//! If the restarted node exits or serves nothing for 10 s, and has not changed the file, the damage is undone and the
+//! node is restarted once more. After any other failure, it stays down.
 
 use std::io;
 use std::sync::Arc;

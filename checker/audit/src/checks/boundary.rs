@@ -1,5 +1,8 @@
 //! Checks ENC-BOUNDARY: a Raft log entry is encrypted if and only if it comes after the cutover, which is the entry
 //! that enables Raft log encryption.
+//!
+//! A plaintext entry after the cutover is allowed only if it was never committed, since it may have raced with the
+//! call.
 
 use std::collections::BTreeMap;
 

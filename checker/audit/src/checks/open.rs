@@ -1,4 +1,16 @@
 //! Checks ENC-OPEN: every envelope decrypts with the key named in its header and the associated data for its location.
+//!
+//! The anomaly names the cause of a failure:
+//!
+//! - Modified bytes: `header-changed`, `key-id-changed`, `nonce-changed`, `ciphertext-changed`, `tag-changed`,
+//!   `value-header-changed`, `row-key-changed`, `row-malformed`.
+//! - Wrong location: `moved`, `raft-envelope-in-storage`, `storage-envelope-in-log`.
+//! - Wrong key or associated data: `sealed-under-another-key`, `binding-incomplete`, `key-missing-here` (this node's
+//!   sidecar lacks the key, and the node is not merely behind its rotation), `key-unknown`, `key-does-not-unwrap`.
+//! - Corrupt files: `snapshot-damaged`, `table-damaged`, `table-log-damaged`, `log-damaged`. A partial write at the end
+//!   of a log is allowed, because a crash can leave one.
+//! - Other: `too-short`, `does-not-open`, `does-not-decompress`, `undiagnosed` (after 50 failures, only the first 5 per
+//!   node, key and kind of file are diagnosed).
 
 use std::collections::{BTreeMap, BTreeSet};
 

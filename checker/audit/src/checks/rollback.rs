@@ -7,6 +7,16 @@
 //! copy of a node's files has at least the applied index of an earlier copy, none of its rows may be older. A lower
 //! applied index is legal if the node restarted in between, because it may have started from a snapshot. The log must
 //! always cover the applied index.
+//!
+//! The anomalies are:
+//!
+//! - `state-went-back`: the applied index decreased without a restart.
+//! - `row-went-back`, `row-came-back`, `row-gone`: a row has reverted, reappeared after its deletion, or disappeared,
+//!   although the applied index did not decrease.
+//! - `row-not-as-logged`: a row in the reference store differs from the last applied write to its key.
+//! - `log-went-back`: the Raft log ends before the applied index, and no snapshot is being installed.
+//! - `table-not-as-listed`, `table-replaced`, `manifest-went-back`: an elastickv table has changed or does not match
+//!   the storage engine's manifest, or the manifest was rolled back.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,16 @@
 //! Distinguishes formats that are newer than the audit from damage, and tracks the invariants that they leave unchecked.
+//!
+//! - An envelope with an unknown version or flag that authenticates makes CONV and the checks of envelopes, nonces and
+//!   key use inconclusive.
+//! - If an unknown version does not authenticate, but names a known key or is at most `0x0f`, ENC-PLAIN is inconclusive
+//!   too.
+//! - An unknown log entry header, or an unknown first byte of a payload that must be encrypted, affects all of these
+//!   and ENC-BOUNDARY.
+//! - An unknown opcode in a decrypted entry, or before the Raft cutover, makes CONV, ENC-ROTATE and ROL-STARTUP-ROTATE
+//!   inconclusive.
+//!
+//! An envelope that decrypts once its version and flag are restored violates ENC-OPEN, as do any other bytes in an
+//! encrypted row. A readable client value, or at most 16 bytes, in place of an envelope is a violation too.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -2,6 +2,20 @@
 //!
 //! The effect of a fault follows from its kind and from the links that it cuts. Only the probe records when an operator
 //! step takes a process down, so the effect of a step is unknown in a run without the probe.
+//!
+//! These nodes must serve during each fault or step:
+//!
+//! - `kill`, `restart`, `pause` and `power-loss`: all other nodes.
+//! - A partition, or `network-hold` on all packets between nodes: a majority whose nodes can reach each other in both
+//!   directions. In a partial partition, these are the nodes that can reach the leader.
+//! - Other network faults: the leader and the nodes with intact links to it and to the clients, if they are a majority.
+//! - `clock` and operator steps: all running nodes, except one that is joining or leaving. The same applies to KMS
+//!   faults, if none of them overlaps a step or another kind of fault.
+//! - Crash and pause loops, resource limits, disk faults, `task` and other KMS faults: all other nodes, as soon as one
+//!   of them leads.
+//! - A fault with `answers-to`, a step that halts nodes, or an outage by design: none.
+//!
+//! A node that exits by itself still has to serve while no fault or step is active.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,14 @@
 //! Measures gaps against the requirements, and groups those that exceed the recovery bound into outages.
+//!
+//! - Only the time in which the store must serve counts. The timer restarts when a fault, step or exit disrupts the
+//!   leader or the majority, so a failover may take one bound.
+//! - Fault-free time also adds up across faults, so frequent faults cannot hide an outage. The first bound after a
+//!   fault on a majority is not added. Likewise, time during faults adds up until a request succeeds during one, except
+//!   for failovers.
+//!
+//! CPU starvation does not count toward the bound. It does not excuse an outage that never ends, lasts 45 s and twice
+//! the bound, and consists mostly of rejections. Nor does it excuse `not-leader` errors while the probe succeeds on
+//! every node.
 
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -1,6 +1,13 @@
 //! Finds failures of a sequential workload that are too selective, or too late, to form an outage.
 //!
 //! A single client causes no conflicts, so a healthy store has no reason to reject its requests.
+//!
+//! - AVAIL reports `rejected` if three reads or three writes get an error, each between two successes on the same node
+//!   with no fault or step in between. Timeouts, and errors that keyquake recognizes as an election, a conflict,
+//!   overload or a configured size limit, do not count. With `large-values`, `register` repeats a rejected value on new
+//!   keys.
+//! - AVAIL is inconclusive if the last three writes failed, or if a node failed all of its three or more writes in a
+//!   plan without faults.
 
 use std::collections::BTreeMap;
 

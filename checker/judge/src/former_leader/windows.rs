@@ -2,6 +2,13 @@
 //!
 //! That takes a leader that a fault affected, and that may have been replaced. The other nodes forward requests, so
 //! their reads are exempt too while they can reach that leader and it has a successor.
+//!
+//! - A leader that was replaced, or isolated for at least 1 s, is exempt during the fault. It stays exempt until 1.5 s
+//!   after its next successful write, for at most one recovery bound.
+//! - Another node is exempt while it can reach the replaced leader, until 1.5 s after the fault.
+//!
+//! After a network fault, both periods last at least as long again as the fault, because TCP backs off. Kills and
+//! restarts excuse nothing. If the leader is unknown, every node that a fault affects for 1 s counts as replaced.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

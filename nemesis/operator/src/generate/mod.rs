@@ -4,6 +4,14 @@
 //! The model may allow several outcomes of a step. The generator assumes the first, which is the normal one, and
 //! chooses the next step accordingly. The actual outcomes are checked at run time. The timing leaves enough slack for a
 //! two-core host, and a step that overruns delays the following steps.
+//!
+//! Trials differ from single runs in these ways:
+//!
+//! - Half of their steps aim at the outcomes that the campaign has tested least often.
+//! - Without keys, they first send the calls that must be rejected: to a leader that is missing a setting, before the
+//!   bootstrap, and while a member is down or cannot encrypt. Once all of these have been tried, a third of them do.
+//! - They take snapshots more often.
+//! - If they are long enough, they finish with up to ten risky requests instead of one.
 
 mod calls;
 mod cutover;

@@ -3,6 +3,9 @@
 //! A schedule is a sequence of episodes, each of which has one or more faults and ends with a healed cluster. A trial
 //! repeats a few [`Pattern`]s of episodes many times, because most bugs appear only if a fault hits a narrow time
 //! window.
+//!
+//! If operator steps are enabled, a store file's steps alternate with the episodes. Where possible, a fault interrupts
+//! or overlaps each task. An online key rotation counts as a task on the leader.
 
 use std::time::Duration;
 
