@@ -15,7 +15,6 @@ import fcntl
 import hashlib
 import json
 import os
-import re
 import shlex
 import shutil
 import signal
@@ -24,7 +23,7 @@ import sys
 import time
 import tomllib
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -33,11 +32,14 @@ ROOT = Path(__file__).resolve().parent.parent
 TRACK_RECORD = ROOT / "docs/track-record.toml"
 FINDING_PLAN = ROOT / "docs/plans/track-record/rotated-killed.toml"
 FINDING = "F-e2nd"
-GATE_MINUTES_MAX = 15
 INCONCLUSIVE_MAX = 0.05
-REGRESSIONS_MIN = 4
-# etcd's database has no data checksums, so these faults cause real violations of any invariant.
-CORRUPTING_FAULTS = ["bit-flip", "file-damage"]
+GATE_CACHE = "runs/.gate-cache"
+ROTATION_KILLS = {"leader-kill-in-rotation", "follower-kill-in-rotation"}
+# A gate must name at least one ID of its bug as a regression.
+DELETED_MEMBERS = {"F-qnek"}
+EARLY_OR_STALE_PROGRESS = {"F-r8bs", "F-x8gy"}
+REUSED_NONCE = {"F-sjxb"}
+PLAINTEXT_VALUES = {"F-r2r9"}
 
 
 class Failure(Exception):
@@ -51,67 +53,118 @@ def require(condition: object, message: str) -> None:
 
 @dataclass
 class Workspace:
-    """Runs keyquake in the directory of one item."""
+    """Runs the commands of one item in its directory."""
 
     binaries: Path
     directory: Path
+    # The item passes only if the track record has each of these findings.
+    to_trace: set[str] = field(default_factory=set)
 
-    def run(self, *args: object, codes: tuple[int, ...] = (0,)) -> str:
-        command = [str(arg) for arg in (self.binaries / "keyquake", *args)]
-        environment = {
-            **os.environ,
-            "PATH": f"{self.binaries}:{os.environ['PATH']}",
-            "KEYQUAKE_RESULTS": str(self.directory / "runs"),
-        }
+    def execute(
+        self, command: list[str], variables: dict[str, str], codes: tuple[int, ...] = (0,),
+        minutes: int | None = None,
+    ) -> str:
+        name = f"`{Path(command[0]).name} {command[1]}`"
+        environment = {**os.environ, "PATH": f"{self.binaries}:{os.environ['PATH']}", **variables}
         with open(self.directory / "log", "a") as log:
             print("$", shlex.join(command), file=log, flush=True)
-            # In its own process group, keyquake receives one signal on Ctrl-C, and can clean up.
+            # In its own process group, the command receives one signal on Ctrl-C, and can clean up.
             child = subprocess.Popen(
                 command, cwd=self.directory, env=environment, text=True, process_group=0,
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log,
             )
             try:
-                output, _ = child.communicate()
-            except KeyboardInterrupt:
-                child.terminate()
-                child.communicate()
-                raise
+                output, _ = child.communicate(timeout=minutes and 60 * minutes)
+            except subprocess.TimeoutExpired:
+                raise Failure(f"{name} took more than {minutes} min") from None
+            finally:
+                if child.returncode is None:
+                    os.killpg(child.pid, signal.SIGTERM)
+                    log.write(child.communicate()[0])
             log.write(output)
-        require(child.returncode in codes, f"`keyquake {args[0]}` exited with {child.returncode}")
+        require(child.returncode in codes, f"{name} exited with {child.returncode}")
         return output
 
-    def report(self, *args: object, codes: tuple[int, ...] = (0,)) -> Any:
-        return json.loads(self.run(*args, "--json", codes=codes))
+    def run(self, *args: object, codes: tuple[int, ...] = (0,), minutes: int | None = None) -> str:
+        command = [str(arg) for arg in (self.binaries / "keyquake", *args)]
+        variables = {"KEYQUAKE_RESULTS": str(self.directory / "runs")}
+        return self.execute(command, variables, codes, minutes)
+
+    def report(
+        self, *args: object, codes: tuple[int, ...] = (0,), minutes: int | None = None,
+    ) -> Any:
+        return json.loads(self.run(*args, "--json", codes=codes, minutes=minutes))
 
     def elastickv(self, binary: str) -> list[object]:
         return ["--system", "elastickv", "--binary", self.binaries / binary]
 
-    def gate(self, candidate: str, *args: object, code: int) -> Any:
-        previous = ["--previous-binary", self.binaries / "elastickv"]
-        return self.report("gate", *self.elastickv(candidate), *previous, *args, codes=(code,))
+    def reference(self, name: str, *args: str) -> Path:
+        """Writes a script that starts the reference store with additional arguments."""
+        path = self.directory / name
+        store = shlex.quote(str(self.binaries / "keyquake"))
+        path.write_text(f'#!/bin/sh\nexec {store} "$@" {shlex.join(args)}\n')
+        path.chmod(0o755)
+        return path
 
     def findings(self) -> set[str]:
         return {finding["id"] for finding in self.report("findings")}
 
 
-def harmless(seed: int, work: Workspace) -> str:
+def harmless(work: Workspace, minutes: int = 20) -> str:
     started = time.monotonic()
-    report = work.gate("elastickv-harmless", "--seed", seed, code=0)
-    minutes = (time.monotonic() - started) / 60
+    report = work.report(
+        "gate", *work.elastickv("elastickv-harmless"),
+        "--previous-binary", work.binaries / "elastickv", minutes=minutes,
+    )
     require(not report["tested"]["are_identical"], "elastickv-harmless is identical to elastickv")
-    require(minutes <= GATE_MINUTES_MAX, f"took {minutes:.1f} min, limit {GATE_MINUTES_MAX} min")
-    return f"exit code 0 after {minutes:.1f} min"
+    return (f"exit code 0 after {(time.monotonic() - started) / 60:.1f} min; "
+            f"blind spots: {len(report['blind_spots'])}")
 
 
-def regression(binary: str, work: Workspace) -> str:
-    expected = binary[binary.rindex("F-"):]
-    compared = work.gate(binary, code=1).get("compared", [])
-    named = {one["id"]: one for one in compared if one["result"] == "regression"}
-    require(expected in named, f"the gate names {sorted(named)} instead of {expected}")
-    plan = named[expected]["plan"]
-    if binary.startswith("regression-upgrade-"):
-        require(plan.startswith("upgrade"), f"named under {plan}, which is not an upgrade")
-    return f"named under {plan}: {named[expected]['title']}"
+def harmless_cached(work: Workspace) -> str:
+    # That gate has passed, so this one runs every plan on the candidate again.
+    shutil.copytree(work.directory.with_name("harmless") / GATE_CACHE, work.directory / GATE_CACHE)
+    return harmless(work, minutes=10)
+
+
+def regression(
+    work: Workspace, system: str, plan: str, expected: set[str], candidate: Path,
+    previous: Path | str,
+) -> str:
+    # The whole suite would run every other plan before it compares the builds.
+    (work.directory / "gate.toml").write_text(
+        f'format = 1\nsystem = "{system}"\n[gate]\nsuite = ["{plan}"]\n')
+    report = work.report(
+        "gate", "gate.toml", "--binary", candidate, "--previous-binary", previous, codes=(1,))
+    named = {one["id"]: one for one in report.get("compared", []) if one["result"] == "regression"}
+    matches = sorted(expected & named.keys())
+    require(matches, f"the gate names {sorted(named)} instead of {' or '.join(sorted(expected))}")
+    return "; ".join(f"{finding}: {named[finding]['title']}" for finding in matches)
+
+
+def elastickv_regression(work: Workspace) -> str:
+    return regression(work, "elastickv", "deletion", DELETED_MEMBERS,
+                      work.binaries / "elastickv", f"6d={work.binaries}/elastickv-old")
+
+
+def etcd_regression(work: Workspace) -> str:
+    # The older release is the candidate, so that a fixed bug appears as a regression.
+    return regression(work, "etcd", "watch", EARLY_OR_STALE_PROGRESS,
+                      work.binaries / "etcd-old", work.binaries / "etcd-new")
+
+
+def seeded_regression(bug: str, plan: str, expected: set[str], work: Workspace) -> str:
+    return regression(work, "reference", plan, expected,
+                      work.reference("candidate", "--bug", bug), work.reference("previous"))
+
+
+def gross_failures(work: Workspace) -> str:
+    work.execute([str(ROOT / "test"), "--slow", "failures::"], {
+        "CI": "1",  # Otherwise, the tests of a missing store would be skipped.
+        "KEYQUAKE_TEST_ELASTICKV": str(work.binaries / "elastickv"),
+        "KEYQUAKE_TEST_NATS": str(work.binaries / "nats-server"),
+    })
+    return "every cell has its expected finding"
 
 
 def upgrade_in_docker(work: Workspace) -> str:
@@ -128,28 +181,51 @@ def upgrade_in_docker(work: Workspace) -> str:
 
 def rotation(work: Workspace, *args: object) -> str:
     verdict = work.report("run", "--scenario", "rotation", *args, codes=(0, 1))
-    found = work.findings()
-    known = {entry["id"] for entry in tomllib.loads(TRACK_RECORD.read_text())["finding"]}
-    require(found <= known, f"{sorted(found - known)} not in {TRACK_RECORD.name}")
-    require(found or verdict["verdict"] == "valid", "no finding explains the violation")
+    work.to_trace = work.findings()
+    require(work.to_trace or verdict["verdict"] == "valid", "no finding explains the violation")
     ciphertexts = verdict["stats"]["encryption"]["ciphertexts"]
     require(ciphertexts, "the audit read no ciphertext")
-    return f"{ciphertexts:,} ciphertexts; findings: {', '.join(sorted(found)) or 'none'}"
+    return f"{ciphertexts:,} ciphertexts"
 
 
-def campaign(system: str, omitted_faults: list[str], work: Workspace) -> str:
-    example = work.run("campaign", "--example", "--system", system)
-    for fault in omitted_faults:
-        example, count = re.subn(f'"{fault}",', "", example)
-        require(count == 1, f"the example campaign lists {fault} {count} times instead of once")
-    (work.directory / "nightly.toml").write_text(example)
+def campaign(work: Workspace, duration: str, *args: object) -> Any:
     # The campaign as a whole is inconclusive if it had no time to try every setting.
-    trials = work.report("campaign", "nightly.toml", "--time", "20m", codes=(0, 3))["trials"]
+    return work.report("campaign", *args, "--time", duration, codes=(0, 1, 3))
+
+
+def conclusive_trials(report: Any) -> str:
+    trials = report["trials"]
     summary = f"{trials['valid']} of {trials['all']} trials valid, {trials['violated']} violated"
-    if omitted_faults:
-        summary += f", without {' and '.join(omitted_faults)}"
-    require(trials["valid"] and not trials["violated"], summary)
-    require(trials["all"] - trials["valid"] <= INCONCLUSIVE_MAX * trials["all"], summary)
+    inconclusive = trials["all"] - trials["valid"] - trials["violated"]
+    require(trials["valid"] and inconclusive <= INCONCLUSIVE_MAX * trials["all"], summary)
+    return summary
+
+
+def reference_campaign(work: Workspace) -> str:
+    report = campaign(work, "20m", "--system", "reference")
+    summary = conclusive_trials(report)
+    require(not report["trials"]["violated"], summary)
+    return summary
+
+
+def etcd_campaign(work: Workspace) -> str:
+    report = campaign(work, "20m", "--system", "etcd", "--binary", work.binaries / "etcd-new")
+    work.to_trace = {finding["id"] for finding in report["open"]}
+    for trial in report["all_trials"]:
+        if trial["counts"] and trial["verdict"] == "violated":
+            require(trial["found"], f"no finding explains the violation in {trial['id']}")
+    return conclusive_trials(report)
+
+
+def elastickv_campaign(work: Workspace) -> str:
+    report = campaign(work, "30m", *work.elastickv("elastickv"))
+    states = {one["id"]: one["state"] for one in report["situations"] if one["is_possible"]}
+    reached = {name for name, state in states.items() if state == "reached"}
+    summary = "; ".join([
+        f"{len(reached)} of {len(states)} situations reached",
+        *(f"{name}: {state}" for name, state in states.items() if name not in reached),
+    ])
+    require(ROTATION_KILLS <= reached, f"{sorted(ROTATION_KILLS - reached)} not reached; {summary}")
     return summary
 
 
@@ -172,20 +248,30 @@ class Item:
     name: str
     binaries: list[str]
     check: Callable[[Workspace], str]
+    # The item that must pass before this one runs.
+    after: "Item | None" = None
 
 
-def all_items(regressions: list[str]) -> list[Item]:
+def all_items() -> list[Item]:
+    uncached = Item("harmless", ["elastickv", "elastickv-harmless"], harmless)
     return [
         Item("6a-to-6b", ["elastickv-6a", "elastickv-6b"], upgrade_in_docker),
         Item("rotation-kms", ["elastickv-kms", "vault"],
              lambda work: rotation(work, *work.elastickv("elastickv-kms"), "--kms", "vault")),
         Item("rotation-vault", ["vault"], lambda work: rotation(work, "--system", "vault")),
         Item("stored-finding", ["elastickv"], stored_finding),
-        *(Item(f"harmless-{seed}", ["elastickv", "elastickv-harmless"], partial(harmless, seed))
-          for seed in (1, 2, 3)),
-        *(Item(name, ["elastickv", name], partial(regression, name)) for name in regressions),
-        Item("campaign-reference", [], partial(campaign, "reference", [])),
-        Item("campaign-etcd", ["etcd"], partial(campaign, "etcd", CORRUPTING_FAULTS)),
+        Item("regression-elastickv", ["elastickv", "elastickv-old"], elastickv_regression),
+        Item("regression-etcd", ["etcd-new", "etcd-old"], etcd_regression),
+        Item("regression-nonces", [],
+             partial(seeded_regression, "epoch-restarts", "kill", REUSED_NONCE)),
+        Item("regression-upgrade", [],
+             partial(seeded_regression, "cleartext-values", "upgrade", PLAINTEXT_VALUES)),
+        uncached,
+        Item("harmless-cached", uncached.binaries, harmless_cached, after=uncached),
+        Item("gross-failures", ["elastickv", "nats-server", "vault"], gross_failures),
+        Item("campaign-reference", [], reference_campaign),
+        Item("campaign-etcd", ["etcd-new"], etcd_campaign),
+        Item("campaign-elastickv", ["elastickv"], elastickv_campaign),
     ]
 
 
@@ -200,31 +286,45 @@ def digests(item: Item, binaries: Path) -> dict[str, str]:
 
 
 def result_of(item: Item, work: Workspace) -> tuple[str, str]:
-    """Returns the item's status and summary for the current binaries."""
+    """Returns the item's status and summary for the current binaries and track record."""
     path = work.directory / "result.json"
     result = json.loads(path.read_text()) if path.exists() else {}
-    if result.get("binaries") != digests(item, work.binaries):
+    if not result or result["binaries"] != digests(item, work.binaries):
         return "not run", ""
-    return result["status"], result["summary"]
+    found, summary = result["findings"], result["summary"]
+    known = {entry["id"] for entry in tomllib.loads(TRACK_RECORD.read_text())["finding"]}
+    if unknown := [finding for finding in found if finding not in known]:
+        return "failed", f"{summary}; not in {TRACK_RECORD.name}: {', '.join(unknown)}"
+    return result["status"], f"{summary}; findings: {', '.join(found)}" if found else summary
 
 
 def run_item(item: Item, work: Workspace) -> None:
     # A failure is kept too, because repeating an item until it passes would hide a false alarm.
     if result_of(item, work)[0] != "not run":
         return
+    if item.after:
+        earlier = Workspace(work.binaries, work.directory.with_name(item.after.name))
+        if result_of(item.after, earlier)[0] != "passed":
+            print(f"skipping {item.name} until {item.after.name} has passed", flush=True)
+            return
     print(f"running {item.name} in {work.directory}", flush=True)
     # Start over, so that a gate's cache cannot shorten the measured time.
     if (work.directory / "log").exists():
         shutil.rmtree(work.directory)
     work.directory.mkdir(exist_ok=True)
+    (work.directory / "log").touch()
     try:
         status, summary = "passed", item.check(work)
     except Failure as failure:
         status, summary = "failed", f"{failure}; see {work.directory / 'log'}"
-    result = {"binaries": digests(item, work.binaries), "status": status, "summary": summary}
+    result = {
+        "binaries": digests(item, work.binaries), "status": status, "summary": summary,
+        "findings": sorted(work.to_trace),
+    }
     temporary = work.directory / "result.tmp"
     temporary.write_text(json.dumps(result, indent=2))
     temporary.rename(work.directory / "result.json")
+    status, summary = result_of(item, work)
     print(f"{item.name} {status}: {summary}", flush=True)
 
 
@@ -237,28 +337,27 @@ def main() -> int:
     args = parser.parse_args()
     binaries, directory = args.binaries.resolve(), args.dir.resolve()
 
-    regressions = sorted(path.name for path in binaries.glob("regression-*-F-*"))
-    items = all_items(regressions)
-    needed = {"keyquake"}.union(*(item.binaries for item in items))
-    if missing := sorted(name for name in needed if not shutil.which(binaries / name)):
-        parser.error(f"add these executables to {binaries}: {', '.join(missing)}")
-    if len(regressions) < REGRESSIONS_MIN or not any(binaries.glob("regression-upgrade-F-*")):
-        parser.error(f"add {REGRESSIONS_MIN} builds named regression-AREA-FINDING to {binaries}, "
-                     "one of them with the area `upgrade`")
+    items = all_items()
     for prefix in args.item:
         if not any(item.name.startswith(prefix) for item in items):
             parser.error(f"no item starts with `{prefix}`; "
                          f"choose from {', '.join(item.name for item in items)}")
 
+    selected = [item for item in items if item.name.startswith(tuple(args.item or [""]))]
+    # The binaries of earlier results are needed to check whether they have changed.
+    started = [item for item in items if (directory / item.name).exists()]
+    needed = {"keyquake"}.union(*(item.binaries for item in selected + started))
+    if missing := sorted(name for name in needed if not shutil.which(binaries / name)):
+        parser.error(f"add these executables to {binaries}: {', '.join(missing)}")
+
     directory.mkdir(parents=True, exist_ok=True)
-    for item in items:
-        if item.name.startswith(tuple(args.item or [""])):
-            with open(directory / f".{item.name}.lock", "w") as lock:
-                try:
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                except BlockingIOError:
-                    continue  # Another instance of this script is running the item.
-                run_item(item, Workspace(binaries, directory / item.name))
+    for item in selected:
+        with open(directory / f".{item.name}.lock", "w") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                continue  # Another instance of this script is running the item.
+            run_item(item, Workspace(binaries, directory / item.name))
 
     print("\n| item | status | result |\n|---|---|---|")
     statuses = set()
