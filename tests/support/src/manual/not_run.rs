@@ -63,10 +63,10 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "keyquake gate keyquake/gate.toml",
         "needs a build of elastickv; `groups` reads the plans",
     ),
-    ("sbatch slurm.sh", "needs Slurm"),
     (
-        "keyquake merge share --results merged",
-        "needs that job; `fake_runner` tests merging",
+        "keyquake run --scenario 6a-to-6b --system elastickv --runtime docker \
+         --binary 6a=./elastickv-6a --binary 6b=./elastickv-6b",
+        "needs two builds of elastickv; the release check runs it",
     ),
     (
         "keyquake serve --results merged",
@@ -197,9 +197,5 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     (
         "keyquake run --plan docs/plans/track-record/compacted.toml --binary ./elastickv",
         "needs a build with that bug; `docs::commands` validates the plan",
-    ),
-    (
-        "keyquake run --plan docs/plans/real-disks.toml --binary ./elastickv",
-        "takes 70 s, and needs a build of elastickv",
     ),
 ];
