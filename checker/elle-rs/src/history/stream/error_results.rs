@@ -1,6 +1,16 @@
 //! Recognizes errors that are really results, such as a read that fails because its key does not exist.
 //!
 //! Errors are compared by their words, because text logs print strings without quotes and JSON has no keywords.
+//!
+//! - A read, or a transaction of one read, returns `nil` if it fails with `:key-does-not-exist`, `:no-such-key` or
+//!   `:not-found`.
+//! - A dequeue or drain found the queue empty if it fails with `:empty` or `:exhausted`.
+//! - Such a code among other text, as in `[:not-found "lease"]`, is ambiguous. So is a compare-and-set that fails with
+//!   a missing key, `:precondition-failed` or `:mismatch`. The history is then inconclusive unless it is also valid
+//!   with that result.
+//!
+//! Other errors, such as `:leader-not-found`, mean only that the operation had no effect. So do all errors of locks,
+//! `bank`, `sequential` and `kafka`.
 
 use rustc_hash::FxHashMap;
 

@@ -1,4 +1,7 @@
 //! Determines which reads of a text history may be final, because Jepsen's text formats omit `:final?`.
+//!
+//! In the logs of Maelstrom's `broadcast`, `g-counter` and `pn-counter`, the reads after "Waiting for recovery..." are
+//! final.
 
 use rustc_hash::FxHashSet;
 

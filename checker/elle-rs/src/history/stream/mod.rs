@@ -23,6 +23,27 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Interpretation
+//!
+//! The models apply these rules to the entries:
+//!
+//! - If a history has no invocations, each completion is treated as an instantaneous operation.
+//! - `1.0` and `5e2` are parsed as integers. Indexes, offsets, fencing tokens, versions and counts may also be strings,
+//!   such as `"7"`.
+//! - Transaction models skip operations that have a `:key` but no micro-operations, and linearizability models skip
+//!   transactions among such operations. The result is inconclusive if a skipped operation on a checked key could
+//!   change it.
+//! - A lock operation, queue operation or `insert` that returns `false` has failed. A write or counter update that
+//!   returns `false` is indeterminate.
+//! - A keyword such as `:timeout` in a failed operation's `:value` is treated as its `:error`.
+//! - If a write is invoked with `nil` and returns a value, the store is assumed to have chosen that value.
+//! - A dequeue that returns a list counts as several dequeues, unless lists were enqueued.
+//! - A set's `size` returns its number of elements.
+//! - A counter read of `nil` means 0. `add-and-get` returns the new count, and the results of `add`, `inc` and `dec`
+//!   are ignored.
+//! - A failed compare-and-set is assumed to have had no effect. In Porcupine logs, whose lines start with
+//!   `INFO  jepsen.util -`, a failure without an error also implies that the register did not hold the expected value.
 
 mod calls;
 mod case;
