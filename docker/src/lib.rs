@@ -16,6 +16,10 @@
 //! A run calls [`Engine::find`], [`Images::prepare`] and [`Engine::free_subnet`]. [`Containers::start`] then returns
 //! the runtime and network for a `Cluster`, and [`Containers::clear`] removes them at the end. [`ContainerUndoer`]
 //! cleans up after a keyquake process that was killed.
+//!
+//! As in a Kubernetes pod, a separate pause container holds each node's network and PID namespaces, so partitions
+//! survive restarts and upgrades. Cleanup takes at least 3 s, because the engine may still be executing earlier
+//! requests.
 
 pub mod agent;
 mod containers;

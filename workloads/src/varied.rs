@@ -1,6 +1,21 @@
 //! Values with varied content, which workloads write if `large-values` is set.
 //!
 //! A value's number determines all of its bytes, so a client can verify whatever it reads.
+//!
+//! The content depends on the protocol:
+//!
+//! - Binary-safe protocols: arbitrary bytes, compressible or not, that start and end with NUL, CRLF, a space or invalid
+//!   UTF-8.
+//! - Redis collections: values of up to 66,000 bytes (only text in streams), binary members and fields of up to 700
+//!   bytes, and negative and fractional scores.
+//! - S3: objects of just over 1, 3 and 6 MiB, multipart uploads, three forms of range, the content type, and the
+//!   upload's `ETag`.
+//! - DynamoDB: all ten attribute types in one item, 38-digit numbers, empty and nested values, non-ASCII text, and an
+//!   item of 384 KiB.
+//! - SQS: non-ASCII bodies of up to 66,000 bytes, their MD5 digests, and string, number and binary attributes.
+//!
+//! The three large objects and the large item are written after about a second, if `longest-value` allows. Each has its
+//! own key, so it lasts until the final reads. One register write in 20 is empty.
 
 use elle_rs::history::Value;
 

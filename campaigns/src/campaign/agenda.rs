@@ -2,6 +2,8 @@
 //!
 //! This precedes the comparison of candidate plans by coverage, which on its own prefers the plans with the most
 //! features. Those trials are the most expensive, and they can't test the rollout.
+//!
+//! Plans that caused new log lines, errors or event orders are not mutated, because such feedback found fewer bugs.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,10 @@
 //! Steers most trials of a campaign around the [triggers](super::triggers) of the bugs that keep ending its trials, so
 //! that they reach the bugs behind them. A trigger is never ruled out: it stays allowed late in a trial, and in a trial
 //! that needs it to reach a situation.
+//!
+//! A steered trial disables snapshots (unless the file sets `snapshot-every`), postpones the matching steps, or picks
+//! other faults and settings. Its stored plan includes these changes. No kind of trial is skipped, and every campaign
+//! and shard learns only from its own trials.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! How the build of a campaign relates to the last tested one.
+//!
+//! The `bug` values of a campaign file count as part of the build. Each shard compares its own findings.
 
 use std::fmt;
 

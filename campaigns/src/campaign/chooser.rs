@@ -1,5 +1,9 @@
 //! Generates random plans for the next trial on the [agenda](super::agenda), and picks the one that adds the most
 //! coverage.
+//!
+//! Coverage counts combinations of two or three values. The variations of a fault count as values too: a long duration,
+//! each clock or network setting, and operator steps during the fault. So do the store's default settings, a restart of
+//! an empty store, and a workload at full speed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,8 @@
 //! Repeats a trial in isolation if host load may have affected it. The result of the repetition then replaces the
 //! original result.
+//!
+//! An outage that outlasts the workloads and the final wait for recovery needs no repetition. A campaign that is
+//! already violated repeats at most three trials per 45 others, and leaves the rest to the next campaign.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
 //! Stores trial results under the digests of their builds, so that a gate continues where it stopped, and later gates
 //! reuse the trials of the previous release.
+//!
+//! Trials whose cluster never became ready are not kept. Later gates remember the violations of a candidate.
 
 use std::fs;
 use std::io::{self, ErrorKind};

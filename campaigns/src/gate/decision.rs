@@ -1,5 +1,8 @@
 //! Decides whether a build can be released. [`verdict`] is the only source of a passing result, for a gate on one host
 //! as well as for a merge of shards.
+//!
+//! If the candidate's cluster fails to start twice without a finding, and the previous release's never does, the gate
+//! is undecided.
 
 mod blind_spots;
 mod plans;

@@ -3,6 +3,16 @@
 //! A comparison blocks the release until the trials speak against a large regression. It stays open beyond that point,
 //! and gets more trials while there is time. Blocking on every open comparison would reject most builds of a store
 //! that has many intermittent bugs. [New harm](SymptomComparison::is_new_harm) is the exception, and always blocks.
+//!
+//! - Findings are matched by invariant, anomaly, protocol and circumstances, not by ID.
+//! - A sequential likelihood-ratio test on the pairs of trials confirms a regression, under one plan or pooled over
+//!   all. The findings share one error budget, so old bugs rarely block an equal build. A new deterministic bug takes
+//!   about seven trials per build. An old one takes one trial of the previous release, or three if the plan is not
+//!   built in, has a race, or `rounds` is set.
+//! - Damage is the number of affected keys, writes or disk locations, or the duration of an outage. The candidate is
+//!   worse if its median is at least three times as high, and a rank test confirms the difference.
+//! - A new finding that host load can cause is undecided until its plan has run alone.
+//! - After a regression, the gate runs each remaining plan once, and confirms only other frequent new findings.
 
 use keyquake_findings::ViolationGroup;
 

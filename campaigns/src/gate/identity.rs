@@ -1,4 +1,8 @@
 //! What identifies a build. The cache, the shards, waivers and the test for identical builds all use this.
+//!
+//! A build is identified by the digests of its binaries, their shared libraries apart from the C and C++ runtime, and
+//! the files that the adapter's command names. A host with other versions of those libraries therefore starts over. An
+//! image is identified by its ID.
 
 use std::fs::File;
 use std::io::Read;

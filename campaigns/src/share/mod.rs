@@ -17,6 +17,10 @@
 //!   previous release (`compared`)
 //! - `gates/JOB/runs/`, `gates/JOB/data/`: the archives of the gate's runs, except the `data` archives of valid runs
 //! - `replays/JOB/SHARD-SESSION.json`: a replay's plan and trial count (`outline`), and results by run ID (`done`)
+//!
+//! If the campaign file lists a `[[plan]]` with `every = 20`, that plan runs once per 20 trials, counted across all
+//! hosts. Host load can cause some findings, such as outages. Such a finding affects the verdict only if it also occurs
+//! in a trial that runs alone. Both trials must run on hosts with the same CPU model, core count and memory.
 
 pub mod archive;
 mod credentials;

@@ -3,6 +3,15 @@
 //! An ID is the hash of a [`Signature`]. Signatures are stable identifiers built from invariants, anomalies and facts,
 //! never from explanations. Users store IDs in files, so the strings that `defects` and `anomalies` put into
 //! signatures must never change, even those that read like prose.
+//!
+//! - Crashes and halts are grouped by error message, ignoring variable parts such as numbers. For stores written in Go,
+//!   Rust or Java, the first stack frame in the store's code must match too.
+//! - Plaintext values are grouped by the kind of file. In a text log, the first words of the message must match too.
+//! - All differences between replicas form one finding.
+//! - Wrong responses are grouped by symptom and protocol. Each object workload has its own findings, and stale reads
+//!   are grouped by the role of the node. Deleted values that reappear are grouped by data type.
+//! - Lost writes are attributed to a power loss or disk error if they are the last writes to their key before that
+//!   fault.
 
 mod anomalies;
 mod background;

@@ -2,6 +2,8 @@
 //!
 //! Such a process logs its actual error once, and then the effects of that error indefinitely. Healthy processes log
 //! errors too, so the explanation is the first error that none of them has logged.
+//!
+//! Errors about connections, elections and timeouts don't count, nor do lines without a log level.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -3,6 +3,15 @@
 //! Groups are only displayed, so their rules need less evidence than those for consequences. Each occurrence votes for
 //! one cause, and a finding joins the cause that at least half of its occurrences vote for. A finding that several bugs
 //! can produce therefore never merges their groups.
+//!
+//! Occurrences vote for the same cause in these cases:
+//!
+//! - They occur on a node that has no keys, missed a startup guard or turned encryption off in the same run.
+//! - They are plaintext in several kinds of file, on only one node.
+//! - A process fails with an error that refers to the log entry or the data of a violation on disk.
+//! - They have the same crash site and error, concern the same command, or misread the same data type.
+//! - They are the same kind of anomaly in different workloads: conflicting updates, duplicated writes, writes that are
+//!   never stored, or stale reads.
 
 mod rules;
 #[cfg(test)]

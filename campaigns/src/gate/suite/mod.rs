@@ -1,6 +1,29 @@
 //! The gate's fixed suite: short plans that each answer one question about a build (see `docs/gate-suite.md`).
 //!
 //! `template` reads the files in `plans/`, and `adapt` fits each `form` of them to what the store supports.
+//!
+//! # Limits
+//!
+//! The manual lists the limits that matter most for a release decision. These are the others:
+//!
+//! - Most plans change the leader after a snapshot is installed, and an upgrade stops a node only once it has caught
+//!   up.
+//! - A violation that concerns the whole cluster, such as an outage, weakens all workloads of its plan.
+//! - The guards are not tested with a KEK file that is too short, an unknown sidecar version or an exhausted Raft
+//!   epoch. No admin request has a zero ID or an empty key, and no node with rotate-on-startup starts as the leader.
+//! - The scripts run on a single node, and the disk audit does not search for their values. They omit request
+//!   signatures, Pub/Sub, `KEYS`, `SCAN`, `FLUSHDB`, long S3 listings, and periodic background work such as SQS
+//!   retention.
+//! - Every build of a store without failover and with lagging replicas violates `failover` and `partition`.
+//! - No plan fills a WAL segment.
+//! - Outside the scripts, values reach 12 MiB over the default protocol and 1 MiB over gRPC. They reach just over 1 MiB
+//!   across an upgrade, and 12 MiB in a snapshot. Key names are ASCII, and multi-key transactions write only short
+//!   values.
+//! - Snapshots reach about 1,000 rows or 20 MiB. The node that installs such a snapshot neither leads nor restarts
+//!   afterwards, and only the newest version of each row is compared.
+//! - A store without learners gets its 12 MiB value only on a single node.
+//! - With a store file, a build that lowers a size limit can pass.
+//! - `rotation` (RESP) and `rotation-raft` (gRPC) write dozens of empty values, and the other plans only a few.
 
 mod adapt;
 mod form;

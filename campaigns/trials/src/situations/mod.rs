@@ -1,5 +1,18 @@
 //! Situations: the events that a campaign tries to cause. They are counted from the evidence of a run, because a
 //! planned event often does not happen.
+//!
+//! - A rotation counts only over encrypted data.
+//! - A write in flight was sent to the old leader, and had no response when that node was cut off or replaced.
+//! - A read on a deposed leader was sent while that node was still paused or partitioned, whatever its outcome.
+//! - Concurrent transactions each write several keys, and share one of them. They count once per trial.
+//! - Leaders are polled, so leadership transfers rarely count as leader changes with a write in flight. With several
+//!   Raft groups, only the first group's leader is known.
+//! - A request that times out while it connects to a paused node counts as sent. A watcher's lag is measured at the
+//!   client.
+//! - Only `power-loss` counts as tearing a record, and `file-damage` does not.
+//!
+//! Trials that aim at a snapshot or compaction use a store file's `[snapshot-every]` and its variant
+//! `frequent-snapshots`, if it has them.
 
 mod clients;
 mod cluster;

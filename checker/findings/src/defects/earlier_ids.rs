@@ -1,5 +1,8 @@
 //! The signatures that findings had before [`ID_VERSION`](crate::ID_VERSION) 1. Users' files still contain their IDs.
 //! No current signature depends on this module.
+//!
+//! In an acceptance without a version, an outage of writes includes an outage of all requests, and either of these
+//! includes an outage during a fault.
 
 mod former;
 

@@ -3,6 +3,14 @@
 //! When a user accepts a cause as a known finding, its consequences are accepted too, so a wrong match hides a bug.
 //! Each rule therefore needs both a mechanism and shared evidence, such as an operation, a log entry or a process.
 //! Neither a shared node nor a plausible order of events is enough.
+//!
+//! These are the consequences and their evidence:
+//!
+//! - An inconsistent response: it involves the operation or list of a lost or duplicated write, a power loss that lost
+//!   writes, or a node that served a stale read within 1 s.
+//! - An outage: the node, or half of the cluster, failed beforehand and has not restarted.
+//! - A wrong outcome of a step: the same step already had a wrong outcome on that node.
+//! - A violation on disk: it concerns the same log entry, value, encryption key or version of a sidecar.
 
 use std::collections::BTreeSet;
 
