@@ -26,6 +26,7 @@ mod no_namespaces;
 mod operator_schedules;
 mod output;
 mod progress;
+mod replay;
 mod reworded;
 mod scenarios;
 mod store_encryption;
