@@ -50,7 +50,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     print_timestamped(size(&session.subject.plan));
     let trials = &mut session.trials;
     (trials.until, trials.cancels_late_trials) = (search_end.min(end), true);
-    trials.weighs_load = args.repeat.side_by_side.is_none() && !args.repeat.exact;
+    trials.avoids_overload = args.repeat.side_by_side.is_none() && !args.repeat.exact;
     // Only the final check can tell an outage from host load.
     if !session.subject.is_timing_related {
         trials.options.stop = trials.options.stop.at_finding(&id);

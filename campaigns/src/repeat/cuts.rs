@@ -167,6 +167,14 @@ pub(super) fn forget_counts(plan: &mut Plan) {
         progress.leader.take_if(|node| *node >= nodes);
         progress.node.take_if(|node| *node >= nodes);
     }
+    // A triggered entry cannot wait, so the entry that arms its trigger has to.
+    for at in (1..plan.faults.len()).rev() {
+        if plan.faults[at].when.is_some() {
+            let snapshots = plan.faults[at].progress.snapshots;
+            let earlier = &mut plan.faults[at - 1].progress;
+            earlier.snapshots = earlier.snapshots.or(snapshots);
+        }
+    }
 }
 
 /// Returns a simplified plan if it is valid. It requires no invariants, because it may no longer exercise them, and

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use keyquake_check::name_findings;
 use keyquake_findings::Involvement;
+use keyquake_nemesis::StoreProgress;
 use keyquake_plan::Plan;
 use keyquake_record::{RecordedRun, Timeline};
 use keyquake_results::{RunDir, RunProgress};
@@ -54,7 +55,12 @@ impl ObservedRun {
 pub fn with_progress(mut plan: Plan, recorded: Option<&RunProgress>) -> Plan {
     if let Some(recorded) = recorded {
         for (entry, progress) in plan.faults.iter_mut().zip(&recorded.faults) {
-            entry.progress = *progress;
+            // Keep a wait that the run gave up on.
+            let snapshots = progress.snapshots.max(entry.progress.snapshots);
+            entry.progress = StoreProgress {
+                snapshots,
+                ..*progress
+            };
         }
         // A run that ended early would have continued at the same rate.
         let planned_ms = (plan.time.as_millis() as u64).max(recorded.ms);
@@ -67,7 +73,7 @@ pub fn with_progress(mut plan: Plan, recorded: Option<&RunProgress>) -> Plan {
 pub fn without_progress(mut plan: Plan) -> Plan {
     plan.writes = None;
     for entry in &mut plan.faults {
-        entry.progress = Default::default();
+        entry.progress = StoreProgress::default();
     }
     plan
 }

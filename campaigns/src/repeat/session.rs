@@ -65,7 +65,7 @@ impl Session {
         let trials = Trials {
             wanted: subject.id.clone(),
             parallel: Width::fixed(parallel.or(alone)).now as u32,
-            weighs_load: parallel.or(alone).is_none() && subject.plan.writes.is_some(),
+            avoids_overload: parallel.or(alone).is_none() && subject.plan.writes.is_some(),
             options: setup.options,
             progress: Arc::new(setup.progress),
             until_found: false,

@@ -55,9 +55,9 @@ pub struct Trials {
     /// The ID of the finding.
     pub wanted: String,
     pub parallel: u32,
-    /// Whether a plan with a heavy load counts as several trials. Trials that wait for the store's progress gain nothing
-    /// from overloading the host.
-    pub weighs_load: bool,
+    /// Whether a plan with a heavy load counts as several trials, and each starved trial lowers `parallel`. Trials that
+    /// wait for the store's progress gain nothing from overloading the host.
+    pub avoids_overload: bool,
     pub options: RunOptions,
     pub progress: Arc<TrialProgress>,
     /// Whether the first trial that shows the finding stops all others.
@@ -92,7 +92,7 @@ impl Trials {
     fn weight(&self, plan: &Plan) -> u32 {
         let rate: f64 = plan.workloads.iter().map(|one| one.rate).sum();
         let weight = (rate * f64::from(plan.cluster.nodes) / LOAD_PER_TRIAL).ceil() as u32;
-        if self.weighs_load {
+        if self.avoids_overload {
             weight.clamp(1, self.parallel)
         } else {
             1
@@ -215,6 +215,9 @@ impl TrialQueue for Round<'_> {
             // Another trial has already shown the finding, and this one finished before it could be stopped. Discard
             // it.
             return remove(&run_dir);
+        }
+        if record.was_starved && self.trials.avoids_overload && self.trials.parallel > 2 {
+            self.trials.parallel -= 1;
         }
         let shows = record.find(&self.trials.wanted).is_some();
         let observe = || ObservedRun::read(&run, &trial.plan, &self.trials.wanted);
