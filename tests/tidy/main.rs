@@ -3,7 +3,6 @@
 
 mod cycles;
 mod features;
-mod generated;
 mod type_names;
 
 use std::collections::BTreeSet;

@@ -1,10 +1,9 @@
 //! Checks that the checked-in protobuf code matches the `.proto` files. The code is checked in so that builds do not
-//! need the generator. After changing a `.proto` file, run `KEYQUAKE_WRITE_CODE=1 cargo test --workspace
-//! --test tidy`.
+//! need the generator. After changing a `.proto` file, run
+//! `KEYQUAKE_WRITE_CODE=1 cargo test -p keyquake-protobuf --features generator`.
 
 use std::fs;
-
-use super::root;
+use std::path::Path;
 
 #[test]
 fn generated_code_is_up_to_date() {
@@ -13,7 +12,9 @@ fn generated_code_is_up_to_date() {
         ("systems/wire/proto", &["kv.proto", "encryption.proto"], "_"),
         ("systems/etcd-wire/proto", &["etcd.proto"], "etcdserverpb"),
     ] {
-        let dir = root().join(dir);
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../..")
+            .join(dir);
         let files = protox::compile(protocols, [&dir]).expect("the protocol files are valid");
         let out_dir = tempfile::tempdir().expect("a temporary directory");
         tonic_prost_build::configure()
