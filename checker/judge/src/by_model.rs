@@ -5,10 +5,7 @@ use elle_rs::linear::{self, Method, Outcome, PartReport};
 use elle_rs::transactions;
 use elle_rs::txn::Decision;
 use keyquake_invariants::Invariant;
-use keyquake_record::{counted, grouped};
-
-use crate::judgement::{InvariantVerdict, Verdict};
-use crate::violation::Violation;
+use keyquake_record::{InvariantVerdict, Verdict, Violation, counted, grouped};
 
 /// Returns the verdict for a linearizability report. The report splits the history into independent parts, such as one
 /// per key. The verdict is violated if any part is not linearizable, and otherwise inconclusive if any part is

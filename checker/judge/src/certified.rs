@@ -1,9 +1,9 @@
 //! Certificates for the verdicts of the consistency checkers. An independent verifier can check them.
 
 use elle_rs::certificate::Certificate;
-use keyquake_record::grouped;
+use keyquake_record::{InvariantVerdict, Verdict, grouped};
 
-use crate::judgement::{InvariantVerdict, Judgement, Stats, Verdict};
+use crate::judgement::{Judgement, Stats};
 
 /// The maximum number of operations in a certificate's witness. Each takes 8 bytes in memory, and about the same on
 /// disk.

@@ -5,11 +5,9 @@ use std::path::Path;
 
 use elle_rs::history::Kind;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{counted, object_entries};
+use keyquake_record::{InvariantVerdict, Violation, counted, object_entries};
 
-use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, valid, violated};
-use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "commands";
@@ -82,7 +80,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::judgement::Verdict;
+    use keyquake_record::Verdict;
 
     #[test]
     fn only_finished_scripts_with_correct_responses_are_valid() {

@@ -9,13 +9,13 @@
 
 use elle_rs::history::words;
 use keyquake_invariants::Invariant;
-use keyquake_record::{FaultInterval, StepOutcome, SubjectKind, changes, counted};
+use keyquake_record::{
+    FaultInterval, InvariantVerdict, StepOutcome, SubjectKind, Verdict, Violation, changes, counted,
+};
 use keyquake_rollout::{Call, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Operation, Run, violated};
-use crate::violation::Violation;
 
 /// Copies each violation that a step may have caused into the verdict of the corresponding rollout invariant.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {

@@ -4,12 +4,11 @@ use elle_rs::Finding;
 use elle_rs::history::pairs::{Outcome, Pair};
 use elle_rs::history::{Action, Event, Key, Step, Value};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{InvariantVerdict, counted, grouped};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::judgement::InvariantVerdict;
 use crate::run::{Checker, Operation, Run, anomalies, seconds, unexercised, valid, violated};
 
 const ID: Invariant = Invariant::Err;

@@ -11,13 +11,11 @@ use std::path::Path;
 
 use elle_rs::history::Kind;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{ObjectEntry, counted, object_entries};
+use keyquake_record::{InvariantVerdict, ObjectEntry, Violation, counted, object_entries};
 use serde_json::Value;
 
-use crate::judgement::InvariantVerdict;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
 use crate::run::{inconclusive, valid, violated};
-use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "deletion";

@@ -7,24 +7,10 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, Key, Kind, Value, words};
 use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{Violation, WrittenTwice};
 
 use crate::judgement::Judgement;
 use crate::run::seconds;
-use crate::violation::Violation;
-
-/// A value that the store wrote twice, although the client sent it once.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WrittenTwice {
-    /// The client's key.
-    pub key: Key,
-    pub value: Value,
-    /// The invocation index of the operation that wrote the value.
-    pub op: Option<u64>,
-    /// The times of the value's first and last commit, in milliseconds since the Unix epoch.
-    pub times_ms: [u64; 2],
-    /// The value that overwrote the last copy of this value, if any.
-    pub replaced_by: Option<Value>,
-}
 
 struct KeyOperation<'a> {
     /// The positions of the operation's invocation and completion in the list of events.

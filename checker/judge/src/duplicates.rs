@@ -10,10 +10,8 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_record::{ObjectEntry, legacy};
+use keyquake_record::{ObjectEntry, Violation, legacy};
 use serde_json::Value;
-
-use crate::violation::Violation;
 
 /// The prefix of the note that a client attaches to a response with duplicates. The element follows it:
 /// `duplicate-elements 5: …`.

@@ -10,13 +10,12 @@ use elle_rs::Finding;
 use elle_rs::history::pairs::{Outcome, Pair};
 use elle_rs::history::{Action, Event, Key, Step, Value, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{changes, counted, grouped};
+use keyquake_record::{InvariantVerdict, changes, counted, grouped};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
 use crate::every_node;
 use crate::expectations::Expectations;
-use crate::judgement::InvariantVerdict;
 use crate::run::{Checker, Operation, Run, anomalies, inconclusive, seconds, valid, violated};
 use crate::survey::keys;
 use crate::unreadable::{FinalRead, FinalReads, Object};

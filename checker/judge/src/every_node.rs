@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 
 use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{InvariantVerdict, Violation, counted, grouped};
 
 use crate::expectations::Expectations;
-use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
 use crate::unreadable::{FinalRead, FinalReads, Object, PERSISTS_NS};
-use crate::violation::Violation;
 
 /// Checks the objects that have a successful final read. Each comes with the time of its last acknowledged write.
 pub(crate) fn verdict(

@@ -13,11 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use elle_rs::history::{Key, Kind};
 use elle_rs::levels::Level;
 use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{InvariantVerdict, Verdict, Violation};
 
 use crate::expectations::KeyGroups;
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, unexercised, valid};
-use crate::violation::Violation;
 
 /// The anomalies that violate snapshot isolation but not atomicity: no read observes only part of a transaction.
 const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];

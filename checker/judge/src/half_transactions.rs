@@ -3,12 +3,12 @@
 
 use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value};
 use keyquake_invariants::Anomaly;
+use keyquake_record::Violation;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::expectations::KeyGroups;
 use crate::recorded::Recorded;
 use crate::run::seconds;
-use crate::violation::Violation;
 
 /// The results of the acknowledged reads in a history.
 #[derive(Default)]

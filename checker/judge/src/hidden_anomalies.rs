@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use elle_rs::history::{Action, Event, Key, Op, Step};
 use elle_rs::list_append::{Decision, Level, check_store};
 use elle_rs::txn::FromEvents;
-use keyquake_record::changes;
+use keyquake_record::{Violation, changes};
 
 use crate::expectations::KeyGroups;
 use crate::invalid_values;
@@ -16,7 +16,6 @@ use crate::last_attempts::reopened;
 use crate::recorded::Recorded;
 use crate::run::workload_of;
 use crate::survey::keys;
-use crate::violation::Violation;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {

@@ -6,12 +6,11 @@ use elle_rs::history::{Action, Event, Key, Step};
 use elle_rs::list_append::{Decision, Level, Malformed, Outcome, certificate, check_store};
 use elle_rs::txn::{FromEvents, Store};
 use keyquake_invariants::Invariant;
-use keyquake_record::{counted, grouped};
+use keyquake_record::{InvariantVerdict, Verdict, counted, grouped};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::groups::{self, CrossGroup, KeyFilter, Recheck};
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::last_attempts::reopened;
 use crate::recorded::Recorded;
 use crate::run::{Checker, Run, Workload, anomalies, inconclusive, unexercised, valid, violated};

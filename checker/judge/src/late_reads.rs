@@ -9,13 +9,11 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, Location, Violation, counted};
 use serde::Deserialize;
 
 use crate::availability::{Requirements, too_busy};
-use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
-use crate::violation::{Location, Violation};
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "late-reads";

@@ -49,7 +49,6 @@ mod objects;
 mod operations;
 mod phantoms;
 mod pipeline;
-mod place;
 mod queues;
 mod recorded;
 mod register_steps;
@@ -65,24 +64,23 @@ mod step_subjects;
 mod survey;
 mod transcript;
 mod unreadable;
-mod violation;
 mod wellformed;
 
 pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts};
 pub use certified::{Certified, Judged};
-pub use duplicate_writes::WrittenTwice;
 pub use duplicates::duplicate_element;
 pub use expectations::{
     Expectations, FaultEffect, KeyGroups, MemberChange, Promises, TerminatingFaults, WrongClock,
 };
 pub use judgement::{
-    Consequence, EncryptionStats, FaultStats, FindingName, InvariantVerdict, Judgement, RootCause,
-    Stats, Verdict, WorkloadStats,
+    Consequence, EncryptionStats, FaultStats, FindingName, Judgement, RootCause, Stats,
+    WorkloadStats,
+};
+pub use keyquake_record::{
+    InvariantVerdict, Location, OutageLength, Place, Verdict, Violation, WrittenTwice,
 };
 pub use objects::{ObjectHistory, ObjectVerdicts};
 pub use pipeline::{DiskResults, check, check_events, check_file, check_objects, recovery_starts};
-pub use place::Place;
 pub use rollout::{intended_outcome, step_subject};
 pub use severity::Severity;
 pub use stale_read::REPLICA_LAG;
-pub use violation::{Location, OutageLength, Violation};

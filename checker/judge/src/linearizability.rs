@@ -7,11 +7,11 @@ use elle_rs::certificate::{Certificate, CertifiedPart};
 use elle_rs::history::{Action, Event, Key};
 use elle_rs::linear::{ModelName, Options, Outcome, certificate, check_run};
 use keyquake_invariants::Invariant;
-use keyquake_record::{Leadership, changes, counted, grouped};
+use keyquake_record::{InvariantVerdict, Leadership, changes, counted, grouped};
 
 use crate::certified::{Certified, OPERATIONS_MAX};
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Stats};
+use crate::judgement::Stats;
 use crate::run::{
     Checker, Run, Workload, anomalies, first_few, inconclusive, unexercised, valid, violated,
     workload_of,

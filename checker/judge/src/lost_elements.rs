@@ -9,10 +9,8 @@ use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{ObjectEntry, counted, object_entries};
+use keyquake_record::{ObjectEntry, Violation, counted, object_entries};
 use serde_json::Value;
-
-use crate::violation::Violation;
 
 /// An acknowledged addition, with the positions of its invocation and completion.
 struct Addition {

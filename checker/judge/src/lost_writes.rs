@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Action, Event, Key, Kind, Value};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{InvariantVerdict, Verdict, Violation, counted, grouped};
 
-use crate::judgement::{InvariantVerdict, Judgement, Verdict};
+use crate::judgement::Judgement;
 use crate::run::seconds;
-use crate::violation::Violation;
 
 /// An acknowledged write that is missing from every disk.
 struct LostWrite {

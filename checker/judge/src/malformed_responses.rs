@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Key, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{MALFORMED_RESPONSE_CLASS, counted};
+use keyquake_record::{InvariantVerdict, Location, MALFORMED_RESPONSE_CLASS, Violation, counted};
 
-use crate::judgement::InvariantVerdict;
 use crate::run::{violated, workload_of};
-use crate::violation::{Location, Violation};
 
 /// Counts the malformed responses of one history, and keeps the first of each node and workload.
 #[derive(Default)]

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Event, FaultStep};
 use keyquake_invariants::{Invariant, label};
-use keyquake_record::{counted, fault_number, grouped};
+use keyquake_record::{InvariantVerdict, counted, fault_number, grouped};
 
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Judgement, WorkloadStats};
+use crate::judgement::{Judgement, WorkloadStats};
 use crate::run::{Run, first_few, inconclusive, valid};
 
 const ID: Invariant = Invariant::SelfNonempty;

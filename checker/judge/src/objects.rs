@@ -14,7 +14,10 @@ use elle_rs::linear::{self, CheckError, ModelName};
 use elle_rs::transactions;
 use elle_rs::txn::TransactionsError;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{ObjectEntry, counted, legacy, node_position, object_entries};
+use keyquake_record::{
+    InvariantVerdict, Location, ObjectEntry, Verdict, Violation, counted, legacy, node_position,
+    object_entries,
+};
 use serde_json::Value;
 
 use crate::availability::{GapFinder, Rejections, RequestEvent, Service};
@@ -24,13 +27,12 @@ use crate::expectations::Expectations;
 use crate::expiry::without_skewed_expiry;
 use crate::former_leader::{ExemptReads, may_explain, without_late_reads};
 use crate::groups::{self, KeyFilter, Recheck};
-use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
+use crate::judgement::WorkloadStats;
 use crate::lost_elements::lost_elements;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::inconclusive;
 use crate::stats::Counting;
 use crate::transcript::add_requests;
-use crate::violation::{Location, Violation};
 use crate::{
     by_model, commands, deletions, late_reads, nonempty, phantoms, queues, register_steps,
     unreadable,
@@ -48,22 +50,6 @@ pub struct ObjectHistory {
     pub model: String,
     /// The expected sum of all accounts, for the bank model.
     pub total: Option<i64>,
-}
-
-impl Violation {
-    /// Returns the index of the history that contains the violation's operations, or `None` for `history.kqh`.
-    pub fn object_history(&self, histories: &[ObjectHistory]) -> Option<usize> {
-        let is_named = |one: &ObjectHistory| match &self.history {
-            Some(name) => *name == one.name,
-            // Findings from older versions of keyquake have no `history` field. They identify the history by file name,
-            // or name its workload in the explanation.
-            None => {
-                self.location.file.as_ref() == Some(&one.name)
-                    || legacy::names_workload(&self.explanation, one.workload)
-            }
-        };
-        histories.iter().position(is_named)
-    }
 }
 
 /// The verdicts and statistics of the object histories.
@@ -133,6 +119,20 @@ pub(crate) fn check(
 }
 
 impl ObjectHistory {
+    /// Returns the index of the history that contains the violation's operations, or `None` for `history.kqh`.
+    pub fn position(histories: &[ObjectHistory], violation: &Violation) -> Option<usize> {
+        let is_named = |one: &ObjectHistory| match &violation.history {
+            Some(name) => *name == one.name,
+            // Findings from older versions of keyquake have no `history` field. They identify the history by file name,
+            // or name its workload in the explanation.
+            None => {
+                violation.location.file.as_ref() == Some(&one.name)
+                    || legacy::names_workload(&violation.explanation, one.workload)
+            }
+        };
+        histories.iter().position(is_named)
+    }
+
     /// Adds this history's file and workload to the violations of a verdict.
     fn locate(&self, verdict: InvariantVerdict) -> InvariantVerdict {
         let findings = verdict.findings.into_iter().map(|violation| Violation {

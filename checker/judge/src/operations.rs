@@ -2,13 +2,14 @@
 
 use elle_rs::history::Kind;
 use keyquake_invariants::Invariant;
+use keyquake_record::Verdict;
 use rustc_hash::FxHashSet;
 
 use crate::availability::{Availability, Service};
 use crate::certified::Judged;
 use crate::context::CheckContext;
 use crate::expectations::Expectations;
-use crate::judgement::{Judgement, Verdict};
+use crate::judgement::Judgement;
 use crate::last_attempts::{self, reopened};
 use crate::recorded::Recorded;
 use crate::run::{Checker, Run};

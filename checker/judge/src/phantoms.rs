@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::Key;
 use keyquake_invariants::Anomaly;
+use keyquake_record::Violation;
 use serde_json::Value;
-
-use crate::violation::Violation;
 
 /// A line of a set's history.
 struct Line {

@@ -2,15 +2,15 @@
 
 use elle_rs::history::file::{ReadError, TornTail};
 use elle_rs::history::{Event, Key, Value};
-use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
+use keyquake_record::{EVENT_BYTES_MAX, InvariantVerdict, RecordedRun, WrittenTwice};
 
 use crate::availability::{RecoveryStarts, Service};
 use crate::certified::Judged;
 use crate::context::CheckContext;
-use crate::duplicate_writes::{self, WrittenTwice};
+use crate::duplicate_writes::{self};
 use crate::expectations::Expectations;
 use crate::former_leader::{self, WithoutLateReads};
-use crate::judgement::{InvariantVerdict, Judgement};
+use crate::judgement::Judgement;
 use crate::objects::{self, ObjectHistory, ObjectVerdicts};
 use crate::recorded::{InMemory, Recorded};
 use crate::{lost_writes, operations, revisions};

@@ -4,17 +4,15 @@
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{
-    ExitFacts, FailedProcess, FaultFacts, StepOutcome, SubjectKind, Timeline, UnrecoveredNode,
-    counted, fault_number,
+    ExitFacts, FailedProcess, FaultFacts, InvariantVerdict, StepOutcome, SubjectKind, Timeline,
+    UnrecoveredNode, Violation, counted, fault_number,
 };
 use keyquake_rollout::Outcome;
 
 use crate::availability::too_busy;
 use crate::expectations::Expectations;
-use crate::judgement::InvariantVerdict;
 use crate::rollout::Tally;
 use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
-use crate::violation::Violation;
 
 const ID: Invariant = Invariant::RolRestart;
 

@@ -6,14 +6,13 @@
 use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{
-    FindingFacts, StarvedTime, StepOutcome, StepSubject, SubjectKind, counted, fault_number,
+    FindingFacts, InvariantVerdict, StarvedTime, StepOutcome, StepSubject, SubjectKind, Violation,
+    counted, fault_number,
 };
 use keyquake_rollout::Outcome;
 
-use crate::judgement::InvariantVerdict;
 use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
 use crate::step_subjects::{exercises, missing_subject};
-use crate::violation::Violation;
 
 /// The errors with which a store rejects a step if a member or the KMS does not respond in time.
 const TIMEOUTS: [&str; 2] = ["member-unreachable", "kms-unavailable"];

@@ -4,12 +4,12 @@ use elle_rs::Finding;
 use elle_rs::history::pairs::{Malformed, Outcome, Pair, pair};
 use elle_rs::history::{Action, Event, Key, Op, Phase, words};
 use keyquake_invariants::Invariant;
-use keyquake_record::{KEYS_PER_WORKLOAD, Observations, Timeline};
+use keyquake_record::{InvariantVerdict, KEYS_PER_WORKLOAD, Observations, Timeline, Verdict};
 use rustc_hash::FxHashSet;
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Stats, Verdict};
+use crate::judgement::Stats;
 
 /// The workloads whose operations are recorded in `history.kqh`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

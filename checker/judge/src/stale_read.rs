@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, FaultStep, Key, Value, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{FindingFacts, Leadership, ReaderRole, Timeline, changes, counted};
+use keyquake_record::{
+    FindingFacts, Leadership, Location, ReaderRole, Timeline, Violation, changes, counted,
+};
 use keyquake_rollout::Outcome;
 
 use crate::run::{Operation, Run, seconds};
-use crate::violation::{Location, Violation};
 
 /// How long after its election a leader is considered new, and how long after its healing a fault is considered recent.
 const NEW_NS: u64 = 2_000_000_000;

@@ -5,11 +5,10 @@ use std::path::Path;
 
 use elle_rs::history::Kind;
 use keyquake_invariants::Anomaly;
-use keyquake_record::{ObjectEntry, object_entries};
+use keyquake_record::{ObjectEntry, Violation, object_entries};
 use serde_json::Value;
 
 use crate::duplicates::duplicate_element;
-use crate::violation::Violation;
 
 /// The most requests that one explanation shows.
 const REQUESTS_MAX: usize = 4;

@@ -10,12 +10,12 @@ use std::{fmt, io};
 
 use elle_rs::history::{Key, Kind, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{ObjectEntry, Timeline, counted, node_position, object_entries};
+use keyquake_record::{
+    InvariantVerdict, ObjectEntry, Timeline, Violation, counted, node_position, object_entries,
+};
 
 use crate::expectations::Expectations;
-use crate::judgement::InvariantVerdict;
 use crate::run::{first_few, inconclusive, seconds, violated, workload_of};
-use crate::violation::Violation;
 
 /// The classes of the errors that may concern the stored data. All other classes identify a cause such as a timeout, a
 /// missing leader, a lock or overload.

@@ -7,10 +7,9 @@
 use elle_rs::Finding;
 use elle_rs::history::{Event, Kind, Phase, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, counted};
 use rustc_hash::FxHashMap;
 
-use crate::judgement::InvariantVerdict;
 use crate::run::{Run, anomalies, inconclusive, seconds, valid, violated};
 
 const ID: Invariant = Invariant::SelfHistory;

@@ -6,6 +6,9 @@
 //! The events in `history.kqh` are part of the `elle-rs` API, and their details are free text. A run therefore also
 //! stores these details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from
 //! the text.
+//!
+//! The history checkers and the disk audit both return an [`InvariantVerdict`]. It is defined here so that neither
+//! depends on the other.
 
 mod cpu_load;
 mod evidence;
@@ -17,6 +20,7 @@ mod node_log;
 mod object_entry;
 mod observations;
 mod operations;
+mod place;
 mod probes;
 mod revisions;
 mod rotation;
@@ -25,8 +29,11 @@ mod starved;
 mod store_keys;
 mod subject;
 mod timeline;
+mod verdict;
+mod violation;
 mod watch_lag;
 mod wording;
+mod written_twice;
 
 pub use elle_rs::history::FaultStep;
 
@@ -49,6 +56,7 @@ pub use operations::{
     COMPACTED_CLASS, KEYS_PER_WORKLOAD, MALFORMED_RESPONSE_CLASS, REJECTION_CLASSES,
     RecordedOperation, changes,
 };
+pub use place::Place;
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
 pub use revisions::{
     KeyChange, NumberedChange, REVISION_LOG, RequestKind, RevisionEntry, RevisionLine,
@@ -60,5 +68,8 @@ pub use starved::StarvedTime;
 pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};
+pub use verdict::{InvariantVerdict, Verdict};
+pub use violation::{Location, OutageLength, Violation};
 pub use watch_lag::{WatchLag, WatchStall};
 pub use wording::{counted, fault_number, grouped};
+pub use written_twice::WrittenTwice;

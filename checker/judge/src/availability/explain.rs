@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use elle_rs::history::words;
 use keyquake_invariants::Anomaly;
-use keyquake_record::counted;
+use keyquake_record::{Location, OutageLength, Violation, counted};
 
 use super::cause;
 use super::gaps::{Gap, SHOWN, Source};
@@ -12,7 +12,6 @@ use super::outages::Outage;
 use super::requirements::Activity;
 use super::times::Times;
 use crate::run::{Run, seconds};
-use crate::violation::{Location, OutageLength, Violation};
 
 /// Substrings of the errors that a store returns while its Raft groups have different leaders.
 const LEADERS_APART: [&str; 2] = ["not leader", "spans multiple shard leaders"];

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use elle_rs::history::Kind;
-use keyquake_record::{COMPACTED_CLASS, ProbeLog, ProbeOperation};
+use keyquake_record::{COMPACTED_CLASS, ProbeLog, ProbeOperation, Violation};
 use rustc_hash::FxHashMap;
 
 use super::errors::{ErrorTally, class};
 use super::requirements::{Activity, Period, Requirements};
 use super::times::Times;
-use crate::violation::Violation;
 
 /// How long a failure stands for the state of the store. The rest of a longer pause between two requests is not part
 /// of a gap.

@@ -13,12 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Kind, Op, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{Leadership, grouped};
+use keyquake_record::{Leadership, Location, Violation, grouped};
 use rustc_hash::FxHashMap;
 
 use super::times::Times;
 use crate::run::seconds;
-use crate::violation::{Location, Violation};
 
 const WINDOW_NS: u64 = 500_000_000;
 /// The minimum number of responses in a window. A window with fewer is merged with the next one.

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, Phase, Step};
 use keyquake_invariants::Invariant;
-use keyquake_record::{changes, counted};
+use keyquake_record::{InvariantVerdict, Verdict, changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
 pub use self::ending::RecoveryStarts;
@@ -42,7 +42,6 @@ pub(crate) use self::starvation::too_busy;
 pub(crate) use self::times::Times;
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Checker, Run, Workload, inconclusive, seconds, valid, violated, workload_of};
 
 const ID: Invariant = Invariant::Avail;

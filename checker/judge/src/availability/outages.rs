@@ -13,11 +13,12 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use keyquake_record::Verdict;
+
 use super::errors::ErrorTally;
 use super::gaps::{Gap, Source};
 use super::requirements::{Activity, Demand, Period, Requirements};
 use super::times::Times;
-use crate::judgement::Verdict;
 
 /// How long a store must reject requests, without ever recovering, before CPU starvation no longer explains it.
 const REJECTED_FOR_GOOD_NS: u64 = 45_000_000_000;

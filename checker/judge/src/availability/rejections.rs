@@ -13,14 +13,13 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{REJECTION_CLASSES, counted, grouped};
+use keyquake_record::{REJECTION_CLASSES, Violation, counted, grouped};
 use rustc_hash::FxHashMap;
 
 use super::errors::class;
 use super::gaps::{FAILURES_MIN, RequestEvent, SHOWN, Service};
 use super::requirements::{Activity, Requirements};
 use crate::expectations::Expectations;
-use crate::violation::Violation;
 
 /// Checks one workload of the plan, one event at a time.
 pub(crate) struct Rejections<'a> {

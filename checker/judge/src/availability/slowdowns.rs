@@ -1,7 +1,7 @@
 //! Selects the times whose latencies are compared, and decides whether the store is at fault for a slowdown.
 
 use elle_rs::history::Op;
-use keyquake_record::Leadership;
+use keyquake_record::{Leadership, Violation};
 
 use super::latency::{LatencyTracker, Slowdown};
 use super::requirements::{Activity, Requirements};
@@ -9,7 +9,6 @@ use super::starvation::too_busy;
 use super::times::Times;
 use crate::expectations::Expectations;
 use crate::run::Run;
-use crate::violation::Violation;
 
 /// How much time to skip at the start of a fault-free period, when requests delayed by the fault are still completing
 /// and new connections are slow.

@@ -8,12 +8,12 @@ use std::ops::Range;
 
 use elle_rs::history::{Action, Kind, Op, Value, words};
 use keyquake_invariants::Anomaly;
+use keyquake_record::{Location, Violation};
 use rustc_hash::FxHashMap;
 
 use super::requirements::{Demand, Period, Requirements};
 use super::times::Times;
 use crate::run::seconds;
-use crate::violation::{Location, Violation};
 
 /// The minimum duration of a stall.
 const STALL_NS: u64 = 500_000_000;

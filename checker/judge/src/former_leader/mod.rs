@@ -10,17 +10,15 @@ use std::borrow::Cow;
 use elle_rs::history::file::TornTail;
 use elle_rs::history::{Action, Event, Kind, Op, Step};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, Verdict, Violation, counted};
 
 use self::windows::Windows;
 use crate::certified::Judged;
 use crate::expectations::Expectations;
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 use crate::run::{Run, Workload, percent};
 use crate::stale_read::LOST_UPDATE;
 use crate::survey::FirstWrites;
-use crate::violation::Violation;
 
 /// The note added to a verdict when stale reads were tolerated.
 const EXCLUDED_NOTE: &str = "the reads that a former leader may have served were excluded";

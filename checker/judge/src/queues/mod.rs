@@ -12,14 +12,12 @@ use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, Violation, counted};
 
 use self::history::{MessageHistory, QueueHistory, QueueOperation, ReceiveOperation};
 use crate::expectations::WrongClock;
 use crate::expiry::skew_ns;
-use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, seconds, valid, violated};
-use crate::violation::Violation;
 
 /// The name by which a workload selects this model.
 pub(crate) const MODEL: &str = "visibility-queue";

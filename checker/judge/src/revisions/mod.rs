@@ -16,8 +16,8 @@ use std::io::{self, BufRead, BufReader};
 
 use keyquake_invariants::Invariant;
 use keyquake_record::{
-    REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine, RevisionResponse,
-    WatchMessage, counted,
+    InvariantVerdict, REVISION_LOG, RecordedRun, RequestKind, RevisionEntry, RevisionLine,
+    RevisionResponse, WatchMessage, counted,
 };
 
 use self::changes::Changes;
@@ -28,7 +28,6 @@ use self::watches::Watches;
 use crate::context::CheckContext;
 use crate::expectations::{Expectations, Promises};
 use crate::former_leader::FormerLeaders;
-use crate::judgement::InvariantVerdict;
 use crate::run::inconclusive;
 
 /// Checks the revision log of a run. Returns no verdict if the run has none.

@@ -2,14 +2,13 @@
 
 use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_record::{
-    KeyChange, NumberedChange, RecordedRun, RequestKind, RevisionEntry, RevisionLine,
-    RevisionResponse, WatchMessage,
+    InvariantVerdict, KeyChange, NumberedChange, RecordedRun, RequestKind, RevisionEntry,
+    RevisionLine, RevisionResponse, Verdict, WatchMessage,
 };
 
 use super::check_log;
 use crate::context::CheckContext;
 use crate::expectations::{Expectations, TerminatingFaults};
-use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::InMemory;
 
 const NONE: [&str; 0] = [];

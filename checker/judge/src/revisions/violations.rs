@@ -4,11 +4,9 @@ use std::fmt;
 
 use elle_rs::history::words;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{KeyChange, REVISION_LOG, counted};
+use keyquake_record::{InvariantVerdict, KeyChange, REVISION_LOG, Violation, counted};
 
-use crate::judgement::InvariantVerdict;
 use crate::run::{inconclusive, valid, violated};
-use crate::violation::Violation;
 
 /// The number of violations kept per anomaly and node. The limit is needed because a node that has diverged violates a
 /// rule in every response.

@@ -7,13 +7,12 @@
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{NumberedChange, WatchMessage, counted};
+use keyquake_record::{InvariantVerdict, NumberedChange, WatchMessage, counted};
 use rustc_hash::FxHashSet;
 
 use super::changes::Changes;
 use super::stopped_watches::StoppedWatches;
 use super::violations::{Origin, Violations, describe};
-use crate::judgement::InvariantVerdict;
 
 /// The messages of each watch, by its ID.
 #[derive(Default)]

@@ -246,7 +246,7 @@ fn names_a_single_unserved_command() {
     };
     for (workload, expected) in [("numbers", Some(0)), ("names", None)] {
         let history = history("set", &path, workload);
-        assert_eq!(stored.object_history(&[history]), expected);
+        assert_eq!(ObjectHistory::position(&[history], &stored), expected);
     }
     let expected = "the cluster served no TYPE requests";
     assert!(explanations[0].starts_with(expected), "{explanations:#?}");

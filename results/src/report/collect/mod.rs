@@ -123,7 +123,7 @@ impl Collected {
     }
 
     fn operation_id(&self, finding: &Violation, index: u64) -> Option<OperationId> {
-        let history = finding.object_history(&self.objects);
+        let history = ObjectHistory::position(&self.objects, finding);
         // If the finding's history was not read, the index would refer to an unrelated operation in `history.kqh`.
         (history.is_some() || finding.history.is_none()).then_some(OperationId { history, index })
     }

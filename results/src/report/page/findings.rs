@@ -1,7 +1,7 @@
 //! The findings, and then each violation with its explanation and the operations that demonstrate it.
 
 use elle_rs::history::{Kind, words};
-use keyquake_judge::{InvariantVerdict, Verdict, Violation};
+use keyquake_judge::{InvariantVerdict, ObjectHistory, Verdict, Violation};
 use maud::{Markup, html};
 
 use super::verdict::name_tag;
@@ -74,9 +74,8 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Violation) -> Ma
     let involved = view.collected.counterexample(finding);
     let lost = finding.ops.len().min(OPERATIONS_PER_FINDING) - involved.len();
     let objects = &view.collected.objects;
-    let file = finding
-        .object_history(objects)
-        .map(|position| objects[position].name.as_str());
+    let file =
+        ObjectHistory::position(objects, finding).map(|position| objects[position].name.as_str());
     html! {
         article.finding.inconclusive[invariant.verdict == Verdict::Inconclusive] {
             h3 {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use keyquake_judge::{Verdict, Violation};
+use keyquake_judge::{ObjectHistory, Verdict, Violation};
 
 use super::shapes::{LaneMark, LaneSymbol};
 use crate::invariant_label;
@@ -64,7 +64,7 @@ fn earliest<'a>(
 /// file was copied is known.
 fn time_of(view: &View, finding: &Violation) -> (u64, &'static str) {
     let (collected, evidence) = (view.collected, &view.sources.evidence);
-    let is_of_objects = finding.object_history(&collected.objects).is_some();
+    let is_of_objects = ObjectHistory::position(&collected.objects, finding).is_some();
     if let Some(file) = finding.location.file.as_ref().filter(|_| !is_of_objects) {
         let copies = (evidence.collections.iter())
             .filter(|copy| Path::new(file).starts_with(&copy.folder))

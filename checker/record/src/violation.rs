@@ -5,10 +5,12 @@ use std::path::Path;
 
 use elle_rs::history::{Key, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{FindingFacts, counted, legacy};
 use serde::{Deserialize, Serialize};
 
+use crate::finding_facts::FindingFacts;
+use crate::legacy;
 use crate::place::Place;
+use crate::wording::counted;
 
 /// An anomaly that violates an invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +56,7 @@ pub struct Violation {
     /// For a wrong response in a script, identifies the line and the response. It is not part of finding IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,
-    /// The violation's structured details. Verdicts written by older versions of keyquake lack this field, so access it
+    /// The violation's structured details. This field is absent from the verdicts of earlier versions, so access it
     /// through [`Violation::circumstances`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub facts: Option<FindingFacts>,
@@ -128,7 +130,7 @@ impl Location {
     }
 
     /// Returns a location that identifies only a node. `node` is the node's number in the history.
-    pub(crate) fn of_node(node: u16) -> Location {
+    pub fn of_node(node: u16) -> Location {
         Location {
             node: Some(words::node(node).to_string()),
             ..Location::default()
@@ -173,7 +175,7 @@ impl Violation {
     }
 
     /// Returns whether two violations of the same history name a common operation.
-    pub(crate) fn shares_operation(&self, other: &Violation) -> bool {
+    pub fn shares_operation(&self, other: &Violation) -> bool {
         self.ops.iter().any(|op| other.ops.contains(op))
     }
 
@@ -193,7 +195,7 @@ impl Violation {
     }
 
     /// Returns a violation about a node or the cluster, rather than about operations.
-    pub(crate) fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Violation {
+    pub fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Violation {
         Violation {
             anomaly: anomaly.into(),
             explanation,
