@@ -150,6 +150,7 @@ fn crates_have_no_forbidden_dependencies() {
     let forbidden = [
         ("checker/elle-rs", "keyquake-"),
         ("checker/audit", "keyquake-cluster"),
+        ("checker/audit", "keyquake-judge"),
         ("checker/audit", "keyquake-nemesis"),
         ("checker/audit", "keyquake-node"),
         ("checker/audit", "keyquake-operator"),

@@ -3,7 +3,7 @@
 
 use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value};
 use keyquake_formats::canary::{CANARY_BYTES, Canary, EMPTY_VALUE};
-use keyquake_judge::Location;
+use keyquake_record::Location;
 use rustc_hash::FxHashMap;
 
 /// Where a value may appear in plaintext, which depends on when it was written.

@@ -49,7 +49,7 @@ pub use evidence::{
     RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
-pub use keyquake_judge::{Location, Place, Verdict, Violation};
+pub use keyquake_record::{Location, Place, Verdict, Violation};
 pub use listing::ListedEnvelope;
 pub use report::{
     Audit, CanaryCounts, EnvelopeCounts, EvidenceCounts, NeverStored, NodeAudit, Scanned,

@@ -5,8 +5,9 @@ use std::fmt;
 
 use elle_rs::history::{Key, Value};
 use keyquake_invariants::Invariant;
-use keyquake_judge::{InvariantVerdict, Location, Place, Verdict, Violation, WrittenTwice};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{
+    InvariantVerdict, Location, Place, Verdict, Violation, WrittenTwice, counted, grouped,
+};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;

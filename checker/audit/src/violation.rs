@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Violation};
+use keyquake_record::{Location, Violation};
 
 /// The number of violations to keep for each invariant and anomaly. The rest are only counted, except for the first of
 /// each [scope](is_first_in_scope).
@@ -163,7 +163,7 @@ pub(crate) fn violation(
 mod tests {
     use std::path::Path;
 
-    use keyquake_judge::Place;
+    use keyquake_record::Place;
 
     use super::*;
 

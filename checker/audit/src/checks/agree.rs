@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use keyquake_formats::Purpose;
 use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Location;
-use keyquake_record::counted;
+use keyquake_record::{Location, counted};
 
 use super::boundary::cutovers_differ;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};

@@ -7,7 +7,7 @@ use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use keyquake_judge::Place;
+use keyquake_record::Place;
 
 use super::facts::Facts;
 use super::versions::Versions;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place, Violation};
+use keyquake_record::{Location, Place, Violation};
 
 use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CatchUp, MemberService, ReplicaProgress};

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{Location, Place, counted, grouped};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::Snapshot;

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 
 use super::CONVERGED as ID;
 use crate::evidence::CatchUp;

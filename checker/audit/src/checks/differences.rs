@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Location, Place, Violation};
-use keyquake_record::counted;
+use keyquake_record::{Location, Place, Violation, counted};
 
 use super::CONVERGED as ID;
 use crate::disk::Stamps;

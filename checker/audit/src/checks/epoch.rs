@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Place;
-use keyquake_record::counted;
+use keyquake_record::{Place, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::inspect::{DiskSnapshot, Item, Need, Source};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyquake_judge::Location;
+use keyquake_record::Location;
 
 use crate::disk::Registered;
 use crate::disk::key_entry::{self, KeyEntry};

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::ReportedVersion;
+use keyquake_record::{Location, Place, ReportedVersion};
 
 use crate::evidence::RunEvidence;
 use crate::violation::{Violations, violation};

@@ -41,8 +41,7 @@ use std::collections::BTreeMap;
 
 use keyquake_formats::canary::CANARY_BYTES;
 use keyquake_invariants::Invariant;
-use keyquake_judge::{InvariantVerdict, Place, Verdict};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, Place, Verdict, counted};
 
 use crate::inspect::{
     Clock, DiskSnapshot, Known, ListedRound, Missing, Need, Occurrence, Reader, Tally,

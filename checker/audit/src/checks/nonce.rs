@@ -1,8 +1,7 @@
 //! Checks ENC-NONCE: no (key, nonce) pair is used for two different encryptions.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Location;
-use keyquake_record::counted;
+use keyquake_record::{Location, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::inspect::{Content, DiskSnapshot, ListedRound, Need};

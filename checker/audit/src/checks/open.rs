@@ -15,8 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{Location, Place, counted, grouped};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::{self, KeyEntry};

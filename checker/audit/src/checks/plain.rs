@@ -1,8 +1,7 @@
 //! Checks ENC-PLAIN: no value is stored in plaintext if it was written after storage encryption was enabled.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::Place;
-use keyquake_record::counted;
+use keyquake_record::{Place, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::canaries::ClearAllowed;

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::counted;
+use keyquake_record::{Location, Place, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::{self, DiskError};

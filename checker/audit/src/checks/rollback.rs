@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Place;
+use keyquake_record::Place;
 
 use super::CONVERGED as ID;
 use crate::disk::command::{self, Effect};

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::counted;
+use keyquake_record::{Location, Place, counted};
 
 use super::{AuditState, Basis, DiskInvariant};
 use crate::disk::key_entry::KeyEntry;

@@ -9,8 +9,7 @@ use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
 use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
-use keyquake_record::{counted, grouped};
+use keyquake_record::{Location, Place, counted, grouped};
 
 use super::rollout::committed;
 use super::rotate_listed::ListedRotations;

@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place, Violation};
-use keyquake_record::{Collection, counted};
+use keyquake_record::{Collection, Location, Place, Violation, counted};
 use rustc_hash::FxHashSet;
 
 use super::{AuditState, Basis, InvariantChecker, key_versions};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
-use keyquake_judge::{Place, WrittenTwice};
+use keyquake_record::{Place, WrittenTwice};
 use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::canaries::Planted;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use keyquake_judge::Place;
+use keyquake_record::Place;
 
 use super::etcd::{snap, wal};
 use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file};

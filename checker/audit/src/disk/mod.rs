@@ -28,7 +28,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use keyquake_judge::Place;
+use keyquake_record::Place;
 use thiserror::Error;
 
 pub(crate) use entry::{Data, LEGACY_TAGS, unknown_opcode};

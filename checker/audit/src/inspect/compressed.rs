@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use keyquake_judge::Place;
+use keyquake_record::Place;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Item, Node, Occurrence, Reader, Source};

@@ -5,7 +5,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use keyquake_judge::Place;
+use keyquake_record::Place;
 use rustc_hash::FxHasher;
 
 use super::diagnose::{LogBinding, RowBinding};

@@ -1,7 +1,7 @@
 //! Classifies and decrypts Raft log entries.
 
 use keyquake_formats::Purpose;
-use keyquake_judge::Place;
+use keyquake_record::Place;
 
 use super::diagnose::LogBinding;
 use super::unknown_formats::UnknownFormat;

@@ -3,8 +3,7 @@
 use std::hash::BuildHasher;
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Place;
-use keyquake_record::counted;
+use keyquake_record::{Place, counted};
 use rustc_hash::FxBuildHasher;
 
 use super::diagnose::{self, Binding, Diagnosis};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 
 use super::{Needle, Node, Occurrence, Reader, log_statement};
 use crate::canaries::ClearAllowed;

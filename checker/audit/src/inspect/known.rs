@@ -10,8 +10,7 @@ use std::path::Path;
 use keyquake_formats::keys::{Kek, WrappedDek};
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_formats::sidecar::{Sidecar, SidecarError};
-use keyquake_judge::{Location, Place};
-use keyquake_record::StoreKeys;
+use keyquake_record::{Location, Place, StoreKeys};
 
 use super::missing::Missing;
 use super::sidecar_states::SidecarStates;

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use keyquake_judge::{Location, Place};
-use keyquake_record::{Collection, StoredListing, counted};
+use keyquake_record::{Collection, Location, Place, StoredListing, counted};
 
 use super::Known;
 use crate::evidence::RunEvidence;

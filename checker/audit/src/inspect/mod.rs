@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use keyquake_formats::node_id::{full_node_id, node_id};
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 
 use crate::disk::{DEFAULT_GROUP, Data, DiskContents, Entry, Row};
 use crate::envelope::Nonce;

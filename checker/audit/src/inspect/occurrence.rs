@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 
 use crate::canaries::Planted;
 use crate::scan::Spelling;

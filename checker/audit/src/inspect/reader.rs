@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keyquake_judge::Place;
-use keyquake_record::counted;
+use keyquake_record::{Place, counted};
 use rustc_hash::FxHashSet;
 
 use super::clock::Clock;

@@ -1,7 +1,7 @@
 //! Classifies and decrypts the rows in tables and snapshots.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::Place;
+use keyquake_record::Place;
 
 use super::clock::WrittenAt;
 use super::diagnose::{Binding, Diagnosis, RowBinding};

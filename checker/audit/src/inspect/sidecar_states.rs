@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use keyquake_formats::sidecar::{Sidecar, SidecarError};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 
 use crate::evidence::{CallKind, RunEvidence};
 use crate::subject::NodePaths;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use keyquake_judge::Place;
-use keyquake_record::counted;
+use keyquake_record::{Place, counted};
 
 use super::listings::ListingTally;
 use super::missing::Missing;

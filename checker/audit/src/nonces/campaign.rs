@@ -1,8 +1,7 @@
 //! Checks an audit's nonces against those of earlier runs in a nonce registry, and updates the ENC-NONCE verdict.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{InvariantVerdict, Location, Place, Verdict};
-use keyquake_record::counted;
+use keyquake_record::{InvariantVerdict, Location, Place, Verdict, counted};
 
 use super::occurrence::{Added, NonceOccurrence, Reuse};
 use super::registry::{NonceRegistry, RegistryError};

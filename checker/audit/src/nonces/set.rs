@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use keyquake_judge::{Location, Place};
+use keyquake_record::{Location, Place};
 use rustc_hash::FxHashMap;
 
 use super::block::KEPT_MAX;

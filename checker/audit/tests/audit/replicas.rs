@@ -1,7 +1,7 @@
 //! Tests the comparison of replicas with equal and different states.
 
 use keyquake_audit::{Audit, Verdict};
-use keyquake_judge::InvariantVerdict;
+use keyquake_record::InvariantVerdict;
 
 use crate::fixture::{Disks, EPOCH, HEADER, NODE_IDS, STORAGE_KEY, nonce, row_key};
 

@@ -1,7 +1,7 @@
 //! Tests ENC-ROTATE after the rotation and registration entries have been compacted out of the log.
 
 use fjall::Keyspace;
-use keyquake_judge::{InvariantVerdict, Verdict};
+use keyquake_record::{InvariantVerdict, Verdict};
 
 use crate::evidence::{audited, copy, evidence, registered, registry_row, sidecar, states};
 use crate::fixture::{EPOCH, HEADER, NODE_IDS, OLD_KEY, STORAGE_KEY, nonce, row_key};

@@ -18,7 +18,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
 use super::{Damage, DiskContents, DiskError, Row, Table, entries};
-use keyquake_judge::Place;
+use keyquake_record::Place;
 use listed::{EngineState, ListedTable};
 use manifest::Live;
 
