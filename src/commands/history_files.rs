@@ -50,7 +50,8 @@ fn of_run(run: &RunDir, model: &str) -> Result<Vec<PathBuf>, Failure> {
     run.require_data().map_err(input)?;
     let plan = Plan::parse(&run.read_plan().map_err(input)?).map_err(input)?;
     let workloads = (0..).zip(&plan.workloads);
-    let fitting = workloads.filter(|(_, options)| options.name.model == Some(model));
+    let fitting =
+        workloads.filter(|(_, options)| options.name.model.is_some_and(|own| model == own));
     let files = fitting.map(|(position, _)| {
         let dir = run.path().join(HISTORIES);
         dir.join(object_history(position))

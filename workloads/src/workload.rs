@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use elle_rs::history::{Action, Key, Value};
+use keyquake_invariants::ObjectModel;
 use keyquake_record::REJECTION_CLASSES;
 use rand_chacha::ChaCha8Rng;
 use serde::{Serialize, Serializer};
@@ -45,7 +46,7 @@ pub struct Workload {
     pub read: fn(&WorkloadOptions, Key, u64) -> Operation,
     /// The checker model for the workload's own history. It is `None` for registers and lists, which are recorded in
     /// the run's main history.
-    pub model: Option<&'static str>,
+    pub model: Option<ObjectModel>,
 }
 
 impl PartialEq for Workload {

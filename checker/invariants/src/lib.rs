@@ -6,6 +6,8 @@
 mod anomaly;
 mod invariant;
 mod names;
+mod object_model;
 
 pub use anomaly::Anomaly;
 pub use invariant::{Invariant, label, label_leading, meaning, name};
+pub use object_model::ObjectModel;

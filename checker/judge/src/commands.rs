@@ -9,8 +9,6 @@ use keyquake_record::{InvariantVerdict, Violation, counted, object_entries};
 
 use crate::run::{inconclusive, valid, violated};
 
-/// The name by which a workload selects this model.
-pub(crate) const MODEL: &str = "commands";
 const ID: Invariant = Invariant::Obj;
 
 /// Returns the verdict on the responses, and another one if the scripts did not finish. The second is separate, so that

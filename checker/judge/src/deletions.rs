@@ -17,9 +17,6 @@ use serde_json::Value;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
 use crate::run::{inconclusive, valid, violated};
 
-/// The name by which a workload selects this model.
-pub(crate) const MODEL: &str = "deletion";
-
 /// The effect of an operation on the elements of its key.
 #[derive(Clone, Copy, PartialEq)]
 enum Change {

@@ -15,8 +15,6 @@ use serde::Deserialize;
 use crate::availability::{Requirements, too_busy};
 use crate::run::{inconclusive, seconds, valid, violated};
 
-/// The name by which a workload selects this model.
-pub(crate) const MODEL: &str = "late-reads";
 /// The maximum number of operations that a violation lists.
 const SHOWN: usize = 4;
 

@@ -13,7 +13,7 @@ use elle_rs::levels::Level;
 use elle_rs::linear::{self, CheckError, ModelName};
 use elle_rs::transactions;
 use elle_rs::txn::TransactionsError;
-use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_invariants::{Anomaly, Invariant, ObjectModel};
 use keyquake_record::{
     InvariantVerdict, Location, ObjectEntry, Verdict, Violation, counted, legacy, node_position,
     object_entries,
@@ -47,7 +47,7 @@ pub struct ObjectHistory {
     pub path: PathBuf,
     /// The path of the file, relative to the run directory.
     pub name: String,
-    pub model: String,
+    pub model: ObjectModel,
     /// The expected sum of all accounts, for the bank model.
     pub total: Option<i64>,
 }
@@ -61,6 +61,13 @@ pub struct ObjectVerdicts {
     pub(crate) service: Service,
 }
 
+/// A model that `elle-rs` implements.
+#[derive(Clone, Copy)]
+enum ElleModel {
+    Operations(ModelName),
+    Transactions(transactions::Model),
+}
+
 /// The reason why a history could not be checked.
 #[derive(Debug, thiserror::Error)]
 enum ObjectError {
@@ -70,8 +77,6 @@ enum ObjectError {
     Operations(#[from] CheckError),
     #[error(transparent)]
     Transactions(#[from] TransactionsError),
-    #[error("unknown model {0:?}")]
-    Model(String),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
@@ -162,10 +167,8 @@ impl ObjectHistory {
     ) -> Result<InvariantVerdict, ObjectError> {
         // Open a reader first, because its error for a missing file includes the file name.
         Reader::open(&self.path, None)?;
-        if self.model == commands::MODEL {
-            let (verdict, unfinished) = commands::check(&self.path, context.timeline.final_ns)?;
-            verdicts.invariants.extend(unfinished);
-            return Ok(verdict);
+        if self.model == ObjectModel::Commands {
+            return Ok(self.check_model(context, expectations, verdicts)?.0);
         }
         let survey = Survey::of(self, context, &mut verdicts.service, expectations)?;
         verdicts
@@ -180,39 +183,19 @@ impl ObjectHistory {
         verdicts
             .invariants
             .extend(unreadable.map(|one| self.locate(one)));
-        let (mut verdict, is_own) = match &*self.model {
-            late_reads::MODEL => (
-                late_reads::check(ID, &self.path, &context.requirements)?,
-                true,
-            ),
-            queues::MODEL => {
-                let verdict = queues::check(ID, &self.path, &expectations.wrong_clocks)?;
-                (verdict, true)
-            }
-            deletions::MODEL => (deletions::check(ID, &self.path)?, true),
-            _ => {
-                let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
-                    Some((rest, excluded)) => {
-                        let mut verdict = self.by_model(Some(rest)).unwrap_or_else(not_checked);
-                        let excluded = counted(excluded, "operation");
-                        verdict.unchecked.push(format!(
-                            "{excluded} of {} (clock skew makes the time of expiry uncertain)",
-                            self.workload
-                        ));
-                        verdict
-                    }
-                    // Corrupt values are reported below even if the model rejects the history.
-                    None => self.by_model(None).unwrap_or_else(not_checked),
-                };
-                (verdict, false)
-            }
-        };
-        if verdict.verdict == Verdict::Violated && !survey.duplicates.is_empty() && !is_own {
+        let (mut verdict, elle_model) = self.check_model(context, expectations, verdicts)?;
+        if verdict.verdict == Verdict::Violated
+            && !survey.duplicates.is_empty()
+            && let Some(model) = elle_model
+        {
             let lines = survey.duplicates.without_lengths(&self.path)?;
-            let again = self.by_model(Some(lines))?;
+            let again = self.by_model(model, Some(lines))?;
             (verdict.findings, verdict.reason) = (again.findings, again.reason);
         }
-        if expectations.promises.former_leaders_answer && !is_own && may_explain(&verdict) {
+        if expectations.promises.former_leaders_answer
+            && let Some(model) = elle_model
+            && may_explain(&verdict)
+        {
             let is_late = |value: &Value| {
                 let node = value["node"].as_str().and_then(node_position);
                 is_read(value["f"].as_str().unwrap_or_default(), || {
@@ -222,16 +205,16 @@ impl ObjectHistory {
                     .is_some_and(|at| context.former_leaders.may_serve(false, node, at))
             };
             let lines = discard_responses(&self.path, is_late)?;
-            let again = self.by_model(Some(lines))?;
+            let again = self.by_model(model, Some(lines))?;
             verdict = without_late_reads(&verdict, again);
         }
-        if !is_own {
+        if elle_model.is_some() {
             verdict
                 .unchecked
                 .extend(survey.exempt.describe(self.workload));
         }
         if expectations.key_groups.several().is_some()
-            && let Ok(model) = self.model.parse()
+            && let Some(ElleModel::Transactions(model)) = elle_model
         {
             let key_groups = &expectations.key_groups;
             let cross_group = register_steps::cross_group(&self.path, key_groups)?;
@@ -249,7 +232,7 @@ impl ObjectHistory {
             let across = across.into_iter().map(|one| self.locate(one));
             verdicts.invariants.extend(across);
         }
-        if verdict.verdict == Verdict::Violated && !is_own {
+        if verdict.verdict == Verdict::Violated && elle_model.is_some() {
             verdict.findings.splice(..0, lost_elements(&self.path)?);
         }
         let wrong: Vec<_> = survey
@@ -273,6 +256,48 @@ impl ObjectHistory {
         Ok(verdict)
     }
 
+    /// Runs the checker of the workload's model. If that is `elle-rs`, also returns the model with which it can check
+    /// edited copies of the history.
+    fn check_model(
+        &self,
+        context: &CheckContext<'_>,
+        expectations: &Expectations,
+        verdicts: &mut ObjectVerdicts,
+    ) -> Result<(InvariantVerdict, Option<ElleModel>), ObjectError> {
+        let (path, wrong_clocks) = (&self.path, &expectations.wrong_clocks);
+        let model = match self.model {
+            ObjectModel::Commands => {
+                let (verdict, unfinished) = commands::check(path, context.timeline.final_ns)?;
+                verdicts.invariants.extend(unfinished);
+                return Ok((verdict, None));
+            }
+            ObjectModel::Deletion => return Ok((deletions::check(ID, path)?, None)),
+            ObjectModel::LateReads => {
+                return Ok((late_reads::check(ID, path, &context.requirements)?, None));
+            }
+            ObjectModel::VisibilityQueue => {
+                return Ok((queues::check(ID, path, wrong_clocks)?, None));
+            }
+            ObjectModel::Counter => ElleModel::Operations(ModelName::Counter),
+            ObjectModel::Set => ElleModel::Operations(ModelName::Set),
+            ObjectModel::Bank => ElleModel::Transactions(transactions::Model::Bank),
+            ObjectModel::ListAppend => ElleModel::Transactions(transactions::Model::ListAppend),
+            ObjectModel::LongFork => ElleModel::Transactions(transactions::Model::LongFork),
+            ObjectModel::Rmw => ElleModel::Transactions(transactions::Model::Rmw),
+        };
+        let (edited, excluded) = without_skewed_expiry(path, wrong_clocks)?.unzip();
+        // The caller reports corrupt values even if the model rejects the history.
+        let mut verdict = self.by_model(model, edited).unwrap_or_else(not_checked);
+        if let Some(excluded) = excluded {
+            verdict.unchecked.push(format!(
+                "{} of {} (clock skew makes the time of expiry uncertain)",
+                counted(excluded, "operation"),
+                self.workload
+            ));
+        }
+        Ok((verdict, Some(model)))
+    }
+
     fn at_level(
         &self,
         reader: Reader,
@@ -288,18 +313,21 @@ impl ObjectHistory {
     }
 
     /// Checks an edited copy of the history, or else its file.
-    fn by_model(&self, edited: Option<Vec<u8>>) -> Result<InvariantVerdict, ObjectError> {
+    fn by_model(
+        &self,
+        model: ElleModel,
+        edited: Option<Vec<u8>>,
+    ) -> Result<InvariantVerdict, ObjectError> {
         let read = |lines: Vec<u8>| Reader::from_read(Cursor::new(lines), &self.path, None);
         let reader = edited
             .clone()
             .map_or_else(|| Reader::open(&self.path, None), read)?;
-        if let Ok(model) = self.model.parse() {
-            return self.at_level(reader, model, Level::StrictSerializable);
-        }
-        let model: ModelName = self
-            .model
-            .parse()
-            .map_err(|_| ObjectError::Model(self.model.clone()))?;
+        let model = match model {
+            ElleModel::Transactions(model) => {
+                return self.at_level(reader, model, Level::StrictSerializable);
+            }
+            ElleModel::Operations(model) => model,
+        };
         let options = linear::Options::new(model);
         let mut verdict = by_model::of_operations(&linear::check(reader, &options)?);
         if model == ModelName::Set && verdict.verdict == Verdict::Violated {

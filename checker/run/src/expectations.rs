@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use elle_rs::history::FaultStep;
+use keyquake_invariants::ObjectModel;
 use keyquake_judge::{
     Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, Promises, TerminatingFaults,
     WrongClock,
@@ -211,8 +212,9 @@ pub fn object_histories(dir: &RunDir, plan: &Plan) -> Vec<ObjectHistory> {
             workload: options.name.name,
             path: dir.path().join(&name),
             name,
-            model: model.to_owned(),
-            total: (model == "bank").then_some(i64::from(options.keys) * OPENING_BALANCE),
+            model,
+            total: (model == ObjectModel::Bank)
+                .then_some(i64::from(options.keys) * OPENING_BALANCE),
         })
     });
     of_objects.collect()

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind};
 use html5gum::{Token, Tokenizer};
+use keyquake_invariants::ObjectModel;
 use keyquake_judge::{
     Consequence, FindingName, Judgement, ObjectHistory, RootCause, Severity, Verdict, Violation,
 };
@@ -157,7 +158,7 @@ fn counters(dir: &Path) -> ObjectHistory {
         workload: "counter",
         path,
         name: "histories/1.jsonl".to_owned(),
-        model: "counter".to_owned(),
+        model: ObjectModel::Counter,
         total: None,
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use elle_rs::history::Key;
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 
 use super::{KEY_SLOTS, below};
@@ -33,7 +34,7 @@ pub static BANK: Workload = Workload {
         }
         balances(first..first + count)
     },
-    model: Some("bank"),
+    model: Some(ObjectModel::Bank),
 };
 
 fn balances(accounts: Range<Key>) -> Operation {

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
@@ -29,7 +30,7 @@ pub static COLLECTION: Workload = Workload {
         Box::new(Elements::new(options, collection, first_key, rng))
     },
     read: |options, key, turn| read(collection(key), turn, varied::offset(options)).into(),
-    model: Some("set"),
+    model: Some(ObjectModel::Set),
 };
 
 /// The `stream` workload, which adds and reads stream entries.
@@ -45,7 +46,7 @@ pub static STREAM: Workload = Workload {
         Box::new(Elements::new(options, stream, first_key, rng))
     },
     read: |options, key, turn| read(stream(key), turn, varied::offset(options)).into(),
-    model: Some("set"),
+    model: Some(ObjectModel::Set),
 };
 
 /// The `expiry` workload, which writes strings with a TTL, changes their TTLs, and deletes some before they expire.
@@ -61,7 +62,7 @@ pub static EXPIRY: Workload = Workload {
         Box::new(Elements::new(options, strings, first_key, rng))
     },
     read: |options, key, turn| read(strings(key), turn, varied::offset(options)).into(),
-    model: Some("set"),
+    model: Some(ObjectModel::Set),
 };
 
 /// The `listing` workload, which creates, deletes and lists S3 objects or DynamoDB items.
@@ -80,7 +81,7 @@ pub static LISTING: Workload = Workload {
         })
     },
     read: |options, key, turn| read(listing(key), turn, varied::offset(options)).into(),
-    model: Some("set"),
+    model: Some(ObjectModel::Set),
 };
 
 /// The number of elements after which a collection is replaced by a new one.

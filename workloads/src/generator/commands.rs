@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use elle_rs::history::Key;
+use keyquake_invariants::ObjectModel;
 
 use crate::client::Protocol;
 use crate::object::ObjectAction;
@@ -19,7 +20,7 @@ pub static COMMANDS: Workload = Workload {
     missing_operation: |_, store| (!store.scripts).then_some(("scripted", "")),
     generator: |_, _, _, _| Box::new(NoOperations),
     read: |_, key, _| ObjectAction::LateRead { key, value: None }.into(),
-    model: Some("commands"),
+    model: Some(ObjectModel::Commands),
 };
 
 /// The workload is idle in the main phase, and has no keys for the final reads.

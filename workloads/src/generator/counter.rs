@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use elle_rs::history::Key;
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 
 use super::{KEYS_PER_WORKLOAD, below};
@@ -32,7 +33,7 @@ pub static COUNTER: Workload = Workload {
         })
     },
     read: |_, key, _| ObjectAction::Count { key, count: None }.into(),
-    model: Some("counter"),
+    model: Some(ObjectModel::Counter),
 };
 
 /// The number of increments after which a short-lived counter is replaced.

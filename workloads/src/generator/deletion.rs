@@ -5,6 +5,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
@@ -38,7 +39,7 @@ pub static DELETION: Workload = Workload {
         })
     },
     read: |_, key, turn| read(collection(key), turn).into(),
-    model: Some("deletion"),
+    model: Some(ObjectModel::Deletion),
 };
 
 /// The number of elements that are written to a key before the workload moves on to a new key.

@@ -8,6 +8,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
@@ -35,7 +36,7 @@ pub static INSERTS: Workload = Workload {
         })
     },
     read: |_, key, turn| read(key, turn).into(),
-    model: Some("set"),
+    model: Some(ObjectModel::Set),
 };
 
 /// The number of keys that are inserted into a group before a new group is started. Groups are kept small because each

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 
 use super::below;
@@ -29,7 +30,7 @@ pub static LATE_READS: Workload = Workload {
         })
     },
     read: |_, key, _| ObjectAction::LateRead { key, value: None }.into(),
-    model: Some("late-reads"),
+    model: Some(ObjectModel::LateReads),
 };
 
 struct LateReads {

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 
 use super::{KEYS_PER_WORKLOAD, below};
@@ -34,7 +35,7 @@ pub static QUEUE: Workload = Workload {
         })
     },
     read: |_, queue, _| ObjectAction::peek(queue).into(),
-    model: Some("visibility-queue"),
+    model: Some(ObjectModel::VisibilityQueue),
 };
 
 /// The visibility timeout, in seconds, used by clients that acknowledge their messages. No client uses a longer

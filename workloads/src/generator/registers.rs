@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Key, Value};
+use keyquake_invariants::ObjectModel;
 use rand_chacha::ChaCha8Rng;
 
 use super::{KEYS_PER_WORKLOAD, below};
@@ -23,7 +24,7 @@ pub static TRANSACTION: Workload = Workload {
     missing_operation: |_, store| (!store.objects).then_some(("multi-key", "")),
     generator: |options, _, first_key, rng| Box::new(Updates::new(options, first_key, rng)),
     read: |_, key, _| read(key..key + 1),
-    model: Some("rmw"),
+    model: Some(ObjectModel::Rmw),
 };
 
 /// The `long-fork` workload, which writes each register once and reads entire groups of registers.
@@ -37,7 +38,7 @@ pub static LONG_FORK: Workload = Workload {
     missing_operation: |_, store| (!store.multi_key).then_some(("multi-key", "")),
     generator: |options, _, first_key, rng| Box::new(Groups::new(options, first_key, rng)),
     read: |_, key, _| read(group_of(key)),
-    model: Some("long-fork"),
+    model: Some(ObjectModel::LongFork),
 };
 
 /// The number of registers in a group.

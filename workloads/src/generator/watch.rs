@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use elle_rs::history::{Action, Key, Step};
+use keyquake_invariants::ObjectModel;
 
 use super::append::Append;
 use crate::client::Protocol;
@@ -30,7 +31,7 @@ pub static WATCH: Workload = Workload {
         let steps = vec![Step::Read { key, list: None }];
         ObjectAction::Watched { steps }.into()
     },
-    model: Some("list-append"),
+    model: Some(ObjectModel::ListAppend),
 };
 
 /// Generates `append` transactions that use each key only once, because stores reject two writes to a key in one

@@ -1,8 +1,9 @@
 //! Names the incorrect responses that clients received.
 
-use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_invariants::{Anomaly, Invariant, ObjectModel};
 use keyquake_judge::{Severity, Violation};
 use keyquake_record::{FaultInterval, RecordedOperation};
+use keyquake_workloads::generator::{WATCH, WORKLOADS};
 
 use super::{Defect, Kind, Name, disks};
 use crate::anomalies;
@@ -188,6 +189,12 @@ fn of_rollout(invariant: Invariant, scope: (&str, &str), violation: &Violation) 
     }
 }
 
+/// Returns the model of the workload whose history contains the violation.
+pub fn object_model(violation: &Violation) -> Option<ObjectModel> {
+    let name = violation.about.as_deref()?;
+    WORKLOADS.iter().find(|one| one.name == name)?.model
+}
+
 fn of_object(violation: &Violation, context: &FindingContext) -> Name {
     let symptom = Symptom::of(violation);
     let kind = Kind::Objects(symptom);
@@ -200,8 +207,8 @@ fn of_object(violation: &Violation, context: &FindingContext) -> Name {
             &format!("{title}{scope}"),
         )
     };
-    match (workload, Anomaly::parse(&violation.anomaly)) {
-        ("commands", _) => {
+    match (object_model(violation), Anomaly::parse(&violation.anomaly)) {
+        (Some(ObjectModel::Commands), _) => {
             let command = violation.mechanism.as_deref().unwrap_or_default();
             inconsistency(
                 kind,
@@ -210,13 +217,13 @@ fn of_object(violation: &Violation, context: &FindingContext) -> Name {
             )
         }
         // All counter anomalies share a signature, because one lost increment makes all later responses incorrect.
-        ("counter", _) => inconsistency(
+        (Some(ObjectModel::Counter), _) => inconsistency(
             kind,
             "clients: counter: wrong counts",
             "Counters have wrong values",
         ),
         // The lists of this workload are the events that a watcher received.
-        ("watch", _) if symptom == Symptom::Twice => of_anomaly(
+        _ if workload == WATCH.name && symptom == Symptom::Twice => of_anomaly(
             kind,
             Invariant::Watch.as_str(),
             Anomaly::RepeatedEvent.as_str(),

@@ -1,9 +1,9 @@
 //! Derives the [`OccurrenceScope`] of a defect.
 
-use keyquake_invariants::Anomaly;
+use keyquake_invariants::{Anomaly, ObjectModel};
 use keyquake_record::FindingFacts;
 
-use super::clients::Symptom;
+use super::clients::{Symptom, object_model};
 use super::steps::missed_guard;
 use super::{Defect, Group, Kind};
 use crate::context::FindingContext;
@@ -12,7 +12,9 @@ use crate::scope::{KeyFailure, OccurrenceScope};
 pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
     let (first, kind) = (group.first.violation, group.first.name.kind);
     let command = match (kind, first.about.as_deref()) {
-        (Kind::Objects(_), Some("commands")) => first.mechanism.clone(),
+        (Kind::Objects(_), _) if object_model(first) == Some(ObjectModel::Commands) => {
+            first.mechanism.clone()
+        }
         (_, Some("reads" | "writes")) => None,
         _ if first.is_any(&[Anomaly::Unavailable, Anomaly::Rejected]) => first.about.clone(),
         _ => None,

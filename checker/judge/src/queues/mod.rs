@@ -19,8 +19,6 @@ use crate::expectations::WrongClock;
 use crate::expiry::skew_ns;
 use crate::run::{inconclusive, seconds, valid, violated};
 
-/// The name by which a workload selects this model.
-pub(crate) const MODEL: &str = "visibility-queue";
 /// The tolerance for deadlines. Stores keep them in milliseconds, and use their own clocks.
 const SLACK_NS: u64 = 50_000_000;
 /// The deduplication window of a FIFO queue.

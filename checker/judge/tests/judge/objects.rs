@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use elle_rs::history::{Event, Phase, PhaseEvent};
+use keyquake_invariants::ObjectModel;
 use keyquake_judge::{
     Expectations, InvariantVerdict, ObjectHistory, Verdict, Violation, check_objects,
 };
@@ -14,7 +15,7 @@ pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistor
         workload,
         path: path.to_owned(),
         name: "histories/2.jsonl".to_owned(),
-        model: model.to_owned(),
+        model: ObjectModel::parse(model).unwrap(),
         total: (model == "bank").then_some(200),
     }
 }
@@ -115,8 +116,8 @@ fn each_model_detects_violations_and_names_the_file() {
         ("set", lines(&[add]), Verdict::Inconclusive),
         ("bank", total(100), Verdict::Valid),
         ("bank", total(99), Verdict::Violated),
-        ("sets", lines(&[add, corrupt]), Verdict::Violated),
-        ("sets", lines(&[add, there]), Verdict::Inconclusive),
+        ("counter", lines(&[add, corrupt]), Verdict::Violated),
+        ("counter", lines(&[add, there]), Verdict::Inconclusive),
     ] {
         fs::write(&path, &text).unwrap();
         let invariants = check_model(model, &path);
