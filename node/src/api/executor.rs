@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::forwarding::Forwarding;
 use super::idle::{LastCommand, Running};
 use super::lease::Lease;
 use super::responses::PendingResponses;
@@ -98,6 +97,15 @@ pub struct Executor {
     forwarding: Arc<Forwarding>,
     pub(super) responses: Arc<PendingResponses<ExecuteResult>>,
     pub(super) lease: Arc<Lease>,
+}
+
+/// The state of the seeded bugs that affect command forwarding.
+#[derive(Default)]
+pub(super) struct Forwarding {
+    /// For `forwards-to-old-leader`: the address of the leader that accepted the last command.
+    pub leader: std::sync::Mutex<Option<String>>,
+    /// For `reconnected-node-late`: whether a connection to a leader has ever failed.
+    pub has_reconnected: AtomicBool,
 }
 
 impl Executor {

@@ -4,7 +4,6 @@
 mod encryption;
 mod executor;
 mod forward;
-mod forwarding;
 mod health;
 mod idle;
 mod lease;

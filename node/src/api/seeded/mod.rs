@@ -2,6 +2,7 @@
 //! path does not depend on this file.
 
 mod durations;
+mod forwarding;
 mod lease;
 pub(super) mod outages;
 mod responses;

@@ -1,22 +1,14 @@
 //! Seeded bugs in forwarding commands to the leader.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::Ordering;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::api::executor::Forwarding;
 use crate::bugs::{self, Bug};
 
 /// The delay that `reconnected-node-late` adds to each command. It matches the duration of a TCP delayed ACK.
 const LATE: Duration = Duration::from_millis(40);
-
-/// The state of the seeded bugs that affect command forwarding.
-#[derive(Default)]
-pub(super) struct Forwarding {
-    /// For `forwards-to-old-leader`: the address of the leader that accepted the last command.
-    leader: Mutex<Option<String>>,
-    /// For `reconnected-node-late`: whether a connection to a leader has ever failed.
-    has_reconnected: AtomicBool,
-}
 
 impl Forwarding {
     fn leader(&self) -> MutexGuard<'_, Option<String>> {
@@ -24,7 +16,7 @@ impl Forwarding {
     }
 
     /// Returns the address to forward to, given the address of the actual leader.
-    pub(super) fn address(&self, right: &str) -> String {
+    pub(in crate::api) fn address(&self, right: &str) -> String {
         if !bugs::on(Bug::ForwardsToOldLeader) {
             return right.to_owned();
         }
@@ -37,7 +29,7 @@ impl Forwarding {
     }
 
     /// Applies the delay of `reconnected-node-late` before a command is sent.
-    pub(super) async fn wait(&self) {
+    pub(in crate::api) async fn wait(&self) {
         let is_late = self.has_reconnected.load(Ordering::Relaxed);
         if is_late && bugs::acts(Bug::ReconnectedNodeLate) {
             tokio::time::sleep(LATE).await;
@@ -45,7 +37,7 @@ impl Forwarding {
     }
 
     /// Records the outcome of a forwarded command. `error` is `None` if it succeeded.
-    pub(super) fn finished(&self, error: Option<String>) {
+    pub(in crate::api) fn finished(&self, error: Option<String>) {
         let error = error.unwrap_or_default();
         if error == "not leader" {
             *self.leader() = None;
