@@ -5,15 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
+use keyquake_operator::Maintenance;
 
 #[async_trait]
-pub trait KeyInspector: Send + Sync {
-    fn has_active_key(&self) -> bool;
-
+pub trait KeyInspector: Maintenance {
     fn has_envelopes(&self) -> bool;
-
-    /// Queries a node once for the version of its active key.
-    async fn active_key(&self, node: &NodeSpec) -> Result<u32, String>;
 
     /// Runs the `envelopes` command on a copy of a node's data directory, and returns its output.
     async fn envelopes(

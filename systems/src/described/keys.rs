@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
-use keyquake_operator::Maintenance;
 
 use super::command;
 use super::maintenance::{FileMaintenance, unknown};
@@ -13,20 +12,10 @@ use super::names::{COPY, key_text};
 use super::text::fill;
 use crate::key_inspector::KeyInspector;
 
-pub(super) struct FileKeyInspector(pub(super) FileMaintenance);
-
 #[async_trait]
-impl KeyInspector for FileKeyInspector {
-    fn has_active_key(&self) -> bool {
-        self.0.has_active_key()
-    }
-
+impl KeyInspector for FileMaintenance {
     fn has_envelopes(&self) -> bool {
-        self.0.file.envelopes().is_some()
-    }
-
-    async fn active_key(&self, node: &NodeSpec) -> Result<u32, String> {
-        self.0.active_key(node).await
+        self.file.envelopes().is_some()
     }
 
     async fn envelopes(
@@ -35,26 +24,24 @@ impl KeyInspector for FileKeyInspector {
         copy: &Path,
         timeout: Duration,
     ) -> Result<String, String> {
-        let file = self.0.file;
+        let file = self.file;
         let templates = file.envelopes().ok_or("[encryption] has no `envelopes`")?;
         // The command runs in another directory.
         let copy = std::path::absolute(copy)
             .map_err(|error| format!("failed to resolve {}: {error}", copy.display()))?;
-        let mut names = self.0.names(node)?;
+        let mut names = self.names(node)?;
         names.insert(COPY.to_owned(), copy.display().to_string());
         let argv: Result<Vec<_>, _> = templates.iter().map(|arg| fill(arg, &names)).collect();
         command::run(&argv.map_err(unknown)?, file.working_dir(), timeout).await
     }
 
     fn given_keys(&self, node: &NodeSpec) -> Vec<String> {
-        (1..=self.0.key_of(node).unwrap_or(0))
-            .map(key_text)
-            .collect()
+        (1..=self.key_of(node).unwrap_or(0)).map(key_text).collect()
     }
 
     fn secrets(&self) -> Result<Vec<(String, String)>, String> {
-        let file = self.0.file;
-        let defined = self.0.init_names.get();
+        let file = self.file;
+        let defined = self.init_names.get();
         file.encryption
             .iter()
             .flat_map(|encryption| &encryption.secrets)

@@ -488,7 +488,7 @@ impl System for DescribedSystem {
     fn key_inspector(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn KeyInspector>> {
         self.facts()
             .has_encryption
-            .then(|| Arc::new(keys::FileKeyInspector(self.file_maintenance(nodes))) as _)
+            .then(|| Arc::new(self.file_maintenance(nodes)) as _)
     }
 
     fn operator(&self, _: &[NodeSpec]) -> Option<Arc<dyn Operator>> {
