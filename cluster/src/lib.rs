@@ -54,7 +54,7 @@ pub use proc::{ThreadCensus, census_of_others, threads};
 pub use process_clock::{
     ClockChange, ClockError, ClockReading, ClockReadings, check_possible as check_clocks,
 };
-pub use responses::{ResponseCounts, ResponseProxy, WithheldResponses};
+pub use responses::{FrameHeader, ResponseCounts, ResponseProxy, WithheldResponses};
 pub use runtime::{
     ClockCommand, ClockState, EFFECT_SECONDS, LINE_BYTES_MAX, LogTail, NodeLog, ProcessRuntime,
     Running, Runtime, RuntimeError, check_directory, control_clocks_of_others, done_by,

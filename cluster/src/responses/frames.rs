@@ -20,6 +20,45 @@ const HEAD: usize = 9;
 const HEADER_TABLE_SIZE: [u8; 2] = [0, 1];
 const SETTING: usize = 6;
 
+/// The names of the HTTP/2 frame types, indexed by type code.
+const NAMES: [&str; 10] = [
+    "DATA",
+    "HEADERS",
+    "PRIORITY",
+    "RST_STREAM",
+    "SETTINGS",
+    "PUSH_PROMISE",
+    "PING",
+    "GOAWAY",
+    "WINDOW_UPDATE",
+    "CONTINUATION",
+];
+
+/// The type and payload length of an HTTP/2 frame.
+pub struct FrameHeader {
+    kind: u8,
+    pub length: usize,
+}
+
+impl FrameHeader {
+    /// Returns the header at the start of `bytes`, and the bytes after it. The payload may be incomplete.
+    pub fn parse(bytes: &[u8]) -> Option<(FrameHeader, &[u8])> {
+        let (head, rest) = bytes.split_at_checked(HEAD)?;
+        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
+        let kind = head[3];
+        Some((FrameHeader { kind, length }, rest))
+    }
+
+    /// Returns the name of the frame's type, or `None` if the RFC does not define it.
+    pub fn name(&self) -> Option<&'static str> {
+        NAMES.get(usize::from(self.kind)).copied()
+    }
+
+    pub fn is_data(&self) -> bool {
+        self.kind == DATA
+    }
+}
+
 /// A complete frame, including its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Frame(pub(super) Bytes);
@@ -27,8 +66,7 @@ pub(super) struct Frame(pub(super) Bytes);
 impl Frame {
     /// Removes the next frame from `buffer`, or returns `None` if it is incomplete.
     pub(super) fn take(buffer: &mut BytesMut) -> Option<Frame> {
-        let head = buffer.get(..HEAD)?;
-        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
+        let (FrameHeader { length, .. }, _) = FrameHeader::parse(buffer)?;
         let is_complete = buffer.len() >= HEAD + length;
         is_complete.then(|| Frame(buffer.split_to(HEAD + length).freeze()))
     }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use frames::FrameHeader;
 pub use proxy::ResponseProxy;
 
 /// Which responses of a node to withhold, and for how long.

@@ -1,24 +1,12 @@
 //! Summarizes the bytes on a connection as Redis commands, or as HTTP/2 frames and the Raft messages that they
 //! contain.
 
+use keyquake_cluster::FrameHeader;
+
 /// The maximum number of messages in a summary, and of characters per argument.
 const SHOWN: usize = 4;
 const LONGEST: usize = 40;
 
-/// The names of the HTTP/2 frame types, indexed by type code.
-const FRAMES: [&str; 10] = [
-    "DATA",
-    "HEADERS",
-    "PRIORITY",
-    "RST_STREAM",
-    "SETTINGS",
-    "PUSH_PROMISE",
-    "PING",
-    "GOAWAY",
-    "WINDOW_UPDATE",
-    "CONTINUATION",
-];
-const FRAME_HEAD: usize = 9;
 /// The size of the gRPC message prefix, which holds the compression flag and the length.
 const GRPC_HEAD: usize = 5;
 
@@ -64,14 +52,13 @@ fn redis(bytes: &[u8]) -> Vec<String> {
 
 fn http2(mut bytes: &[u8]) -> Vec<String> {
     let mut messages = Vec::new();
-    while let Some((head, rest)) = bytes.split_at_checked(FRAME_HEAD) {
-        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
-        let Some(name) = FRAMES.get(usize::from(head[3])) else {
+    while let Some((head, rest)) = FrameHeader::parse(bytes) {
+        let Some(name) = head.name() else {
             break;
         };
-        let content = &rest[..length.min(rest.len())];
-        let raft = (head[3] == 0).then(|| raft(content)).flatten();
-        messages.push(raft.unwrap_or_else(|| (*name).to_owned()));
+        let content = &rest[..head.length.min(rest.len())];
+        let raft = head.is_data().then(|| raft(content)).flatten();
+        messages.push(raft.unwrap_or_else(|| name.to_owned()));
         bytes = &rest[content.len()..];
     }
     messages
