@@ -13,6 +13,7 @@ use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
 use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_relative_paths;
+use serde::Deserialize;
 
 use super::disruptions::disruptions;
 use super::plan_features::{features, tried};
@@ -62,7 +63,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
             )
         })
         .collect();
-    let unknown_format = unknown_format(run_dir);
+    let formats = audit_formats(run_dir).unwrap_or_default();
     let occurrences = match (check_ref, &note.failed, &note.startup_exit) {
         (Some(check_result), ..) => defects(check_result, Some(&context)),
         (None, Some(reason), Some(exit)) => {
@@ -86,8 +87,8 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         verdict: check_ref.map(|check_result| check_result.verdict),
         inconclusive_reason: check_ref.and_then(inconclusive_reason),
         is_incomplete: run.ended_early.is_some()
-            || misses_required(&unchecked, &plan.require, unknown_format.as_deref()),
-        unknown_format,
+            || misses_required(&unchecked, &plan.require, &formats.uncheckable),
+        unknown_format: formats.unknown_format,
         unchecked,
         features: features(&plan),
         tried: recorded
@@ -108,21 +109,27 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     }))
 }
 
-fn unknown_format(run_dir: &RunDir) -> Option<String> {
-    let audit: serde_json::Value =
-        serde_json::from_slice(&std::fs::read(run_dir.audit_json()).ok()?).ok()?;
-    audit["unknown_format"].as_str().map(str::to_owned)
+/// The fields of `audit.json` that describe the formats that the audit cannot read.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AuditFormats {
+    unknown_format: Option<String>,
+    uncheckable: Vec<String>,
+}
+
+fn audit_formats(run_dir: &RunDir) -> Option<AuditFormats> {
+    serde_json::from_slice(&std::fs::read(run_dir.audit_json()).ok()?).ok()
 }
 
 /// Returns whether a required invariant is inconclusive for another reason than an unknown format.
 fn misses_required(
     unchecked: &BTreeMap<String, String>,
     required: &[String],
-    unknown_format: Option<&str>,
+    uncheckable: &[String],
 ) -> bool {
-    unchecked.iter().any(|(id, reason)| {
+    unchecked.keys().any(|id| {
         (id == Invariant::SelfNonempty.as_str() || required.contains(id))
-            && unknown_format != Some(reason.as_str())
+            && !uncheckable.contains(id)
     })
 }
 
@@ -141,9 +148,9 @@ mod tests {
     fn unknown_format_does_not_make_a_trial_incomplete() {
         let required = ["ENC-OPEN".to_owned()];
         let mut unchecked = BTreeMap::from([(required[0].clone(), "version 3".to_owned())]);
-        assert!(misses_required(&unchecked, &required, None));
-        assert!(!misses_required(&unchecked, &required, Some("version 3")));
+        assert!(misses_required(&unchecked, &required, &[]));
+        assert!(!misses_required(&unchecked, &required, &required));
         unchecked.insert("SELF-NONEMPTY".to_owned(), "too few operations".to_owned());
-        assert!(misses_required(&unchecked, &required, Some("version 3")));
+        assert!(misses_required(&unchecked, &required, &required));
     }
 }

@@ -175,7 +175,7 @@ impl Serialize for Audit {
                 "findings": Vec::from_iter(findings),
             })
         });
-        let mut fields = serializer.serialize_struct("Audit", 10)?;
+        let mut fields = serializer.serialize_struct("Audit", 11)?;
         fields.serialize_field("verdict", &self.verdict)?;
         fields.serialize_field("invariants", &Vec::from_iter(stored))?;
         fields.serialize_field("nodes", &self.nodes)?;
@@ -186,6 +186,8 @@ impl Serialize for Audit {
         fields.serialize_field("gaps", &self.gaps)?;
         fields.serialize_field("past", &self.evidence)?;
         fields.serialize_field("unknown_format", &self.unknown_format)?;
+        let uncheckable = Vec::from_iter(self.uncheckable.iter().map(|id| id.as_str()));
+        fields.serialize_field("uncheckable", &uncheckable)?;
         fields.end()
     }
 }
@@ -306,7 +308,9 @@ impl fmt::Display for Audit {
             let (id, verdict) = (&invariant.id, invariant.status());
             let name =
                 keyquake_invariants::name(id).map_or_else(String::new, |name| format!("({name}) "));
-            let reason = if self.unknown_format.as_ref() == Some(&invariant.reason) {
+            let reason = if invariant.verdict == Verdict::Inconclusive
+                && Invariant::is_among(id, &self.uncheckable)
+            {
                 "Unknown format; see above"
             } else {
                 &invariant.reason
