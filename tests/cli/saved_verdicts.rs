@@ -6,7 +6,7 @@ use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_test_support::{Scene, recorded};
 use keyquake_trials::work_dir::WorkDir;
 
-/// The outage that the stored verdict of `two-outages` lacks.
+/// The outage that is missing from the stored verdict of `two-outages`.
 const HIDDEN: &str = "F-53hc";
 
 #[test]

@@ -38,7 +38,7 @@ const STEERED_MAX: usize = 3;
 /// One random combination of the values in the campaign file.
 struct Choice {
     kind: &'static TrialKind,
-    shape: PlanOptions,
+    options: PlanOptions,
     /// A trigger that replaces the start time of a fault.
     when: Option<Table>,
     /// The values that were picked from the campaign file.
@@ -282,7 +282,7 @@ impl<'a> Chooser<'a> {
         tried: &BTreeMap<String, u32>,
     ) {
         for (choice, plan) in candidates.iter_mut().take(STEERED_MAX) {
-            while avoidance.adjust(&mut choice.shape, plan, &self.file.combine, goal)
+            while avoidance.adjust(&mut choice.options, plan, &self.file.combine, goal)
                 && let Ok(adjusted) = self.plan(choice, tried)
             {
                 *plan = adjusted;
@@ -307,13 +307,13 @@ impl<'a> Chooser<'a> {
         tried: &BTreeMap<String, u32>,
     ) -> anyhow::Result<(Choice, Plan)> {
         let mut choice = self.choice(combine, mix);
-        choice.shape.aims = aims.to_vec();
+        choice.options.aims = aims.to_vec();
         let plan = self.plan(&choice, tried).or_else(|error| {
             let had_steps = choice.named.remove(&Named::new(NamedKind::Fault, OPERATOR));
-            choice.shape.faults.retain(|name| name != OPERATOR);
-            choice.shape.without.clear();
+            choice.options.faults.retain(|name| name != OPERATOR);
+            choice.options.without.clear();
             // An empty list would select all faults.
-            if !had_steps || choice.shape.faults.is_empty() {
+            if !had_steps || choice.options.faults.is_empty() {
                 return Err(error);
             }
             self.plan(&choice, tried)
@@ -324,7 +324,7 @@ impl<'a> Chooser<'a> {
     fn plan(&self, choice: &Choice, tried: &BTreeMap<String, u32>) -> anyhow::Result<Plan> {
         let mut plan = generate::candidate_plan(
             choice.kind,
-            &choice.shape,
+            &choice.options,
             self.programs,
             self.machine,
             tried,
@@ -380,7 +380,7 @@ impl<'a> Chooser<'a> {
         let nodes = pick(&mut self.rng, &combine.nodes);
         let rate = pick(&mut self.rng, &combine.rate);
         let runtime = pick(&mut self.rng, &combine.runtime);
-        let shape = PlanOptions {
+        let options = PlanOptions {
             seed: Some(seed),
             time: Some(self.file.time),
             cluster: ClusterPlan {
@@ -407,11 +407,11 @@ impl<'a> Chooser<'a> {
             release: split(release.as_ref().or(self.assumed_release.as_ref())),
         };
         let named = Named::all(NamedKind::Release, &release)
-            .chain(Named::all(NamedKind::Protocol, &shape.protocol))
-            .chain(Named::all(NamedKind::Target, &shape.target))
+            .chain(Named::all(NamedKind::Protocol, &options.protocol))
+            .chain(Named::all(NamedKind::Target, &options.target))
             .chain(Named::all(NamedKind::Bug, bug))
-            .chain(Named::all(NamedKind::Fault, &shape.faults))
-            .chain(Named::all(NamedKind::Workload, &shape.workload))
+            .chain(Named::all(NamedKind::Fault, &options.faults))
+            .chain(Named::all(NamedKind::Workload, &options.workload))
             .chain(Named::all(NamedKind::Encryption, encryption))
             .chain(Named::all(NamedKind::Kms, kek_source))
             .chain(Named::all(NamedKind::Variant, variant))
@@ -423,7 +423,7 @@ impl<'a> Chooser<'a> {
             .collect();
         Choice {
             kind: mix.kind,
-            shape,
+            options,
             when,
             named,
         }
@@ -507,7 +507,7 @@ mod tests {
         };
         let valid =
             (0..40).flat_map(|_| chooser.candidate(&file.combine, mix, &[], &BTreeMap::new()));
-        let faults = BTreeSet::from_iter(valid.map(|(choice, _)| choice.shape.faults.join(" ")));
+        let faults = BTreeSet::from_iter(valid.map(|(choice, _)| choice.options.faults.join(" ")));
         assert_eq!(Vec::from_iter(faults), ["kill operator"]);
     }
 

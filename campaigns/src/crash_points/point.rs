@@ -8,7 +8,7 @@ use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::kinds::CrashKind;
-use super::steps::ListedStep;
+use super::steps::ListedDiskStep;
 
 /// The result of crashing a node at one disk step, such as a rename or a sync.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct CrashPoint {
 
 impl CrashPoint {
     /// Returns the result for a crash that has not run yet.
-    pub fn new(step: &ListedStep, by: CrashKind) -> CrashPoint {
+    pub fn new(step: &ListedDiskStep, by: CrashKind) -> CrashPoint {
         CrashPoint {
             step: step.number,
             wanted: step.to_string(),

@@ -12,7 +12,7 @@ use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::work_dir::remove;
 
 use super::operation::CrashedOperation;
-use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
+use super::steps::{ListedDiskStep, TimedStep, is_hit, listed, was_written};
 
 /// The maximum number of runs for recording the operation's disk steps. A run is repeated if clients wrote during the
 /// operation, because their writes add unrelated disk steps.
@@ -28,7 +28,10 @@ pub struct CrashRecording {
 }
 
 /// Runs the operation without a crash, and returns the node's disk steps.
-pub fn list(operation: &CrashedOperation, setup: &TrialSetup) -> anyhow::Result<Vec<ListedStep>> {
+pub fn list(
+    operation: &CrashedOperation,
+    setup: &TrialSetup,
+) -> anyhow::Result<Vec<ListedDiskStep>> {
     let shown = setup.progress.add_trial("without a crash".to_owned());
     let options = RunOptions {
         observer: shown.clone(),
@@ -42,7 +45,7 @@ pub fn list(operation: &CrashedOperation, setup: &TrialSetup) -> anyhow::Result<
 fn steps_of_runs(
     operation: &CrashedOperation,
     options: &RunOptions,
-) -> anyhow::Result<Vec<ListedStep>> {
+) -> anyhow::Result<Vec<ListedDiskStep>> {
     let mut steps = Vec::new();
     for _ in 0..LISTINGS {
         let run = match keyquake_runner::run(&operation.listing()?, options) {
@@ -104,7 +107,7 @@ impl CrashRecording {
 
     /// Returns whether the node crashed at the step `wanted`. `crash` is the index of the crash among the plan's
     /// entries. The operation is the entry before it.
-    pub fn is_hit(&self, wanted: &ListedStep, crash: usize) -> bool {
+    pub fn is_hit(&self, wanted: &ListedDiskStep, crash: usize) -> bool {
         let crashed = self
             .entry(crash)
             .and_then(|fault| fault.time_of(FaultStep::Effective));

@@ -13,7 +13,7 @@ pub type TimedStep = (u64, DiskStep);
 
 /// A disk step (such as a rename or a sync) of the operation, with a pattern that matches the same step in other runs.
 #[derive(Clone, Debug)]
-pub struct ListedStep {
+pub struct ListedDiskStep {
     /// The 1-based index among the operation's disk steps.
     pub number: u32,
     /// The pattern that matches this step. Its `number` field distinguishes otherwise identical steps.
@@ -23,14 +23,14 @@ pub struct ListedStep {
     step: DiskStep,
 }
 
-impl fmt::Display for ListedStep {
+impl fmt::Display for ListedDiskStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.step.fmt(f)
     }
 }
 
 /// Returns the disk steps that belong to the operation, which are the elements of `steps` up to the time `response_ns`.
-pub fn listed(steps: &[TimedStep], response_ns: u64) -> Vec<ListedStep> {
+pub fn listed(steps: &[TimedStep], response_ns: u64) -> Vec<ListedDiskStep> {
     let (of_operation, later): (Vec<_>, Vec<_>) = steps
         .iter()
         .partition(|(time_ns, _)| *time_ns <= response_ns);
@@ -43,7 +43,7 @@ pub fn listed(steps: &[TimedStep], response_ns: u64) -> Vec<ListedStep> {
         };
         let alike = of_operation[..=at].iter();
         pattern.number = alike.filter(|(_, other)| pattern.fits(other)).count() as u32;
-        ListedStep {
+        ListedDiskStep {
             number: at as u32 + 1,
             is_usual: later.iter().any(|(_, other)| pattern.fits(other)),
             pattern,
@@ -88,7 +88,7 @@ fn is_random(name: &str) -> bool {
 /// node's last step before the crash must match `wanted`, and that step must belong to the operation. This is not
 /// certain if a matching step occurred before the operation, or if a concurrent client write could have caused it.
 pub fn is_hit(
-    wanted: &ListedStep,
+    wanted: &ListedDiskStep,
     steps: &[TimedStep],
     events: &[Event],
     (started_ns, crashed_ns): (u64, u64),
@@ -163,7 +163,7 @@ mod tests {
 
     /// Returns the steps of a key rotation: the log entry is synced, the sidecar is written, and the response is
     /// synced.
-    fn rotation() -> Vec<ListedStep> {
+    fn rotation() -> Vec<ListedDiskStep> {
         let steps = steps(&[
             (10, "synced", "wal/0001/0.jnl"),
             (11, "created", "keys/sidecar.json.tmp"),
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn distinguishes_steps_by_file_and_number() {
         let listed = rotation();
-        let of = |step: &ListedStep| {
+        let of = |step: &ListedDiskStep| {
             let pattern = &step.pattern;
             (pattern.file.clone(), pattern.number, step.is_usual)
         };

@@ -18,7 +18,7 @@ use super::kinds::CrashKind;
 use super::operation::CrashedOperation;
 use super::point::CrashPoint;
 use super::recorded::CrashRecording;
-use super::steps::ListedStep;
+use super::steps::ListedDiskStep;
 
 /// How many times a trial is retried in isolation if the node did not crash at the targeted disk step.
 const ALONE: u32 = 2;
@@ -26,7 +26,7 @@ const ALONE: u32 = 2;
 /// Runs the trials that have no stored result, and returns all results in step order.
 pub fn sweep(
     operation: &CrashedOperation,
-    steps: &[ListedStep],
+    steps: &[ListedDiskStep],
     width: Width,
     setup: &TrialSetup,
     results: &Path,
@@ -68,7 +68,7 @@ pub fn sweep(
 struct PlannedCrash {
     /// The key under which the trial's result is stored in the ledger.
     name: String,
-    step: ListedStep,
+    step: ListedDiskStep,
     node: String,
     by: CrashKind,
     /// The index of the crash among the plan's entries.

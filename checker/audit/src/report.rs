@@ -29,9 +29,11 @@ pub struct EnvelopeCounts {
     pub failed: BTreeMap<&'static str, u64>,
     /// Plaintext values that were written before storage encryption was enabled, and plaintext proposals that were
     /// logged before Raft log encryption was enabled. Both are allowed.
-    pub clear_by_right: u64,
+    #[serde(rename = "clear_by_right")]
+    pub allowed_plaintext: u64,
     /// Plaintext values and proposals that should have been encrypted.
-    pub clear_by_wrong: u64,
+    #[serde(rename = "clear_by_wrong")]
+    pub forbidden_plaintext: u64,
     /// Tombstones, store metadata and membership changes, which are never encrypted.
     pub bare: u64,
 }
@@ -44,8 +46,8 @@ impl EnvelopeCounts {
         for (why, count) in &other.failed {
             *self.failed.entry(why).or_default() += count;
         }
-        self.clear_by_right += other.clear_by_right;
-        self.clear_by_wrong += other.clear_by_wrong;
+        self.allowed_plaintext += other.allowed_plaintext;
+        self.forbidden_plaintext += other.forbidden_plaintext;
         self.bare += other.bare;
     }
 }
@@ -255,8 +257,8 @@ impl fmt::Display for Audit {
                     node.node,
                     counts.envelopes,
                     counts.opened,
-                    counts.clear_by_right,
-                    counts.clear_by_wrong,
+                    counts.allowed_plaintext,
+                    counts.forbidden_plaintext,
                     counts.bare
                 )?;
             }

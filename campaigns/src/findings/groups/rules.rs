@@ -15,7 +15,7 @@ use keyquake_workloads::Protocol;
 const COMMON: usize = 2;
 /// Smaller log indexes appear in error messages by chance.
 const DISTINCTIVE_INDEX: u64 = 100;
-/// The invariants that a node with the wrong keys or encryption phase goes on to violate.
+/// The invariants that a node with the wrong keys or encryption phase subsequently violates.
 const NEED_KEYS: [Invariant; 7] = [
     Invariant::Conv,
     Invariant::EncAgree,

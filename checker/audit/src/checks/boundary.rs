@@ -95,8 +95,8 @@ impl InvariantChecker for Boundary {
                 .map_or(entry.overwritten, |cutover| term < cutover);
             if is_final {
                 let counts = all.tally.end.counts(&node, Place::Log);
-                counts.clear_by_right += u64::from(was_lost);
-                counts.clear_by_wrong += u64::from(!was_lost);
+                counts.allowed_plaintext += u64::from(was_lost);
+                counts.forbidden_plaintext += u64::from(!was_lost);
             }
             if !was_lost {
                 let text = format!(
@@ -121,7 +121,7 @@ return Basis::new(log.envelopes, Err(reason.to_owned()));
                      header of {}",
                     grouped(cutover),
                     counted(log.envelopes, "encrypted entry"),
-                    counted(log.clear_by_right, "plaintext entry"),
+                    counted(log.allowed_plaintext, "plaintext entry"),
                     counted(self.headers, "snapshot")
                 ))
         })

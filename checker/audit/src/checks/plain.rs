@@ -71,7 +71,7 @@ impl InvariantChecker for Plain {
                 .any(|one| is_late(one.clear_allowed));
         let rows = totals
             .iter()
-            .map(|counts| counts.envelopes + counts.clear_by_wrong)
+            .map(|counts| counts.envelopes + counts.forbidden_plaintext)
             .sum();
         let unsearched = all
             .known
@@ -83,7 +83,7 @@ impl InvariantChecker for Plain {
             let mut basis = scanned(
                 all,
                 rows,
-                totals.iter().map(|counts| counts.clear_by_right).sum(),
+                totals.iter().map(|counts| counts.allowed_plaintext).sum(),
             );
             if let Ok(reason) = &mut basis.reason
                 && !unsearched.is_empty()

@@ -49,7 +49,7 @@ impl Reader<'_> {
         item.content = Content::Clear { is_late };
         // Count only the allowed plaintext entries here. A plaintext entry after the cutover is legal if it was never
         // committed, which can be decided only after all logs are read.
-        self.tally.counts(node, Place::Log).clear_by_right += u64::from(!is_late);
+        self.tally.counts(node, Place::Log).allowed_plaintext += u64::from(!is_late);
     }
 }
 

@@ -132,7 +132,7 @@ impl Reader<'_> {
             // This is a plaintext row, and should not also be reported as undecryptable.
             let counts = self.tally.counts(node, item.place);
             counts.envelopes -= 1;
-            counts.clear_by_wrong += 1;
+            counts.forbidden_plaintext += 1;
             item.content = Content::Clear { is_late: true };
             return;
         }

@@ -105,9 +105,9 @@ impl Reader<'_> {
                 let is_late = self.is_late(node, written_at);
                 let counts = self.tally.counts(node, item.place);
                 if is_late {
-                    counts.clear_by_wrong += 1
+                    counts.forbidden_plaintext += 1
                 } else {
-                    counts.clear_by_right += 1
+                    counts.allowed_plaintext += 1
                 }
                 item.content = Content::Clear { is_late };
                 if is_late && opens_if_marked(node, row) {

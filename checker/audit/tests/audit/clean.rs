@@ -30,13 +30,13 @@ fn intact_disks_are_valid_and_unmodified() {
             "{place}"
         );
         assert_eq!(
-            (counts.clear_by_right, counts.clear_by_wrong),
+            (counts.allowed_plaintext, counts.forbidden_plaintext),
             (3 * STORAGE_CUTOVER, 0)
         );
     }
     let log = audit.total(Place::Log);
     assert_eq!(log.opened, 3 * (VALUES - RAFT_CUTOVER));
-    assert_eq!(log.clear_by_right, 3 * (RAFT_CUTOVER - 39));
+    assert_eq!(log.allowed_plaintext, 3 * (RAFT_CUTOVER - 39));
     assert_eq!(log.bare, 3);
     // Count each nonce once: snapshots hold the same envelopes as the tables, and all logs hold the same entries.
     assert_eq!(audit.nonces, 3 * sealed + (VALUES - RAFT_CUTOVER));

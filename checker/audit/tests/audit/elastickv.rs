@@ -134,7 +134,7 @@ fn decrypts_all_envelopes_and_finds_all_canaries() {
             counts.envelopes > 0 && counts.opened == counts.envelopes,
             "{place}: {counts:?}"
         );
-        assert_eq!(counts.clear_by_wrong, 0, "{place}");
+        assert_eq!(counts.forbidden_plaintext, 0, "{place}");
     }
     let canaries = audit.canaries.as_ref().unwrap();
     assert!(

@@ -212,7 +212,7 @@ fn detects_plaintext_value_after_cutover() {
     let anomalies: Vec<_> = plain.findings.iter().map(|one| &*one.anomaly).collect();
     // The leak is found both in the journal's raw bytes and in the parsed row.
     assert_eq!(anomalies, ["canary-in-the-clear", "clear-value"], "{audit}");
-    assert_eq!(audit.total(Place::Tables).clear_by_wrong, 1);
+    assert_eq!(audit.total(Place::Tables).forbidden_plaintext, 1);
     let others = audit.invariants.iter().filter(|one| one.id != "ENC-PLAIN");
     assert!(
         others.into_iter().all(|one| one.findings.is_empty()),

@@ -25,7 +25,7 @@ struct Site {
     node: Option<u16>,
     from_ns: u64,
     until_ns: u64,
-    /// Whether the violation is a lack of service or progress, which connection errors and partitions may explain.
+    /// Whether the violation is an outage or a stall, which connection errors and partitions may explain.
     is_stall: bool,
 }
 

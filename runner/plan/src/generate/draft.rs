@@ -159,14 +159,18 @@ fn cluster(
 }
 
 fn workloads(
-    shape: &PlanOptions,
+    plan_options: &PlanOptions,
     seed: u64,
     time: Duration,
     store: &StoreFacts,
     set: WorkloadSet,
 ) -> anyhow::Result<Vec<WorkloadOptions>> {
-    let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
-    let named = list("--workload", &shape.workload)?;
+    let protocol = plan_options
+        .protocol
+        .as_deref()
+        .map(str::parse)
+        .transpose()?;
+    let named = list("--workload", &plan_options.workload)?;
     let chosen = if named.is_empty() {
         variety::workloads(seed, time, store, set, protocol)
     } else {
@@ -185,8 +189,8 @@ fn workloads(
     ensure!(
         !chosen.is_empty(),
         "{} does not support the protocol `{}`; omit --protocol, or choose another",
-        shape.cluster.system,
-        shape.protocol.as_deref().unwrap_or_default()
+        plan_options.cluster.system,
+        plan_options.protocol.as_deref().unwrap_or_default()
     );
     // With megabyte-sized values, a load that ramps up would slow down any store, so use a steady load instead.
     let has_large = chosen.iter().any(|options| options.large_values);
@@ -197,9 +201,9 @@ fn workloads(
     chosen
         .into_iter()
         .map(|mut options| {
-            options.rate = shape.rate.unwrap_or(options.rate);
-            options.backoff = shape.rate.is_none();
-            options.clients = shape.clients.unwrap_or(options.clients);
+            options.rate = plan_options.rate.unwrap_or(options.rate);
+            options.backoff = plan_options.rate.is_none();
+            options.clients = plan_options.clients.unwrap_or(options.clients);
             if store.reads_late_at_followers {
                 // This store's followers return stale values by design, so send all requests to the leader.
                 options.target = Target::Leader;
@@ -207,13 +211,13 @@ fn workloads(
                 options.readers = 1;
                 options.relays = options.clients.min(2);
             }
-            if let Some(target) = &shape.target {
+            if let Some(target) = &plan_options.target {
                 options.target = target.parse()?;
             }
             options.load = load;
             options.quitters = variety::quitters(seed, &options);
             let can_compare = store.capabilities(options.protocol).compare_and_set;
-            options.cas = options.name == &REGISTER && (shape.cas || can_compare);
+            options.cas = options.name == &REGISTER && (plan_options.cas || can_compare);
             options.check()?;
             Ok(options)
         })

@@ -26,19 +26,19 @@ pub struct PlanWithNote {
 /// # Errors
 /// The options contradict each other, or the store or the host does not support them.
 pub fn plan(
-    shape: &PlanOptions,
+    options: &PlanOptions,
     binaries: &Programs,
     host: HostCapabilities<'_>,
 ) -> anyhow::Result<PlanWithNote> {
-    let seed = shape.seed_or_random();
+    let seed = options.seed_or_random();
     let request = Request {
-        options: shape,
+        options,
         binaries,
         host,
         tried: &BTreeMap::new(),
     };
     let generate = |time| RUN.generate(request, seed, time);
-    let usual = shape.time.unwrap_or(USUAL);
+    let usual = options.time.unwrap_or(USUAL);
     let plan = generate(usual)?;
     plan.check()?;
     if plan.untried.is_empty() {
@@ -57,7 +57,7 @@ pub fn plan(
         .transpose()?;
     let missing = format!("`{}`", plan.untried.join("`, `"));
     let time = humantime::format_duration(usual);
-    let (plan, note) = match (shape.time, longer) {
+    let (plan, note) = match (options.time, longer) {
         (None, Some(longer)) => {
             let needed = humantime::format_duration(longer.time);
             let note = format!(

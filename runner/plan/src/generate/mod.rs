@@ -66,9 +66,14 @@ pub fn candidate_plan(
 }
 
 /// Returns the plan of a built-in scenario.
-pub fn scenario_plan(scenario: &Scenario, shape: &PlanOptions) -> anyhow::Result<Plan> {
-    let seed = shape.seed_or_random();
-    scenario::plan(scenario, seed, list("--bug", &shape.cluster.bugs)?, shape)
+pub fn scenario_plan(scenario: &Scenario, options: &PlanOptions) -> anyhow::Result<Plan> {
+    let seed = options.seed_or_random();
+    scenario::plan(
+        scenario,
+        seed,
+        list("--bug", &options.cluster.bugs)?,
+        options,
+    )
 }
 
 /// Returns the outcomes that the rollout rules expect of the plan's steps. The set is empty for unknown releases.

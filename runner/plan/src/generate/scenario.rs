@@ -17,14 +17,14 @@ const SNAPSHOT_EVERY: u64 = 200;
 /// The limit for large values. Larger ones would make the frequent snapshots slow.
 const LONGEST_VALUE: u64 = 64 << 10;
 
-/// Returns the plan of a scenario with these seeded bugs. Only the options in `shape` that apply to scenarios are used.
+/// Returns the plan of a scenario with these seeded bugs. Only the `options` that apply to scenarios are used.
 pub fn plan(
     scenario: &Scenario,
     seed: u64,
     bugs: Vec<String>,
-    shape: &PlanOptions,
+    options: &PlanOptions,
 ) -> anyhow::Result<Plan> {
-    let cluster = &shape.cluster;
+    let cluster = &options.cluster;
     let store = keyquake_systems::facts(cluster.system);
     let scenario = match scenario.with_online_rotation() {
         _ if store.has_rollout => scenario,
@@ -44,7 +44,7 @@ pub fn plan(
          --scenario key-lifecycle",
         scenario.name,
     );
-    let time = shape.time.unwrap_or(scenario.time);
+    let time = options.time.unwrap_or(scenario.time);
     ensure!(
         time >= scenario.time_min,
         "scenario {} needs a run time of at least {}; --time can only extend it",

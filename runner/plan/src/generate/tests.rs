@@ -9,7 +9,7 @@ use super::*;
 use crate::ClusterPlan;
 
 fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
-    let shape = PlanOptions {
+    let options = PlanOptions {
         seed: Some(seed),
         faults: vec![fault.to_owned()],
         ..PlanOptions::new(cluster)
@@ -18,7 +18,7 @@ fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
         network: None,
         power: true,
     };
-    plan(&shape, &Programs::default(), host).unwrap().plan
+    plan(&options, &Programs::default(), host).unwrap().plan
 }
 
 #[test]
@@ -53,13 +53,13 @@ fn etcd_trials(kind: &TrialKind, nodes: u16, faults: &str) -> Vec<Plan> {
         power: true,
     };
     let trial = |seed| {
-        let shape = PlanOptions {
+        let options = PlanOptions {
             seed: Some(seed),
             faults: faults.split(',').map(str::to_owned).collect(),
             ..PlanOptions::new(ClusterPlan::new("etcd".parse().unwrap(), nodes))
         };
         let plan =
-            candidate_plan(kind, &shape, &Programs::default(), host, &BTreeMap::new()).unwrap();
+            candidate_plan(kind, &options, &Programs::default(), host, &BTreeMap::new()).unwrap();
         plan.check().unwrap();
         plan
     };
