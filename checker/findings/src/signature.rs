@@ -2,9 +2,8 @@
 
 use std::fmt;
 
+use keyquake_record::stable_hash;
 use serde::{Deserialize, Serialize};
-
-use crate::stable_hash::stable_hash;
 
 /// The version of the rules that assign signatures. Ledgers and known-findings files store it, because an ID from an
 /// earlier version may cover what are now several findings. Data without a version has version 0. Version 2

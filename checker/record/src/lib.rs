@@ -25,6 +25,7 @@ mod probes;
 mod revisions;
 mod rotation;
 mod run;
+mod stable_hash;
 mod starved;
 mod store_keys;
 mod subject;
@@ -64,6 +65,7 @@ pub use revisions::{
 };
 pub use rotation::{KeyChangeCrash, KeyChangeFacts, KillPoint, RotationFacts, RotationKill};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
+pub use stable_hash::stable_hash;
 pub use starved::StarvedTime;
 pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};
 pub use subject::{StepSubject, SubjectKind};

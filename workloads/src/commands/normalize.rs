@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use keyquake_record::stable_hash;
 use serde_json::Value as Json;
 
 use super::pattern::{Mismatch, bounds, excerpt};
@@ -43,10 +44,7 @@ impl ResponseNormalizer {
         if shown == whole {
             return whole;
         }
-        // FNV-1a, because the standard library's hash may change between Rust releases.
-        let hash = whole.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
-            (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-        });
+        let hash = stable_hash(whole.as_bytes()) as u32;
         format!("{shown} ({hash:08x})")
     }
 
