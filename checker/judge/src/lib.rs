@@ -66,7 +66,7 @@ mod transcript;
 mod unreadable;
 mod wellformed;
 
-pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts};
+pub use availability::{FAILURES_MIN, ReconnectBackoff, RecoveryStarts, majority_class};
 pub use certified::{Certified, Judged};
 pub use duplicates::duplicate_element;
 pub use expectations::{

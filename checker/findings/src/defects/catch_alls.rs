@@ -5,7 +5,7 @@ use std::cell::LazyCell;
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::{Judgement, Violation};
+use keyquake_judge::{Judgement, Violation, majority_class};
 use keyquake_record::{EvidenceIndex, REJECTION_CLASSES, node_position};
 use keyquake_rollout::Outcome;
 
@@ -78,10 +78,7 @@ fn error_class(
         }
         _ => return None,
     };
-    let classes = errors.iter().filter_map(|error| error.split(':').next());
-    let is_majority =
-        |class: &&str| 2 * classes.clone().filter(|other| other == class).count() > errors.len();
-    classes.clone().find(is_majority).map(str::to_owned)
+    majority_class(errors.iter().map(|error| (error.split(':').next(), 1)))
 }
 
 /// Returns the error class of an outage, unless any outage can have it, such as `timeout`.

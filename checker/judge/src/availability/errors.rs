@@ -61,10 +61,11 @@ impl ErrorTally {
 
     /// Returns the class that most errors have, if there is one.
     pub fn majority_class(&self) -> Option<String> {
-        let mut classes = self.0.values().filter_map(|error| class(&error.message));
-        classes
-            .find(|one| self.are_mostly(|other| other == *one))
-            .map(str::to_owned)
+        majority_class(
+            self.0
+                .values()
+                .map(|error| (class(&error.message), error.count)),
+        )
     }
 
     fn are_mostly(&self, is_counted: impl Fn(&str) -> bool) -> bool {
@@ -99,4 +100,15 @@ impl ErrorTally {
 
 pub(super) fn class(message: &str) -> Option<&str> {
     message.split_once(':').map(|(class, _)| class)
+}
+
+/// Returns the class of more than half of the errors. Each item is a class, if known, and a number of errors.
+pub fn majority_class<'a>(errors: impl Iterator<Item = (Option<&'a str>, u64)>) -> Option<String> {
+    let mut counts: BTreeMap<_, u64> = BTreeMap::new();
+    for (class, count) in errors {
+        *counts.entry(class).or_default() += count;
+    }
+    let total: u64 = counts.values().sum();
+    let (class, _) = counts.into_iter().find(|(_, count)| 2 * count > total)?;
+    class.map(str::to_owned)
 }

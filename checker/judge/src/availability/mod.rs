@@ -31,6 +31,7 @@ use keyquake_record::{InvariantVerdict, Verdict, changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
 pub use self::ending::RecoveryStarts;
+pub use self::errors::majority_class;
 pub use self::gaps::FAILURES_MIN;
 pub(crate) use self::gaps::{GapFinder, RequestEvent, Service};
 pub(crate) use self::health::requirements;
