@@ -1,9 +1,10 @@
 //! Reads the counterexample of a finding from its run.
 
+use elle_rs::history::Event;
 use elle_rs::history::file::Reader;
 use keyquake_check::{object_histories, read_verdict, with_store};
 use keyquake_findings::{Background, FindingContext, FindingOccurrence};
-use keyquake_judge::{Judgement, Violation};
+use keyquake_judge::{Judgement, ObjectHistory, Violation};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
 use keyquake_results::{Collected, RunDir, node_name};
@@ -43,12 +44,19 @@ impl Evidence {
             .as_ref()
             .and_then(|result| violation_of(result, occurrence))
         {
-            Some(violation) => Evidence {
-                observed: violation.explanation.clone(),
-                node: violation.location.node.clone(),
-                counterexample: counterexample(run, violation).unwrap_or_default(),
-                background: background(run, violation).unwrap_or_default(),
-            },
+            Some(violation) => {
+                let (operations, background) = read_history(run, violation).unwrap_or_default();
+                Evidence {
+                    observed: violation.explanation.clone(),
+                    node: violation.location.node.clone(),
+                    counterexample: if violation.ops.is_empty() {
+                        Vec::from_iter(disk_location(violation))
+                    } else {
+                        operations
+                    },
+                    background,
+                }
+            }
             None => Evidence {
                 observed: occurrence.explanation.clone(),
                 ..Evidence::default()
@@ -57,39 +65,49 @@ impl Evidence {
     }
 }
 
-fn background(run: &RunDir, violation: &Violation) -> Option<Vec<String>> {
-    let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
-    let recorded = RecordedRun::read_timeline(&run.history()).ok()?;
-    let context = with_store(FindingContext::of(&recorded, [violation])?, &plan);
-    Some(Background::read(&recorded, &context, &run.logs()).describe(violation))
+/// Returns the location of a violation on disk, unless its explanation already contains it.
+fn disk_location(violation: &Violation) -> Option<String> {
+    let location = violation.whereabouts();
+    (violation.location.file.is_some() && !violation.explanation.contains(&location))
+        .then_some(location)
 }
 
-fn counterexample(run: &RunDir, violation: &Violation) -> Option<Vec<String>> {
-    if violation.ops.is_empty() {
-        let location = violation.whereabouts();
-        let is_new =
-            violation.location.file.is_some() && !violation.explanation.contains(&location);
-        return is_new.then(|| vec![location]);
-    }
+/// Returns the lines that describe the operations and the background of a violation.
+fn read_history(run: &RunDir, violation: &Violation) -> Option<(Vec<String>, Vec<String>)> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
-    let events = Reader::open(&run.history()).ok()?.map_while(Result::ok);
+    let mut timeline = Vec::new();
+    let events = Reader::open(&run.history())
+        .ok()?
+        .map_while(Result::ok)
+        .inspect(|event| {
+            if !matches!(event, Event::Op(_)) {
+                timeline.push(event.clone());
+            }
+        });
+    let objects = object_histories(run, &plan);
+    let own_history = ObjectHistory::position(&objects, violation)
+        .map_or(&[][..], |index| &objects[index..=index]);
     let wanted = violation
         .ops
         .iter()
         .take(OPERATIONS)
         .map(|index| (violation, *index));
+    // The callback disables the latency histograms.
     let collected = Collected::read(
         events,
         &Default::default(),
-        &object_histories(run, &plan),
+        own_history,
         wanted.clone(),
-        None,
+        Some(&mut |_, _, _| ()),
     );
     let info = run.read_run().ok();
-    let operations = wanted.filter_map(|(violation, index)| collected.operation(violation, index));
-    Some(
-        operations
-            .map(|one| one.line(|node| node_name(info.as_ref(), node)))
-            .collect(),
-    )
+    let operations = wanted
+        .filter_map(|(violation, index)| collected.operation(violation, index))
+        .map(|one| one.line(|node| node_name(info.as_ref(), node)));
+    let recorded = RecordedRun::with_events(&run.history(), timeline, collected.end_ns);
+    let background = recorded.ok().and_then(|recorded| {
+        let context = with_store(FindingContext::of(&recorded, [violation])?, &plan);
+        Some(Background::read(&recorded, &context, &run.logs()).describe(violation))
+    });
+    Some((operations.collect(), background.unwrap_or_default()))
 }
