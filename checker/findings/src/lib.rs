@@ -40,7 +40,7 @@ pub use keyquake_judge::Severity;
 pub use keyquake_record::stable_hash;
 pub use log_template::log_template;
 pub use occurrence::{FindingOccurrence, has, is_timing_related};
-pub use scope::{KeyFailure, OccurrenceScope};
+pub use scope::{ErrorSubject, KeyFailure, OccurrenceScope};
 pub use signature::{ID_VERSION, Signature};
 pub use text::shortened;
 pub use violation::{Circumstance, Circumstances, ViolationGroup};

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::Not;
 
-use keyquake_record::ReaderRole;
+use keyquake_record::{ReaderRole, node_position};
 use keyquake_workloads::Protocol;
 use serde::{Deserialize, Serialize};
+
+/// Smaller log indexes appear in error messages by chance.
+const DISTINCTIVE_INDEX: u64 = 100;
 
 /// The facts by which lists group findings under a probable cause. They affect neither IDs nor acceptances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -25,6 +28,9 @@ pub struct OccurrenceScope {
     pub misread_type: Option<String>,
     /// For a stale read, the role of the node that served it.
     pub reader: Option<ReaderRole>,
+    /// The data that the store's error refers to.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub error_subjects: BTreeSet<ErrorSubject>,
     pub key_failure: Option<KeyFailure>,
     /// Whether clients saw a write take effect twice.
     #[serde(skip_serializing_if = "Not::not")]
@@ -45,4 +51,62 @@ pub enum KeyFailure {
     MissedGuard,
     MissingKeys,
     EncryptionOff,
+}
+
+/// Data that an error in the store's log refers to, and in which the disk audit may have found a violation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ErrorSubject {
+    /// A number that may be the index of a Raft log entry.
+    LogIndex(u64),
+    Epoch,
+    RegistryRow,
+    /// A missing file of this node.
+    MissingFile(String),
+}
+
+impl ErrorSubject {
+    pub(crate) fn parse_all(log_line: &str) -> BTreeSet<ErrorSubject> {
+        let line = log_line.to_lowercase();
+        let is_missing_file = line.contains("no such file");
+        let subject = |word: &str| match word {
+            "epoch" => Some(Self::Epoch),
+            "row" => Some(Self::RegistryRow),
+            _ if is_missing_file && node_position(word).is_some() => {
+                Some(Self::MissingFile(word.to_owned()))
+            }
+            // Numbers with leading zeros are parts of file names and timestamps.
+            _ if word.starts_with('0') => None,
+            _ => word
+                .parse()
+                .ok()
+                .filter(|index| *index >= DISTINCTIVE_INDEX)
+                .map(Self::LogIndex),
+        };
+        line.split(|ch: char| !ch.is_alphanumeric())
+            .filter_map(subject)
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ErrorSubject::{self, Epoch, LogIndex, MissingFile, RegistryRow};
+
+    #[test]
+    fn error_subjects_are_whole_words() {
+        let subjects = |line| Vec::from_iter(ErrorSubject::parse_all(line));
+        assert_eq!(
+            subjects("n1 throws at index=4499 term=7 in 000123.log"),
+            [LogIndex(4499)]
+        );
+        assert_eq!(
+            subjects("local_epoch rollback: no row"),
+            [Epoch, RegistryRow]
+        );
+        assert_eq!(
+            subjects("open /n2.keys/sidecar.json: No such file"),
+            [MissingFile("n2".to_owned())]
+        );
+    }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use keyquake_findings::{
-    Circumstance, FindingOccurrence, KeyFailure, OccurrenceScope, Signature, log_template,
+    Circumstance, ErrorSubject, FindingOccurrence, KeyFailure, OccurrenceScope, Signature,
+    log_template,
 };
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::ReaderRole;
@@ -13,8 +14,6 @@ use keyquake_workloads::Protocol;
 
 /// A symptom that this many trials show without a certain fault probably has the same cause with that fault.
 const COMMON: usize = 2;
-/// Smaller log indexes appear in error messages by chance.
-const DISTINCTIVE_INDEX: u64 = 100;
 /// The invariants that a node with the wrong keys or encryption phase subsequently violates.
 const NEED_KEYS: [Invariant; 7] = [
     Invariant::Conv,
@@ -42,10 +41,10 @@ const TRANSACTION_CONFLICTS: [&str; 7] = [
     "G-nonadjacent",
     "G2-item",
 ];
-/// Disk anomalies that a store may detect itself, each with the word by which its error would refer to the data.
-const DETECTABLE: [(Anomaly, &str); 2] = [
-    (Anomaly::EpochRegressed, "epoch"),
-    (Anomaly::WriterWithoutRow, "row"),
+/// Disk anomalies that a store may detect itself, each with the subject of the resulting error.
+const DETECTABLE: [(Anomaly, ErrorSubject); 2] = [
+    (Anomaly::EpochRegressed, ErrorSubject::Epoch),
+    (Anomaly::WriterWithoutRow, ErrorSubject::RegistryRow),
 ];
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,28 +123,25 @@ fn detected<'a>(
     trial: &[&'a FindingOccurrence],
 ) -> Option<&'a FindingOccurrence> {
     let is_fatal = failure.violations.iter().any(|one| one.is_fatal);
-    let error = failure.said.as_ref().filter(|_| is_fatal)?.to_lowercase();
-    let nodes = &failure.scope.as_ref()?.nodes;
-    let mentions = |word: &str| {
-        error
-            .split(|ch: char| !ch.is_alphanumeric())
-            .any(|one| one == word)
-    };
+    let own = failure.scope.as_ref().filter(|_| is_fatal)?;
+    let (nodes, subjects) = (&own.nodes, &own.error_subjects);
     trial.iter().copied().find(|other| {
         let Some(scope) = &other.scope else {
             return false;
         };
         let is_same_entry = scope
             .log_index
-            .is_some_and(|index| index >= DISTINCTIVE_INDEX && mentions(&index.to_string()));
+            .is_some_and(|index| subjects.contains(&ErrorSubject::LogIndex(index)));
         let is_same_data = !nodes.is_empty()
             && nodes.is_subset(&scope.nodes)
             && DETECTABLE
                 .iter()
-                .any(|(anomaly, word)| other.anomaly == *anomaly && mentions(word));
+                .any(|(anomaly, subject)| other.anomaly == *anomaly && subjects.contains(subject));
         let is_missing_file = scope.key_failure.is_some()
-            && error.contains("no such file")
-            && scope.nodes.iter().any(|node| mentions(node));
+            && scope
+                .nodes
+                .iter()
+                .any(|node| subjects.contains(&ErrorSubject::MissingFile(node.clone())));
         is_same_entry || is_same_data || is_missing_file
     })
 }

@@ -1,6 +1,6 @@
 //! Tests of the rules that group findings.
 
-use keyquake_findings::{KeyFailure, OccurrenceScope};
+use keyquake_findings::{ErrorSubject, KeyFailure, OccurrenceScope};
 use keyquake_record::ReaderRole;
 use keyquake_workloads::Protocol;
 
@@ -74,9 +74,9 @@ fn a_crash_joins_the_violation_whose_log_entry_it_reports() {
     });
     let mut crash = found("crash ROL-RESTART exit n1", |_| ());
     crash.violations[0].is_fatal = true;
-    crash.said = Some("cannot decode index=4499".to_owned());
+    crash.scope.as_mut().unwrap().error_subjects = [ErrorSubject::LogIndex(4499)].into();
     assert_eq!(grouped(&[&[&entry, &crash]]), ["crash entry"]);
-    crash.said = Some("cannot decode index=44990".to_owned());
+    crash.scope.as_mut().unwrap().error_subjects = [ErrorSubject::LogIndex(44990)].into();
     assert!(grouped(&[&[&entry, &crash]]).is_empty());
 }
 

@@ -7,7 +7,7 @@ use super::clients::{Symptom, object_model};
 use super::steps::missed_guard;
 use super::{Defect, Group, Kind};
 use crate::context::FindingContext;
-use crate::scope::{KeyFailure, OccurrenceScope};
+use crate::scope::{ErrorSubject, KeyFailure, OccurrenceScope};
 
 pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
     let (first, kind) = (group.first.violation, group.first.name.kind);
@@ -49,6 +49,7 @@ pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
             Some(FindingFacts::StaleRead { role, .. }) => Some(role),
             _ => None,
         }),
+        error_subjects: ErrorSubject::parse_all(&group.log_line().unwrap_or_default()),
         key_failure,
         is_duplicate: group.first.is_of_clients() && Symptom::of(first) == Symptom::Twice,
         // With known leaders, every read that misses a strictly newer write has circumstances.
