@@ -23,6 +23,7 @@ mod faults;
 mod involvement;
 mod log_template;
 mod occurrence;
+mod process_logs;
 mod roles;
 mod scope;
 mod signature;

@@ -14,7 +14,7 @@ use keyquake_judge::Violation;
 use keyquake_record::{FaultInterval, RecordedRun, counted, node_position};
 
 use crate::context::{FindingContext, history_of};
-use logs::NodeMessages;
+use crate::process_logs::{self, ProcessLog};
 
 /// A cause may precede the first operation of a violation by this long.
 const LEAD_NS: u64 = 2_000_000_000;
@@ -33,7 +33,7 @@ struct Site {
 pub struct Background<'a> {
     run: &'a RecordedRun,
     context: &'a FindingContext,
-    messages: NodeMessages,
+    logs: Vec<ProcessLog>,
 }
 
 impl<'a> Background<'a> {
@@ -42,7 +42,7 @@ impl<'a> Background<'a> {
         Background {
             run,
             context,
-            messages: NodeMessages::read(logs),
+            logs: process_logs::read(logs),
         }
     }
 
@@ -64,7 +64,12 @@ impl<'a> Background<'a> {
             .or(self.run.timeline.main_ns)
             .unwrap_or(0)
             .min(site.from_ns);
-        lines.extend(self.messages.describe(violation, &site, healthy_until_ns));
+        lines.extend(logs::describe(
+            &self.logs,
+            violation,
+            &site,
+            healthy_until_ns,
+        ));
         lines
     }
 

@@ -11,7 +11,8 @@ use keyquake_rollout::Outcome;
 
 use super::{Defect, exits, steps};
 use crate::context::FindingContext;
-use crate::start_errors::{StartErrors, error_message};
+use crate::process_logs::{self, error_message};
+use crate::start_errors::StartErrors;
 
 /// Sets `start_error` or `error_class` in the violations that have a catch-all name. `logs` is the directory of the
 /// nodes' logs.
@@ -23,7 +24,9 @@ pub fn add_store_errors(
 ) {
     let starts = evidence.map_or(&[][..], |evidence| &evidence.starts);
     // Logs can be large, so they are read only if a node has failed.
-    let errors = LazyCell::new(|| StartErrors::read(logs, context.nodes.unwrap_or(0), starts));
+    let errors = LazyCell::new(|| {
+        StartErrors::new(process_logs::read(logs), context.nodes.unwrap_or(0), starts)
+    });
     for invariant in &mut judgement.invariants {
         for violation in &mut invariant.findings {
             let node = violation.location.node.as_deref().and_then(node_position);
