@@ -5,12 +5,12 @@
 use std::path::Path;
 
 use keyquake_judge::Judgement;
-use keyquake_record::{node_output, read_node_log};
+use keyquake_record::{node_output, read_node_log, reports_panic};
 
 /// The number of lines to search after the crash message.
 const TRACE_LINES: usize = 200;
-/// Lowercase substrings that identify the first line of a crash.
-const CRASHES: [&str; 3] = ["panic", "fatal error", "exception"];
+/// Lowercase substrings that identify the first line of a crash other than a panic.
+const CRASHES: [&str; 2] = ["fatal error", "exception"];
 /// Packages that merely report failures on behalf of their callers.
 const LOGGERS: [&str; 4] = [
     "go.uber.org/zap",
@@ -41,7 +41,7 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
 /// Whether a log line starts a panic or an exception, so that a stack trace may follow.
 pub fn is_crash(line: &str) -> bool {
     let line = line.to_lowercase();
-    CRASHES.iter().any(|part| line.contains(part))
+    reports_panic(&line) || CRASHES.iter().any(|part| line.contains(part))
 }
 
 fn frame(log: &str, message: &str) -> Option<String> {

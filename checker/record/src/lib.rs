@@ -50,7 +50,7 @@ pub use facts::{
 };
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
-pub use node_log::{PROCESS_STARTED, last_error, node_output, read_node_log};
+pub use node_log::{PROCESS_STARTED, last_error, node_output, read_node_log, reports_panic};
 pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
 pub use observations::{FailedProcess, Leadership, Observations};
 pub use operations::{

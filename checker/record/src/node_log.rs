@@ -46,3 +46,14 @@ pub fn last_error(log: &str) -> Option<&str> {
     // Structured loggers append stack traces after an escaped line break.
     line.split("\\n").next()
 }
+
+/// Checks whether a line reports a panic. A path or an option that contains the word does not count.
+pub fn reports_panic(line: &str) -> bool {
+    const JOINERS: [char; 3] = ['/', '-', '_'];
+    let line = line.to_lowercase();
+    let is_report = |(at, word): (usize, &str)| {
+        let after = &line[at + word.len()..];
+        !(line[..at].ends_with(JOINERS) || after.starts_with(JOINERS) || after.starts_with(".go"))
+    };
+    line.contains("exception in thread") || line.match_indices("panic").any(is_report)
+}

@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 
 use keyquake_operator::ExitReason;
+use keyquake_record::reports_panic;
 
 use super::process_log;
 
@@ -91,14 +92,12 @@ const REFUSALS: [&str; 6] = [
     "encryption: ",
 ];
 
-/// Messages of a crash or an invalid command line, used if the process gives no other reason. The first matching line
-/// is used, because a usage text or stack trace follows it.
-const CRASHES: [&str; 8] = [
+/// Messages of a fatal error or an invalid command line, used if the process gives no other reason. The first such
+/// message or panic is used, because a usage text or stack trace follows it.
+const CRASHES: [&str; 6] = [
     "flag provided but not defined",
     "unexpected argument",
     "invalid value ",
-    "panic: ",
-    " panicked at ",
     "fatal error: ",
     "failed to serve: ",
     "engine stopped: ",
@@ -160,7 +159,8 @@ fn of_text(text: &str) -> Option<ExitReason> {
         let is_reason = |line: &&&str| REFUSALS.iter().any(|pattern| line.contains(pattern));
         loud.iter().rfind(is_reason)
     });
-    let is_crash = |line: &&&str| CRASHES.iter().any(|pattern| line.contains(pattern));
+    let is_crash =
+        |line: &&&str| reports_panic(line) || CRASHES.iter().any(|pattern| line.contains(pattern));
     let crashed = line.is_none();
     let line = line
         .or_else(|| loud.iter().find(is_crash))

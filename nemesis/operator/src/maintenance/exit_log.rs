@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::Context;
-use keyquake_record::{PROCESS_STARTED, node_output, read_node_log};
+use keyquake_record::{PROCESS_STARTED, node_output, read_node_log, reports_panic};
 
 /// How long a process's final output may take to reach the log after the process exits.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
@@ -64,17 +64,6 @@ pub fn find_exit_line(log: &str) -> Option<&str> {
     let last = |needles: &&[&str]| lines.iter().rfind(|line| has(line, needles));
     let found = first.or_else(|| EXIT_KEYWORDS.iter().find_map(last));
     found.or(lines.last()).copied()
-}
-
-/// Checks whether a line reports a panic. A path or an option that contains the word does not count.
-fn reports_panic(line: &str) -> bool {
-    const JOINERS: [char; 3] = ['/', '-', '_'];
-    let line = line.to_lowercase();
-    let is_report = |(at, word): (usize, &str)| {
-        let after = &line[at + word.len()..];
-        !(line[..at].ends_with(JOINERS) || after.starts_with(JOINERS) || after.starts_with(".go"))
-    };
-    line.contains("exception in thread") || line.match_indices("panic").any(is_report)
 }
 
 /// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
