@@ -37,6 +37,13 @@ impl NodeStatus {
         self.pid().is_some()
     }
 
+    pub fn exit_status(self) -> Option<Ending> {
+        match self {
+            NodeStatus::Exited(exit_status) => Some(exit_status),
+            _ => None,
+        }
+    }
+
     pub fn pid(self) -> Option<u32> {
         match self {
             NodeStatus::Running { pid } | NodeStatus::Paused { pid } => Some(pid),

@@ -318,7 +318,7 @@ impl Environment {
             message: format!(
                 "{} {exit_status} during startup; its log ends with:\n{}",
                 spec.id,
-                self.exit_log_excerpt(spec)
+                self.exit_log_excerpt(spec, exit_status)
             ),
             log_line: reason.map(|reason| reason.line),
         };
@@ -326,9 +326,11 @@ impl Environment {
     }
 
     /// Returns the log line that explains why a node exited, or else the last lines of its log.
-    fn exit_log_excerpt(&self, node: &NodeSpec) -> String {
+    fn exit_log_excerpt(&self, node: &NodeSpec, exit_status: Ending) -> String {
         let operator = self.operator.as_ref();
-        if let Some(reason) = operator.and_then(|operator| operator.exit_reason(node, 0)) {
+        if let Some(reason) =
+            operator.and_then(|operator| operator.exit_reason(node, 0, Some(exit_status)))
+        {
             return format!("  {}", reason.line);
         }
         let path = node.log_dir.join(format!("{}.log", node.id));

@@ -77,7 +77,7 @@ impl RunningCluster {
                 continue;
             }
             let log = exit_log(&self.specs[usize::from(node)], exit_status).await;
-            if is_by_fault && !log.as_deref().is_some_and(is_go_segfault) {
+            if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text)) {
                 continue;
             }
             let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
@@ -107,7 +107,7 @@ impl RunningCluster {
             let log = log.get_or_insert_with(|| LogTail::from_now(&spec.log_dir, &spec.id));
             sleep(STALL_POLL_INTERVAL).await;
             let lines = log.lines().unwrap_or_default();
-            let reason = operator.and_then(|operator| operator.reason_in(&lines));
+            let reason = operator.and_then(|operator| operator.reason_in(&lines, None));
             if let Some(reason) = reason.filter(|reason| reason.halted) {
                 sleep(EXIT_GRACE).await;
                 return NodeStall {
@@ -128,7 +128,7 @@ impl RunningCluster {
                     if since.elapsed() >= CLOSED_FOR {
                         return NodeStall {
                             how: "has closed its ports, and its process stays up",
-                            reason: exit_reason::of_failure(operator, &spec),
+                            reason: exit_reason::of_failure(operator, &spec, None),
                         };
                     }
                 }
@@ -210,6 +210,7 @@ fn exit_facts(
     ExitFacts {
         description: description.to_owned(),
         status_lost: exit_status == Some(Ending::Unknown),
+        is_external_signal: exit_reason::is_external_signal(exit_status),
         log_line,
     }
 }
@@ -227,6 +228,7 @@ mod tests {
                 Some("bye".into()),
             )
         };
+        assert!(facts(Ending::Signal(9)).is_external_signal);
         assert!(facts(Ending::Unknown).status_lost);
         assert!(!facts(Ending::Code(1)).status_lost);
         assert_eq!(facts(Ending::Code(1)).log_line.unwrap(), "bye");

@@ -124,8 +124,6 @@ async fn read_error(
 /// Returns the log line that explains why a node does not serve clients.
 async fn failure_log_line(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
-    match running.operator.as_deref() {
-        None if !running.cluster.status(node).is_up() => keyquake_operator::exit_line(&spec),
-        operator => Some(exit_reason::of_failure(operator, &spec)?.line),
-    }
+    let exit_status = running.cluster.liveness(node).exit_status();
+    Some(exit_reason::of_failure(running.operator.as_deref(), &spec, exit_status)?.line)
 }

@@ -253,6 +253,9 @@ fn exited_during_step(process: &FailedProcess) -> Violation {
 fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Violation {
     let reason = match &facts.log_line {
         Some(line) => format!(". Log: {line}"),
+        None if facts.is_external_signal => {
+            ". Check whether another process or the OOM killer sent the signal".to_owned()
+        }
         None => ". Its log does not show why".to_owned(),
     };
     let explanation = format!(

@@ -115,6 +115,9 @@ pub struct ExitFacts {
     pub description: String,
     /// Whether the exit status is unknown, in which case another process may have stopped the node.
     pub status_lost: bool,
+    /// Whether the process was terminated by a signal that other processes send, such as SIGKILL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_external_signal: bool,
     /// The line from the store's log that explains the exit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,

@@ -40,6 +40,7 @@ pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
     ExitFacts {
         description: description.to_owned(),
         status_lost: description == "ended, and its exit status was lost",
+        is_external_signal: false,
         log_line: parts.map(|(_, line)| line.to_owned()),
     }
 }

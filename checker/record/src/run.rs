@@ -121,6 +121,7 @@ impl RecordedRun {
         };
         for (exit, facts) in &mut self.timeline.exits {
             if facts.log_line.is_none()
+                && !facts.is_external_signal
                 && let Some(line) = recover(exit.node, exit.time_ns)
             {
                 facts.log_line = Some(line);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::{KmsKey, NodeSpec};
+use keyquake_cluster::{Ending, KmsKey, NodeSpec};
 use keyquake_nemesis::{InFlight, Progress};
 use keyquake_rollout::{MemberChange, Outcome, Setup, Tamper};
 
@@ -187,8 +187,13 @@ pub trait Operator: Send + Sync {
     fn disk_state(&self, node: &NodeSpec) -> Result<Box<dyn DiskState>, String>;
 
     /// Returns why a node's last process exited, based on its log from byte `from` onwards. Returns `None` if the log
-    /// gives no reason.
-    fn exit_reason(&self, node: &NodeSpec, from: u64) -> Option<ExitReason>;
+    /// gives no reason. Without an `exit_status`, only known errors and halts are recognized.
+    fn exit_reason(
+        &self,
+        node: &NodeSpec,
+        from: u64,
+        exit_status: Option<Ending>,
+    ) -> Option<ExitReason>;
 
     /// Returns the applied index from which a node's last process resumed, based on its log from byte `from` onwards.
     /// The process reapplies all later entries. Returns `None` if the log does not contain the index.
@@ -200,7 +205,7 @@ pub trait Operator: Send + Sync {
     }
 
     /// Returns why a process halted or exited, based on these lines of its log. A halted process may still be running.
-    fn reason_in(&self, lines: &[String]) -> Option<ExitReason>;
+    fn reason_in(&self, lines: &[String], exit_status: Option<Ending>) -> Option<ExitReason>;
 
     /// Creates the key files. This runs before any node is started.
     fn make_keys(&self) -> Result<KeyPaths, String>;

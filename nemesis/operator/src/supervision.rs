@@ -56,7 +56,7 @@ impl Supervisor for Supervision<'_> {
 
     async fn halt_reason(&self, context: &Context<'_>, node: u16) -> Option<String> {
         let spec = context.cluster.spec(node).await.ok()?;
-        let reason = self.operator.exit_reason(&spec, 0)?;
+        let reason = self.operator.exit_reason(&spec, 0, None)?;
         reason.halted.then_some(reason.line)
     }
 

@@ -6,6 +6,7 @@
 use std::io;
 use std::path::Path;
 
+use keyquake_cluster::Ending;
 use keyquake_operator::ExitReason;
 use keyquake_record::reports_panic;
 
@@ -103,9 +104,6 @@ const CRASHES: [&str; 6] = [
     "engine stopped: ",
 ];
 
-/// The marker that precedes the exit code in the log. keyquake writes it when a process exits on its own.
-const EXITED: &str = " --- exited with code ";
-
 /// The marker after the timestamp in every line that keyquake itself writes.
 const SUITE: &str = " --- ";
 
@@ -127,17 +125,25 @@ const QUIET: [&str; 8] = [
 /// Reads the exit reason from a log, starting at byte offset `from`. Only the lines of the most recently started
 /// process are considered. If no line has a known reason and the process exited with an error code, its last line is
 /// the reason.
-pub fn exit_reason(log: &Path, from: u64) -> io::Result<Option<ExitReason>> {
-    Ok(of_text(&process_log::read(log, from)?))
+pub fn exit_reason(
+    log: &Path,
+    from: u64,
+    exit_status: Option<Ending>,
+) -> io::Result<Option<ExitReason>> {
+    let has_failed = matches!(exit_status, Some(Ending::Code(code)) if code != 0);
+    Ok(parse(&process_log::read(log, from)?, has_failed))
 }
 
-/// Like [`exit_reason`], but for the lines of one process.
-pub fn reason_of(lines: &[String]) -> Option<ExitReason> {
-    of_text(&lines.join("\n"))
+/// Like [`exit_reason`], but for the lines of a process that should not have exited, so code 0 is a failure too.
+pub fn reason_of(lines: &[String], exit_status: Option<Ending>) -> Option<ExitReason> {
+    parse(
+        &lines.join("\n"),
+        matches!(exit_status, Some(Ending::Code(_))),
+    )
 }
 
 /// Extracts the exit reason. A halt takes precedence over whatever the process logs while it shuts down.
-fn of_text(text: &str) -> Option<ExitReason> {
+fn parse(text: &str, has_failed: bool) -> Option<ExitReason> {
     let is_quiet = |line: &&str| QUIET.iter().any(|level| line.contains(level));
     let loud: Vec<_> = text.lines().filter(|line| !is_quiet(line)).collect();
     let halt = loud
@@ -161,10 +167,11 @@ fn of_text(text: &str) -> Option<ExitReason> {
     });
     let is_crash =
         |line: &&&str| reports_panic(line) || CRASHES.iter().any(|pattern| line.contains(pattern));
+    let is_output = |line: &&&str| !line.contains(SUITE) && !message(line).is_empty();
     let crashed = line.is_none();
     let line = line
         .or_else(|| loud.iter().find(is_crash))
-        .or_else(|| last_error_line(text, &loud))?;
+        .or_else(|| loud.iter().rfind(is_output).filter(|_| has_failed))?;
     Some(ExitReason {
         name: name(line),
         halted: false,
@@ -173,13 +180,6 @@ fn of_text(text: &str) -> Option<ExitReason> {
         crashed,
         line: message(line),
     })
-}
-
-/// Returns the last line of a process that exited with an error code. Returns `None` for a process that was killed.
-fn last_error_line<'a>(text: &str, loud: &'a [&'a str]) -> Option<&'a &'a str> {
-    let (_, code) = text.rsplit_once(EXITED)?;
-    let is_own = |line: &&&str| !line.contains(SUITE) && !message(line).is_empty();
-    (!code.starts_with("0\n")).then(|| loud.iter().rfind(is_own))?
 }
 
 /// Returns the error name in a line, or the name that corresponds to its message.
@@ -234,6 +234,10 @@ fn message(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn of_text(text: &str) -> Option<ExitReason> {
+        parse(text, false)
+    }
 
     /// Log lines as the stores write them, with the expected error name and entry index.
     const LINES: [(&str, Option<&str>, Option<u64>); 13] = [
@@ -401,15 +405,19 @@ mod tests {
         let log = "  3.1 err raft2026/12/22 08:40:01 INFO: newRaft 5 [peers: [], applied: 0]\n\
                    \x20 3.2 err 2026/12/22 08:40:01 failed to start raft group 1: unsupported etcd raft peers version 3\n\
                    \x20 3.2 err \n";
-        let exited = |how: &str| of_text(&format!("{log}  3.3 --- {how}\n"));
-        let reason = exited("exited with code 1").unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let exited = |status: Ending| {
+            std::fs::write(&file, format!("{log}  3.3 --- {status}\n")).unwrap();
+            exit_reason(file.path(), 0, Some(status)).unwrap()
+        };
+        let reason = exited(Ending::Code(1)).unwrap();
         assert_eq!(
             reason.line,
             "2026/12/22 08:40:01 failed to start raft group 1: unsupported etcd raft peers version 3"
         );
         assert!(reason.crashed && !reason.halted && reason.name.is_none());
-        assert_eq!(exited("exited with code 0"), None);
-        assert_eq!(exited("ended by signal 9"), None);
+        assert_eq!(exited(Ending::Code(0)), None);
+        assert_eq!(exited(Ending::Signal(9)), None);
         assert_eq!(of_text(log), None, "the process is still running");
     }
 
@@ -420,7 +428,7 @@ mod tests {
         let lives =
             "  1.0 err ErrKEKMismatch: another\n  2.0 --- started n1 as pid 9, release 6f\n";
         std::fs::write(&log, lives).unwrap();
-        assert_eq!(exit_reason(&log, 0).unwrap(), None);
+        assert_eq!(exit_reason(&log, 0, None).unwrap(), None);
     }
 
     #[test]
@@ -428,8 +436,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("n1.log");
         std::fs::write(&log, "ErrKEKMismatch: before\nserving\n").unwrap();
-        assert!(exit_reason(&log, 0).unwrap().is_some());
-        assert_eq!(exit_reason(&log, 23).unwrap(), None);
-        assert!(exit_reason(&dir.path().join("none"), 0).is_err());
+        assert!(exit_reason(&log, 0, None).unwrap().is_some());
+        assert_eq!(exit_reason(&log, 23, None).unwrap(), None);
+        assert!(exit_reason(&dir.path().join("none"), 0, None).is_err());
     }
 }

@@ -83,6 +83,7 @@ impl History {
         let facts = ExitFacts {
             description: parts.map_or(exit_status, |(status, _)| status).to_owned(),
             status_lost: exit_status == LOST_STATUS,
+            is_external_signal: false,
             log_line: parts.map(|(_, line)| line.to_owned()),
         };
         self.facts.insert(index, EventFacts::Exit(facts));

@@ -189,7 +189,7 @@ impl StepContext<'_> {
                 .spec(node)
                 .await
                 .map_err(|error| error.to_string())?;
-            let reason = self.operator.exit_reason(&spec, log);
+            let reason = self.operator.exit_reason(&spec, log, None);
             // Give a halted process some time to exit.
             if let Some(reason) = reason.filter(|reason| reason.halted) {
                 let grace = Instant::now() + ZOMBIE_AFTER;
@@ -211,7 +211,10 @@ impl StepContext<'_> {
         let spec = self.run.cluster.spec(node).await.ok()?;
         let deadline = Instant::now() + LOG_FLUSH_TIMEOUT;
         loop {
-            let reason = self.operator.exit_reason(&spec, from.unwrap_or(0));
+            let exit_status = self.run.cluster.liveness(node).exit_status();
+            let reason = self
+                .operator
+                .exit_reason(&spec, from.unwrap_or(0), exit_status);
             let named = reason.as_ref().is_some_and(|reason| reason.name.is_some());
             if named || Instant::now() >= deadline {
                 return reason;

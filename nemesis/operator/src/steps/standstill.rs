@@ -96,6 +96,6 @@ impl StepContext<'_> {
 
     async fn exit_reason_now(&self, node: u16, from: u64) -> Option<ExitReason> {
         let spec = self.run.cluster.spec(node).await.ok()?;
-        self.operator.exit_reason(&spec, from)
+        self.operator.exit_reason(&spec, from, None)
     }
 }

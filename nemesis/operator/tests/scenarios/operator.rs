@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::NodeSpec;
+use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::{PlannedFault, ScheduleReport, Target, Watcher};
 use keyquake_operator::{
     ADMIN, Answer, Call, CallRequest, DiskState, ExitReason, Expect, InFlight, KeyPaths, KeyState,
@@ -152,7 +152,7 @@ impl Operator for MockOperator<'_> {
         Ok(Box::new(Disk(disk)))
     }
 
-    fn exit_reason(&self, node: &NodeSpec, _: u64) -> Option<ExitReason> {
+    fn exit_reason(&self, node: &NodeSpec, _: u64, _: Option<Ending>) -> Option<ExitReason> {
         let starts = self
             .fixture?
             .log(node.index)
@@ -172,7 +172,7 @@ impl Operator for MockOperator<'_> {
         None
     }
 
-    fn reason_in(&self, _: &[String]) -> Option<ExitReason> {
+    fn reason_in(&self, _: &[String], _: Option<Ending>) -> Option<ExitReason> {
         None
     }
 

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::{KmsKey, NodeSpec, node_name};
+use keyquake_cluster::{Ending, KmsKey, NodeSpec, node_name};
 use keyquake_operator::{
     Answer, CallRequest, DiskState, ExitReason, InFlight, KeyPaths, KeyState, MemberChange,
     Operator, Outcome, Progress, RaftGroups, Roll, Setup, Tamper,
@@ -206,9 +206,14 @@ impl Operator for StoreOperator {
     }
 
     /// Waits briefly for a log line with an error name. Returns `None` if the log cannot be read.
-    fn exit_reason(&self, node: &NodeSpec, from: u64) -> Option<ExitReason> {
+    fn exit_reason(
+        &self,
+        node: &NodeSpec,
+        from: u64,
+        exit_status: Option<Ending>,
+    ) -> Option<ExitReason> {
         let log = log_of(node);
-        let read = || exit_reason(&log, from).ok().flatten();
+        let read = || exit_reason(&log, from, exit_status).ok().flatten();
         let until = Instant::now() + LOG_FLUSH_TIMEOUT;
         let mut reason = read();
         while reason.as_ref().is_none_or(|reason| reason.name.is_none()) && Instant::now() < until {
@@ -223,8 +228,8 @@ impl Operator for StoreOperator {
         process_log::resumed_at(&process_log::read(&log_of(node), from).ok()?)
     }
 
-    fn reason_in(&self, lines: &[String]) -> Option<ExitReason> {
-        reason_of(lines)
+    fn reason_in(&self, lines: &[String], exit_status: Option<Ending>) -> Option<ExitReason> {
+        reason_of(lines, exit_status)
     }
 
     fn make_keys(&self) -> Result<KeyPaths, String> {
