@@ -186,7 +186,12 @@ pub(crate) fn commit(
             continue;
         };
         let mut outcomes = vec![halt.outcome()];
-        if !halt.certain || unreachable.contains(&node) {
+        // A node whose state is unknown may have skipped the earlier entries by installing a snapshot.
+        let may_have_skipped = nodes.is_tainted(node)
+            && entries
+                .iter()
+                .all(|entry| at(*entry, &nodes.setup(node)).is_none_or(|halt| !halt.certain));
+        if !halt.certain || unreachable.contains(&node) || may_have_skipped {
             outcomes.push(Outcome::Serves);
         }
         become_of.insert(node, outcomes);

@@ -2,7 +2,9 @@
 
 use keyquake_rollout::{Call, KekFile, MemberChange, Outcome, Release, Setup};
 
-use crate::kit::{ALL, KEK_NOT_CONFIGURED, Run, call, halts, member, start, unflagged, with_kek};
+use crate::kit::{
+    ALL, KEK_NOT_CONFIGURED, Run, call, halts, member, seen, start, unflagged, with_kek,
+};
 
 #[test]
 fn before_keys_any_node_may_become_a_member() {
@@ -61,4 +63,21 @@ fn removal_that_leaves_no_majority_is_destructive() {
     run.assert_outcome(&keyquake_rollout::Step::Down { node: 1 }, Outcome::Serves);
     let step = member(MemberChange::Remove, 0, ALL);
     assert!(run.0.destroys(&step).is_some());
+}
+
+#[test]
+fn wrongly_admitted_node_must_halt_only_at_a_new_key_change() {
+    let mut run = Run::in_phase(1);
+    let join = member(MemberChange::AddLearner, 3, Setup::bare(Release::R6F));
+    run.0.observe(&join, &seen(Outcome::Accepted));
+    run.assert_outcomes(
+        &call(Call::RegisterWriter),
+        Outcome::Accepted,
+        &[(3, Outcome::Serves)],
+    );
+    let rotation = run.expect(&call(Call::RotateStorage));
+    assert_eq!(
+        rotation.consequences(&Outcome::Accepted).members[&3],
+        [halts(KEK_NOT_CONFIGURED)]
+    );
 }
