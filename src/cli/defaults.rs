@@ -6,8 +6,7 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, anyhow};
 use keyquake_plan::RuntimeName;
-use keyquake_plan::names::unknown_in_file;
-use keyquake_systems::{SystemName, in_directory, text_file};
+use keyquake_systems::{SystemName, in_directory, text_file, toml_text};
 use keyquake_trials::binaries::split_release;
 use serde::Deserialize;
 
@@ -96,8 +95,7 @@ impl Defaults {
     }
 
     fn parse(text: &str, base: &Path) -> anyhow::Result<Defaults> {
-        let mut defaults: Defaults =
-            in_directory(base, || toml::from_str(text)).map_err(|error| unknown_in_file(&error))?;
+        let mut defaults: Defaults = in_directory(base, || toml_text::parse(text))?;
         let paths = [&mut defaults.results, &mut defaults.known];
         for path in paths.into_iter().flatten() {
             *path = base.join(&path);

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use elle_rs::history::stream::Format;
-use elle_rs::levels::Level;
+use elle_rs::levels::{Level, UnknownLevel};
 use elle_rs::transactions::{self, Model, Options};
 use elle_rs::txn::TransactionsError;
 use keyquake_judge::by_model;
+use keyquake_plan::names::unknown;
 use serde_json::json;
 
 use super::check_output;
@@ -77,6 +78,21 @@ fn has_initial(model: Model) -> bool {
     matches!(model, Model::RwRegister | Model::Rmw | Model::LongFork)
 }
 
+fn parse_level(name: &str) -> anyhow::Result<Level> {
+    name.parse().map_err(|error| match error {
+        // This error names the nearest level even if it is not similar.
+        UnknownLevel::Misspelt { .. } => {
+            let names = Vec::from_iter(Level::all().map(Level::name));
+            let message = format!(
+                "unknown isolation level {name:?}; expected one of {}",
+                names.join(", ")
+            );
+            unknown(message, name, &names)
+        }
+        other => other.into(),
+    })
+}
+
 fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
     if let Some(levels) = args.level.as_ref().filter(|level| level.contains(',')) {
         return Err(input(anyhow!(
@@ -87,7 +103,7 @@ fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
     let level = args
         .level
         .as_deref()
-        .map(str::parse)
+        .map(parse_level)
         .transpose()
         .map_err(input)?
         .unwrap_or(Level::StrictSerializable);

@@ -25,7 +25,9 @@ pub mod nats;
 mod raft_log;
 mod resp;
 mod slots;
+pub mod spelling;
 mod system;
+pub mod toml_text;
 mod vault;
 
 use std::sync::Arc;

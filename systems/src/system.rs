@@ -14,6 +14,7 @@ use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Pr
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::spelling::{hint, nearest};
 use crate::{BuildFeature, KeyInspector, Sharding, StoreFacts};
 
 /// The subdirectory of a run that contains the data of all nodes.
@@ -92,7 +93,11 @@ pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilitie
 
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
-    #[error("unknown store `{name}`; expected one of {known}, or the path of a store file", known = .known.join(", "))]
+    #[error(
+        "unknown store `{name}`; expected one of {}, or the path of a store file{}",
+        .known.join(", "),
+        hint(nearest(.name, .known.iter().copied()))
+    )]
     UnknownSystem {
         name: String,
         known: Vec<&'static str>,

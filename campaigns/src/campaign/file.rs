@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::{CATALOGUE, Leaders};
-use keyquake_plan::{Encryption, Programs, RuntimeName, names};
-use keyquake_systems::{SystemName, in_directory, text_file};
+use keyquake_plan::{Encryption, Programs, RuntimeName};
+use keyquake_systems::{SystemName, in_directory, text_file, toml_text};
 use keyquake_trials::binaries::{self, split_release};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
@@ -270,8 +270,7 @@ impl CampaignFile {
     }
 
     pub fn parse(text: &str) -> anyhow::Result<CampaignFile> {
-        let file: CampaignFile =
-            toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
+        let file: CampaignFile = toml_text::parse(text)?;
         ensure!(
             file.format <= FORMAT,
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",

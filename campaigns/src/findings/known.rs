@@ -11,9 +11,8 @@ use jiff::civil::Date;
 use keyquake_findings::{
     Circumstance, Circumstances, FindingOccurrence, ID_VERSION, Signature, has,
 };
-use keyquake_plan::names::unknown_in_file;
 use keyquake_runner::with_causes;
-use keyquake_systems::text_file;
+use keyquake_systems::{text_file, toml_text};
 use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
@@ -216,8 +215,7 @@ impl KnownFindings {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
             text => text.with_context(|| format!("failed to read {}", path.display()))?,
         };
-        let known: KnownFindings = toml::from_str(&text)
-            .map_err(|error| unknown_in_file(&error))
+        let known: KnownFindings = toml_text::parse(&text)
             .with_context(|| format!("invalid file of known findings {}", path.display()))?;
         ensure!(
             known.format <= FORMAT,

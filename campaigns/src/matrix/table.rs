@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use keyquake_node::bugs;
-use keyquake_plan::names::unknown_in_file;
-use keyquake_systems::text_file;
+use keyquake_systems::{text_file, toml_text};
 use serde::Deserialize;
 
 const FORMAT: u32 = 1;
@@ -47,7 +46,7 @@ impl Table {
     }
 
     fn parse(text: &str) -> anyhow::Result<Table> {
-        let table: Table = toml::from_str(text).map_err(|error| unknown_in_file(&error))?;
+        let table: Table = toml_text::parse(text)?;
         ensure!(
             table.format <= FORMAT,
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",

@@ -28,7 +28,7 @@ use keyquake_cluster::{KmsKind, NetworkMode, NodeSpec, Wiring};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
 use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
-use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file};
+use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file, toml_text};
 use keyquake_workloads::{Workload, WorkloadOptions};
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -223,15 +223,13 @@ impl Plan {
         struct Head {
             format: u32,
         }
-        let head: Head = toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
+        let format = toml::from_str(text).map_or(FORMAT, |head: Head| head.format);
         ensure!(
-            head.format <= FORMAT,
-            "the plan has format {}, but this keyquake only supports formats up to {FORMAT}; use the version that \
-             wrote it, or a newer one",
-            head.format
+            format <= FORMAT,
+            "the plan has format {format}, but this keyquake only supports formats up to {FORMAT}; use the version that \
+             wrote it, or a newer one"
         );
-        let mut plan: Plan =
-            toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
+        let mut plan: Plan = toml_text::parse_with_names(text, &names::in_schedules())?;
         plan.cluster.encryption = plan.cluster.encryption.for_store(plan.cluster.system);
         let valid = plan.validate();
         valid.map_err(|error| lines::with_line(error, text))?;

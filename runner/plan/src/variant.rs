@@ -4,6 +4,7 @@ use anyhow::bail;
 use keyquake_systems::SystemName;
 
 use crate::ClusterPlan;
+use crate::names::unknown;
 
 impl ClusterPlan {
     /// Returns the store with the settings and guarantees of the plan's variant. Use it instead of `system` to start
@@ -26,10 +27,12 @@ pub(super) fn check(cluster: &ClusterPlan) -> anyhow::Result<()> {
         bail!("{system} has no variants; remove `variant` from [cluster]");
     }
     if !known.contains(variant) {
-        bail!(
+        let error = format!(
             "{system} has no variant `{variant}`; expected one of {}",
             known.join(", ")
         );
+        let names = Vec::from_iter(known.iter().map(String::as_str));
+        return Err(unknown(error, variant, &names));
     }
     Ok(())
 }

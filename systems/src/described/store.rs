@@ -11,6 +11,7 @@ use super::check::{check, has_query_commands};
 use super::file::StoreFile;
 use crate::binaries::Programs;
 use crate::system::SystemError;
+use crate::toml_text;
 
 /// The built-in store files.
 const BUILT_IN: &[&str] = &[
@@ -51,8 +52,7 @@ impl Store {
     }
 
     pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
-        let mut file: StoreFile = toml::from_str(text)
-            .map_err(|error| text_file::with_short_lines(&error.to_string()))?;
+        let mut file: StoreFile = toml_text::parse(text).map_err(|error| error.to_string())?;
         check(&file, Some(text))?;
         if let Some(dir) = dir.filter(|_| {
             file.clients.command.is_some()
