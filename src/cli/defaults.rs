@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, anyhow};
 use keyquake_plan::RuntimeName;
-use keyquake_systems::{SystemName, in_directory, text_file, toml_text};
-use keyquake_trials::binaries::split_release;
+use keyquake_systems::{SystemName, in_directory, text_file, toml_text, user_path};
+use keyquake_trials::binaries::{resolve_spec, split_release};
 use serde::Deserialize;
 
 use super::ownership;
@@ -98,12 +98,10 @@ impl Defaults {
         let mut defaults: Defaults = in_directory(base, || toml_text::parse(text))?;
         let paths = [&mut defaults.results, &mut defaults.known];
         for path in paths.into_iter().flatten() {
-            *path = base.join(&path);
+            *path = user_path::resolve(base, &path);
         }
         for spec in &mut defaults.binary {
-            let (release, path) = split_release(spec);
-            let release = release.map_or(String::new(), |release| format!("{release}="));
-            *spec = format!("{release}{}", base.join(path).display());
+            *spec = resolve_spec(base, spec);
         }
         Ok(defaults)
     }

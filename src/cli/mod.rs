@@ -10,6 +10,7 @@ mod look;
 mod merge;
 pub mod model_names;
 mod ownership;
+mod paths;
 mod runs;
 mod scenario;
 mod serve;
@@ -40,6 +41,7 @@ pub use self::findings::{
 use self::groups::with_grouped_help;
 pub use self::look::LookArgs;
 pub use self::merge::MergeArgs;
+use self::paths::with_expanded_paths;
 pub use self::runs::{CompareArgs, DeleteArgs, ListArgs, RunFilterArgs};
 use self::scenario::ScenarioArgs;
 pub use self::serve::ServeArgs;
@@ -123,13 +125,13 @@ impl Cli {
 fn check_args() -> Option<CheckArgs> {
     let mut args = std::env::args_os().skip(1).peekable();
     args.peek().filter(|name| *name == "check")?;
-    let command = CheckArgs::augment_args(clap::Command::new("check"));
+    let command = with_expanded_paths(CheckArgs::augment_args(clap::Command::new("check")));
     CheckArgs::from_arg_matches_mut(&mut command.try_get_matches_from(args).ok()?).ok()
 }
 
 /// Returns the complete clap definition of the command line.
 pub fn command() -> clap::Command {
-    let command = with_grouped_help(with_exit_codes(Cli::command()));
+    let command = with_grouped_help(with_exit_codes(with_expanded_paths(Cli::command())));
     if io::stdout().is_terminal() {
         command
     } else {

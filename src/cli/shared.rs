@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use keyquake_plan::{Programs, RuntimeName};
-use keyquake_systems::SystemName;
+use keyquake_systems::{SystemName, user_path};
 use keyquake_trials::binaries;
 
 use super::defaults::defaults;
@@ -69,7 +69,7 @@ impl ResultsArgs {
 pub fn results_root() -> PathBuf {
     let named = std::env::var_os("KEYQUAKE_RESULTS")
         .filter(|root| !root.is_empty())
-        .map(PathBuf::from)
+        .map(user_path::expand)
         .or(defaults().results.clone());
     named.unwrap_or_else(|| "results/runs".into())
 }

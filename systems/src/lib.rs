@@ -28,6 +28,7 @@ mod slots;
 pub mod spelling;
 mod system;
 pub mod toml_text;
+pub mod user_path;
 mod vault;
 
 use std::sync::Arc;

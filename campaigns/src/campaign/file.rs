@@ -8,8 +8,9 @@ use anyhow::{Context, ensure};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_plan::{Encryption, Programs, RuntimeName};
+use keyquake_systems::user_path::resolve;
 use keyquake_systems::{SystemName, in_directory, text_file, toml_text};
-use keyquake_trials::binaries::{self, split_release};
+use keyquake_trials::binaries::{self, resolve_spec};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
 
@@ -300,22 +301,20 @@ impl CampaignFile {
         // An empty path means the current directory.
         self.folder = Path::new(".").join(dir);
         for spec in self.binary.iter_mut().chain(&mut self.gate.previous_binary) {
-            let (release, path) = split_release(spec);
-            let release = release.map_or(String::new(), |release| format!("{release}="));
-            *spec = format!("{release}{}", dir.join(path).display());
+            *spec = resolve_spec(dir, spec);
         }
         for plan in &mut self.plans {
-            plan.file = dir.join(&plan.file);
+            plan.file = resolve(dir, &plan.file);
         }
-        self.known = self.known.map(|known| dir.join(known));
+        self.known = self.known.map(|known| resolve(dir, known));
         self.share = self.share.map(|share| {
             if share.contains("://") {
                 share
             } else {
-                dir.join(share).display().to_string()
+                resolve(dir, share).display().to_string()
             }
         });
-        self.gate.baseline = self.gate.baseline.map(|baseline| dir.join(baseline));
+        self.gate.baseline = self.gate.baseline.map(|baseline| resolve(dir, baseline));
         self
     }
 }

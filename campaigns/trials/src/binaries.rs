@@ -1,9 +1,12 @@
 //! Parses and identifies the binaries and images that trials run.
 
+use std::path::Path;
+
 use anyhow::{Context, ensure};
 use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
+use keyquake_systems::user_path;
 
 /// Splits `RELEASE=WHAT` into the release and the path or image name. The release is `None` if the argument has no such
 /// prefix. An `=` that follows a `/` is part of the path or image name.
@@ -12,6 +15,13 @@ pub fn split_release(spec: &str) -> (Option<&str>, &str) {
         .split_once('=')
         .filter(|(release, _)| !release.contains('/'));
     named.map_or((None, spec), |(release, what)| (Some(release), what))
+}
+
+/// Resolves the path in `PATH` or `RELEASE=PATH` relative to `dir`.
+pub fn resolve_spec(dir: &Path, spec: &str) -> String {
+    let (release, path) = split_release(spec);
+    let prefix = release.map_or(String::new(), |release| format!("{release}="));
+    format!("{prefix}{}", user_path::resolve(dir, path).display())
 }
 
 /// Parses binaries and images. `RELEASE=WHAT` applies to one release, and `WHAT` to all other releases.

@@ -11,7 +11,7 @@ use super::check::{check, has_query_commands};
 use super::file::StoreFile;
 use crate::binaries::Programs;
 use crate::system::SystemError;
-use crate::toml_text;
+use crate::{toml_text, user_path};
 
 /// The built-in store files.
 const BUILT_IN: &[&str] = &[
@@ -172,7 +172,7 @@ pub fn in_directory<T>(dir: &Path, read: impl FnOnce() -> T) -> T {
 pub(crate) fn named(name_or_path: &str) -> Result<Option<Store>, SystemError> {
     let is_path = name_or_path.contains('/') || name_or_path.ends_with(".toml");
     if is_path {
-        Store::read(&CURRENT_DIR.with_borrow(|dir| dir.join(name_or_path))).map(Some)
+        Store::read(&CURRENT_DIR.with_borrow(|dir| user_path::resolve(dir, name_or_path))).map(Some)
     } else {
         Ok(Store::built_in()
             .iter()
