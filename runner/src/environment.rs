@@ -112,6 +112,9 @@ impl Environment {
         // results directory stands in for the run directory here.
         let specs = prepare(results)?;
         let all = rehearse(plan, &*system, &specs).map_err(RunError::plan)?;
+        sources
+            .used_by(all.iter().map(|spec| spec.release.clone()))
+            .check(plan.cluster.system, plan.cluster.runtime)?;
         let binaries = binaries(plan, &all, sources)?;
         let images = docker
             .as_ref()

@@ -76,9 +76,10 @@ pub fn example_text(
     Ok(templates.with_builds(spelling, system, &available, programs))
 }
 
-/// Fails if a binary is missing, so that the campaign does not start trials that cannot run.
+/// Fails if a binary is missing or cannot run, so that the campaign does not start trials that all fail.
 pub fn check_builds(file: &CampaignFile, programs: &Programs) -> anyhow::Result<()> {
     digests(programs).context("invalid binary")?;
+    programs.check(file.system, file.combine.strictest_runtime())?;
     if programs.all().next().is_some() {
         return Ok(());
     }

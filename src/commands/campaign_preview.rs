@@ -18,7 +18,7 @@ use keyquake_plan::Programs;
 use keyquake_plan::generate::HostCapabilities;
 use keyquake_systems::SystemName;
 use keyquake_terminal::screen::print_markdown;
-use keyquake_trials::needs::{MissingNeed, Needs, missing};
+use keyquake_trials::needs::{MissingNeed, Needs, missing, unusable_binaries};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
 
@@ -71,7 +71,12 @@ pub fn dry_run(
     );
     let network = allow_own_networks(NetworkMode::Auto)?;
     let unused = Available::on_this_host(file.system, binaries, &network).unused(&file.combine);
-    let mut missing = missing(&needs, binaries, &network)?;
+    let mut missing = missing(&needs, &network)?;
+    missing.extend(unusable_binaries(
+        binaries,
+        file.system,
+        file.combine.strictest_runtime(),
+    ));
     missing.extend(MissingNeed::binaries(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
     let parallel = width.unwrap_or_else(|| Width::measured().now);

@@ -31,6 +31,10 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
         .programs
         .for_store(cluster.system, cluster.runtime)
         .map_err(input)?;
+    binaries
+        .used_by(listing.releases())
+        .check(cluster.system, cluster.runtime)
+        .map_err(input)?;
     let dir_spec = (".crash-points", "crash-points");
     let results = &args.results.root;
     let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;

@@ -1,9 +1,9 @@
 //! Maps the releases of a store to their binaries.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use crate::executable::check_mode;
 use crate::system::SystemError;
 
 /// The binary's path in elastickv's own images. It is not used if an image specifies a different binary.
@@ -37,7 +37,7 @@ impl Programs {
             return Ok(PathBuf::from(IN_IMAGE));
         }
         match self.named(release).or(self.other.as_ref()) {
-            Some(path) => executable(path),
+            Some(path) => check_mode(path),
             None if self.by_release.is_empty() => Err(SystemError::BinaryMissing),
             None => Err(SystemError::NoProgram {
                 system: name,
@@ -48,23 +48,10 @@ impl Programs {
     }
 }
 
-fn executable(path: &Path) -> Result<PathBuf, SystemError> {
-    let bad = |reason: String| SystemError::BadBinary {
-        path: path.to_owned(),
-        reason,
-    };
-    let metadata = std::fs::metadata(path).map_err(|error| bad(error.to_string()))?;
-    if !metadata.is_file() {
-        return Err(bad("it is not a file".to_owned()));
-    }
-    if metadata.permissions().mode() & 0o111 == 0 {
-        return Err(bad("it is not executable".to_owned()));
-    }
-    std::path::absolute(path).map_err(|error| bad(error.to_string()))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     #[test]

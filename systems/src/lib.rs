@@ -16,6 +16,7 @@ pub mod elastickv;
 mod encoding;
 mod errors;
 pub mod etcd;
+mod executable;
 mod facts;
 mod http;
 mod key_inspector;

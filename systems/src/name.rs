@@ -1,7 +1,7 @@
 //! The name of a store in plans and on the command line.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use serde::de::value::MapAccessDeserializer;
@@ -9,6 +9,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::described::{Store, named};
+use crate::executable;
 use crate::system::SystemError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,6 +58,17 @@ impl SystemName {
         match self {
             SystemName::Described(store) => store.on_path().map(Some),
             _ => Ok(None),
+        }
+    }
+
+    /// Fails if this host cannot run a binary of the store. A binary that is copied into an image needs no execute bit.
+    pub fn check_binary(self, path: &Path, is_for_image: bool) -> Result<(), SystemError> {
+        if !is_for_image {
+            executable::check_mode(path)?;
+        }
+        match self {
+            SystemName::Described(store) => store.check_format(path),
+            _ => executable::check_format(path),
         }
     }
 

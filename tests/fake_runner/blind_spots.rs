@@ -11,8 +11,10 @@ const GATE: &str = "gate gate.toml --json --parallel 1 --previous-binary old";
 const SEVERAL_KEYS: &str = "Concurrent updates of several keys";
 
 fn write_gate(cli: &FakeCli, plan: &str, candidate: &str, previous: &str) {
-    cli.write("new", &format!("recording {candidate}\nnew\n"));
-    cli.write("old", &format!("recording {previous}\nold\n"));
+    cli.scene()
+        .executable("new", format!("recording {candidate}\nnew\n"));
+    cli.scene()
+        .executable("old", format!("recording {previous}\nold\n"));
     cli.write("gate.toml", &format!("format = 1\nbinary = ['new']\nknown = 'known.toml'\n[gate]\nsuite = ['{plan}']\nlimit = '5m'\n"));
 }
 
@@ -48,7 +50,7 @@ pub fn a_weaker_form_is_cached_until_its_bug_is_fixed(cli: &FakeCli) {
         assert_contains(&cli.read(&format!("runs/gate/{file}")), &reason);
     }
 
-    cli.write("new", "recording valid\nnewer\n");
+    cli.scene().executable("new", "recording valid\nnewer\n");
     let cached = cli.run(&format!("{GATE} --shard 1/1 --share share --job release"));
     assert!(!cached.stderr.contains("on the previous release"));
     let merged = cli.run("merge share --results merged --job release --json");

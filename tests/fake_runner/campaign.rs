@@ -105,7 +105,7 @@ pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
 }
 
 pub fn a_violation_that_was_not_repeated_is_a_gap(cli: &FakeCli) {
-    cli.write("server", "recording two-outages\n");
+    cli.scene().executable("server", "recording two-outages\n");
     cli.write("campaign.toml", &format!("binary = ['./server']{CLEAN}"));
     let campaign = cli.run_scripted(
         "campaign campaign.toml --time 6m --parallel 3 --seed 1 --json",
@@ -117,7 +117,8 @@ pub fn a_violation_that_was_not_repeated_is_a_gap(cli: &FakeCli) {
 }
 
 pub fn a_release_without_a_binary_is_no_gap(cli: &FakeCli) {
-    cli.write("server", "recording valid-encrypted\n");
+    cli.scene()
+        .executable("server", "recording valid-encrypted\n");
     cli.write("campaign.toml", &format!("{CLEAN}release = ['6f', '6d']"));
     let line = "campaign campaign.toml --time 6m --parallel 1 --json";
     assert_eq!(cli.run("campaign --system elastickv").code, 2);

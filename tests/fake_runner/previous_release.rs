@@ -15,8 +15,10 @@ const LEAK: &str = "F-r2r9";
 
 /// Writes a gate with two plans, and two fake binaries for which the fake runner returns the given recordings.
 fn write_gate(cli: &FakeCli, candidate: &str, previous: &str, rules: &str) {
-    cli.write("new", &format!("recording {candidate}\nnew\n"));
-    cli.write("old", &format!("recording {previous}\nold\n"));
+    cli.scene()
+        .executable("new", format!("recording {candidate}\nnew\n"));
+    cli.scene()
+        .executable("old", format!("recording {previous}\nold\n"));
     let a = add_plan(cli, "a.toml", "matrix/nothing-happens.toml", None);
     let b = add_plan(cli, "b.toml", "matrix/values-sealed.toml", None);
     let head = "format = 1\nbinary = [\"new\"]\nknown = \"known.toml\"";
@@ -61,7 +63,8 @@ pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
         "cleartext-values",
         "block-pre-existing = true",
     );
-    cli.write("new", "recording cleartext-values\nnewer\n");
+    cli.scene()
+        .executable("new", "recording cleartext-values\nnewer\n");
     let gate = cli.run(&format!("{GATE} --parallel 1"));
     assert_eq!(gate.code, 1);
     assert_eq!(problems(&gate.json()), [("finding", LEAK)]);
@@ -216,7 +219,7 @@ pub fn an_interrupted_gate_saves_no_baseline_and_continues(cli: &FakeCli) {
 
 pub fn identical_builds_are_still_compared(cli: &FakeCli) {
     write_gate(cli, "cleartext-values", "valid", "");
-    cli.write("old", &cli.read("new"));
+    cli.scene().executable("old", cli.read("new"));
     let gate = cli.run(GATE);
     assert_eq!(gate.code, 0);
     assert_eq!(gate.json()["compared"][0]["previous"]["trials"], 3);
@@ -280,13 +283,14 @@ pub fn a_failed_gate_stays_failed_until_it_is_waived(cli: &FakeCli) {
     assert_eq!(results(&waived.json()), [(LEAK, "waived")]);
     assert_contains(&cli.read("runs/gate/gate.md"), "| issue 7 |");
 
-    cli.write("new", "recording cleartext-values\nnewer\n");
+    cli.scene()
+        .executable("new", "recording cleartext-values\nnewer\n");
     assert_eq!(cli.run(GATE).code, 1);
 }
 
 pub fn a_shard_does_not_resume_a_script(cli: &FakeCli) {
     write_gate(cli, "valid", "valid", "");
-    cli.write("new", "#!/bin/sh\n");
+    cli.scene().executable("new", "#!/bin/sh\n");
     for _ in 0..2 {
         assert_eq!(
             trials_in(&cli.run(&format!("{GATE} --shard 1/1 --share share")).stderr),

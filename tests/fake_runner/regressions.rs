@@ -25,7 +25,7 @@ fn write_bugs(cli: &FakeCli, bugs: &[&str]) {
 /// Overwrites the binary in place.
 fn write_binary(cli: &FakeCli, text: &str) {
     cli.write("campaign.toml", &format!("binary = [\"store\"]{CAMPAIGN}"));
-    cli.write("store", text);
+    cli.scene().executable("store", text);
 }
 
 /// Runs a campaign whose only trial misses every bug.

@@ -71,8 +71,9 @@ fn sample(cli: &FakeCli, name: &str) -> String {
             of_recording("drops-writes-from-6d", &line)
         }
         "gate" => {
-            cli.write("new", "recording cleartext-values-rotate-raft\n");
-            cli.write("old", "recording valid-encrypted\n");
+            cli.scene()
+                .executable("new", "recording cleartext-values-rotate-raft\n");
+            cli.scene().executable("old", "recording valid-encrypted\n");
             let file = "format = 1\nsystem = \"elastickv\"\n[gate]\nsuite = [\"data-types\"]\n";
             cli.write("gate.toml", file);
             let line = "gate gate.toml --binary new --previous-binary old --parallel 2";

@@ -183,6 +183,15 @@ pub struct Combine {
 }
 
 impl Combine {
+    /// Returns the runtime to check binaries for. If trials use both, it is the one that needs an execute bit.
+    pub fn strictest_runtime(&self) -> RuntimeName {
+        if self.runtime.is_empty() || self.runtime.contains(&RuntimeName::Process) {
+            RuntimeName::Process
+        } else {
+            RuntimeName::Docker
+        }
+    }
+
     /// Returns whether any random trial may use a KMS.
     pub fn has_kms(&self) -> bool {
         self.kms.iter().any(|source| *source != KekSource::FILE)

@@ -76,7 +76,7 @@ impl GateBuilds {
         programs
     }
 
-    /// Fails if a binary is missing or unreadable, so that no trial runs with a build that the user did not mean.
+    /// Fails if a binary is missing or cannot run, so that no trial runs with a build that the user did not mean.
     pub fn identify<'a>(
         &self,
         plans: impl Iterator<Item = &'a Plan> + Clone,
@@ -95,7 +95,10 @@ impl GateBuilds {
                 && stores.all(|store| store.is_built_in),
             adapter,
         };
-        for plan in plans.filter(|_| self.candidate.all().next().is_none()) {
+        for plan in plans
+            .clone()
+            .filter(|_| self.candidate.all().next().is_none())
+        {
             let system = plan.cluster.system;
             let store = keyquake_systems::facts(system);
             ensure!(
@@ -106,6 +109,15 @@ impl GateBuilds {
             if plan.cluster.runtime.is_process() {
                 system.on_path()?;
             }
+        }
+        for plan in plans {
+            let (system, runtime) = (plan.cluster.system, plan.cluster.runtime);
+            self.candidate
+                .check(system, runtime)
+                .context("invalid candidate")?;
+            previous
+                .check(system, runtime)
+                .context("invalid previous release")?;
         }
         Ok(identities)
     }

@@ -7,7 +7,8 @@ use keyquake_cluster::{
 };
 use keyquake_docker::{Engine, ImageSource};
 use keyquake_nemesis::FaultKind;
-use keyquake_plan::{Plan, Programs};
+use keyquake_plan::{Plan, Programs, RuntimeName};
+use keyquake_systems::{SystemError, SystemName};
 use serde::Serialize;
 
 /// The capabilities that a fault or plan requires.
@@ -149,11 +150,7 @@ impl HostLimits {
 
 /// Returns the requirements that this host does not meet. Call this before starting any thread, because it moves the
 /// process into a new mount namespace.
-pub fn missing(
-    needs: &[Needs],
-    binaries: &Programs,
-    network: &NetworkKind,
-) -> anyhow::Result<Vec<MissingNeed>> {
+pub fn missing(needs: &[Needs], network: &NetworkKind) -> anyhow::Result<Vec<MissingNeed>> {
     let mut limits = HostLimits::find(network);
     limits.disks = enter_own_mounts().err().map(|error| error.to_string());
     if needs.iter().any(|one| one.containers) {
@@ -166,16 +163,38 @@ pub fn missing(
             all.entry(why.clone()).or_default().push(one.what.clone());
         }
     }
-    for (_, source) in binaries.all() {
-        if let ImageSource::Program(path) = source
-            && !path.is_file()
-        {
-            let none = all.entry("the binary does not exist".to_owned());
-            none.or_default().push(path.display().to_string());
-        }
-    }
     let all = all.into_iter();
     Ok(all.map(|(why, what)| MissingNeed { what, why }).collect())
+}
+
+/// Returns the binaries that this host cannot run. Without any, checks the store's default binary.
+pub fn unusable_binaries(
+    binaries: &Programs,
+    system: SystemName,
+    runtime: RuntimeName,
+) -> Vec<MissingNeed> {
+    let mut errors = Vec::from_iter(binaries.all().filter_map(|(_, source)| match source {
+        ImageSource::Program(path) => system.check_binary(path, !runtime.is_process()).err(),
+        ImageSource::Named(_) => None,
+    }));
+    if binaries.all().next().is_none() && runtime.is_process() {
+        errors.extend(system.on_path().err());
+    }
+    let describe = |error| match error {
+        SystemError::BadBinary { path, reason } => MissingNeed {
+            what: vec![path.display().to_string()],
+            why: if path.exists() {
+                reason
+            } else {
+                "the binary does not exist".to_owned()
+            },
+        },
+        other => MissingNeed {
+            what: vec![system.to_string()],
+            why: other.to_string(),
+        },
+    };
+    errors.into_iter().map(describe).collect()
 }
 
 /// Returns the reason why no container engine is available, if there is none.

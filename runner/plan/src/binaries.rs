@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use keyquake_docker::ImageSource;
 use keyquake_operator::split_build;
-use keyquake_systems::{BuildFeature, SystemName};
+use keyquake_systems::{BuildFeature, SystemError, SystemName};
+
+use crate::runtime::RuntimeName;
 
 /// The binaries or images of individual releases, and a default for all other releases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +39,25 @@ impl Programs {
             ImageSource::Program(path) => keyquake_systems::system(system).detect(path, feature),
             ImageSource::Named(_) => None,
         }
+    }
+
+    /// Fails if this host cannot run one of the binaries.
+    #[doc(hidden)]
+    pub fn check(&self, system: SystemName, runtime: RuntimeName) -> Result<(), SystemError> {
+        self.all().try_for_each(|(_, source)| match source {
+            ImageSource::Program(path) => system.check_binary(path, !runtime.is_process()),
+            ImageSource::Named(_) => Ok(()),
+        })
+    }
+
+    /// Returns only the binaries and images that these releases use.
+    #[doc(hidden)]
+    pub fn used_by(&self, releases: impl IntoIterator<Item = String>) -> Programs {
+        let used = releases.into_iter().filter_map(|release| {
+            let source = self.of(&release)?.clone();
+            Some((Some(release), source))
+        });
+        Programs(used.collect())
     }
 
     /// Checks whether a binary or image was given specifically for this release.

@@ -12,7 +12,7 @@ use keyquake_campaigns::gate::result::RANDOM;
 use keyquake_cluster::{NetworkMode, allow_own_networks};
 use keyquake_results::counted;
 use keyquake_trials::Shard;
-use keyquake_trials::needs::{MissingNeed, Needs, missing};
+use keyquake_trials::needs::{MissingNeed, Needs, missing, unusable_binaries};
 
 use super::input::GateInput;
 use crate::exit::{Done, Failure, input};
@@ -29,7 +29,11 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
             .unused(&file.combine);
     }
     let needs = Vec::from_iter(all.iter().map(|one| Needs::of_plan(&one.name, &one.plan)));
-    let mut missing = missing(&needs, &gate.builds.candidate, &network)?;
+    let mut missing = missing(&needs, &network)?;
+    let runtime = file.combine.strictest_runtime();
+    for build in std::iter::once(&gate.builds.candidate).chain(&gate.builds.previous) {
+        missing.extend(unusable_binaries(build, file.system, runtime));
+    }
     missing.extend(MissingNeed::binaries(gate.missing_releases.clone()));
     missing.extend(plans.omitted.into_iter().map(|(name, why)| MissingNeed {
         what: vec![name],

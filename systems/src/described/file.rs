@@ -172,7 +172,7 @@ impl VariantPromises {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Start {
-    /// The binary to look up in `PATH` if none is given.
+    /// The default binary: a name to look up in `PATH`, or a path relative to the file.
     pub program: String,
     pub command: Vec<String>,
     /// Arguments that are appended to the command of every node except the first.

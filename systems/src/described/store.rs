@@ -5,13 +5,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
+use keyquake_cluster::find_on_path;
 use keyquake_formats::text_file;
 
 use super::check::{check, has_query_commands};
 use super::file::StoreFile;
 use crate::binaries::Programs;
 use crate::system::SystemError;
-use crate::{toml_text, user_path};
+use crate::{executable, toml_text, user_path};
 
 /// The built-in store files.
 const BUILT_IN: &[&str] = &[
@@ -54,6 +55,14 @@ impl Store {
     pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
         let mut file: StoreFile = toml_text::parse(text).map_err(|error| error.to_string())?;
         check(&file, Some(text))?;
+        // Released versions looked up a relative path in `PATH`, so a match there takes precedence.
+        let program = &mut file.start.program;
+        if let Some(dir) = dir
+            && program.contains('/')
+            && find_on_path(&program).is_none()
+        {
+            *program = user_path::resolve(dir, &program).display().to_string();
+        }
         if let Some(dir) = dir.filter(|_| {
             file.clients.command.is_some()
                 || file.envelopes().is_some()
@@ -117,13 +126,29 @@ impl Store {
         &self.0.about
     }
 
-    /// Looks up the store's binary in `PATH`.
+    /// Returns the store's `program`, which is looked up in `PATH` unless it is a path.
     pub(crate) fn on_path(self) -> Result<PathBuf, SystemError> {
-        let binary = &self.0.start.program;
-        keyquake_cluster::find_on_path(binary).ok_or_else(|| SystemError::NotOnPath {
-            system: self.name(),
-            program: binary.clone(),
-        })
+        let program = &self.0.start.program;
+        let path = match find_on_path(program) {
+            Some(path) => path,
+            None if program.contains('/') => executable::check_mode(Path::new(program))?,
+            None => {
+                return Err(SystemError::NotOnPath {
+                    system: self.name(),
+                    program: program.clone(),
+                });
+            }
+        };
+        self.check_format(&path)?;
+        Ok(path)
+    }
+
+    /// Fails if a binary is not a program for this host, unless another program runs it, as `java` runs a JAR file.
+    pub(crate) fn check_format(self, path: &Path) -> Result<(), SystemError> {
+        if self.0.start.command[0] == "{binary}" {
+            executable::check_format(path)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn has_query_commands(self) -> bool {

@@ -8,6 +8,8 @@ pub mod recorded;
 mod retry;
 mod subnet;
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::sync::LazyLock;
@@ -98,6 +100,13 @@ impl Scene {
         let path = self.dir.path().join(name);
         std::fs::write(&path, content).expect("a file in the scene");
         path.to_str().expect("paths of tests are UTF-8").to_owned()
+    }
+
+    /// Like [`Scene::file`], but makes the file executable.
+    pub fn executable(&self, name: &str, content: impl AsRef<[u8]>) -> String {
+        let path = self.file(name, content);
+        std::fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("a mode");
+        path
     }
 }
 
