@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::{CATALOGUE, Leaders};
-use keyquake_plan::{Encryption, Programs, RuntimeName};
+use keyquake_plan::{Encryption, Programs, RuntimeName, size};
 use keyquake_systems::user_path::resolve;
-use keyquake_systems::{SystemName, in_directory, text_file, toml_text};
+use keyquake_systems::{SystemName, duration_text, in_directory, text_file, toml_text};
 use keyquake_trials::binaries::{self, resolve_spec};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
@@ -34,7 +34,7 @@ pub struct CampaignFile {
     #[serde(default)]
     pub image: Vec<String>,
     /// How long the workloads of a trial run.
-    #[serde(default = "trial_time", deserialize_with = "duration")]
+    #[serde(default = "trial_time", with = "duration_text")]
     pub time: Duration,
     /// The storage limit for trial data, in bytes.
     #[serde(default = "default_keep", deserialize_with = "bytes")]
@@ -65,7 +65,7 @@ pub struct GateRules {
     /// The number of random trials to run in addition to the plans.
     pub random: usize,
     /// The time limit. Trials that would not finish within it are not started.
-    #[serde(deserialize_with = "duration")]
+    #[serde(with = "duration_text")]
     pub limit: Duration,
     /// The file that records the performance of the last release, relative to this file's directory.
     pub baseline: Option<PathBuf>,
@@ -240,29 +240,9 @@ fn default_keep() -> u64 {
     20_000_000_000
 }
 
-fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    let text = String::deserialize(deserializer)?;
-    let time = humantime::parse_duration(&text);
-    time.map_err(|error| {
-        de::Error::custom(format!(
-            "invalid duration {text:?} ({error}); expected a value such as \"40s\""
-        ))
-    })
-}
-
 fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    const UNITS: [(&str, u64); 4] = [
-        ("TB", 1_000_000_000_000),
-        ("GB", 1_000_000_000),
-        ("MB", 1_000_000),
-        ("GiB", 1 << 30),
-    ];
     let text = String::deserialize(deserializer)?;
-    let size = UNITS.iter().find_map(|(unit, bytes)| {
-        let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
-        number.checked_mul(*bytes)
-    });
-    size.ok_or_else(|| {
+    size::parse(&text).ok_or_else(|| {
         de::Error::custom(format!(
             "invalid size {text:?}; expected a value such as \"20GB\""
         ))

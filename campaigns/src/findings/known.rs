@@ -17,6 +17,7 @@ use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
 
+use super::fields::{date, warn_if_malformed};
 use super::tracked::{TrackedFinding, by_store, describe, distinguish_titles, findings_among};
 use super::waiver::Waiver;
 
@@ -66,6 +67,7 @@ pub struct KnownFinding {
     pub because: String,
     /// The last day on which the finding is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "date")]
     pub until: Option<Date>,
 }
 
@@ -224,7 +226,13 @@ impl KnownFindings {
             path.display(),
             known.format
         );
+        for finding in &known.findings {
+            for id in finding.symptoms.iter().chain([&finding.id]) {
+                warn_if_malformed(id, path.display());
+            }
+        }
         for waiver in &known.waivers {
+            warn_if_malformed(&waiver.id, path.display());
             ensure!(
                 !waiver.because.trim().is_empty(),
                 "the waiver of {} in {} has no reason; fill in `because`",

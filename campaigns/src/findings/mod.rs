@@ -7,6 +7,7 @@
 
 mod common;
 pub mod evidence;
+pub(crate) mod fields;
 pub mod find;
 pub mod groups;
 pub mod known;

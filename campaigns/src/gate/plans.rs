@@ -1,7 +1,7 @@
 //! Selects the plans of a gate: those of its file, those of the built-in suite, and random ones.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -11,6 +11,7 @@ use keyquake_plan::names::unknown;
 use keyquake_plan::version::newest;
 use keyquake_plan::{Plan, Programs, RuntimeName};
 use keyquake_trials::plan_features::features;
+use keyquake_trials::progress::warn;
 use keyquake_trials::{Coverage, Shard};
 
 use super::builds::GateBuilds;
@@ -138,11 +139,28 @@ impl GatePlans {
             .into_iter()
             .map(|one| (one.name, one.reason))
             .collect();
-        Ok(GatePlans {
+        let plans = GatePlans {
             all,
             omitted,
             inapplicable,
-        })
+        };
+        plans.warn_of_unknown(&file.gate.inconclusive);
+        Ok(plans)
+    }
+
+    /// Warns of each entry in `inconclusive` that names no plan of this gate.
+    fn warn_of_unknown(&self, inconclusive: &[PathBuf]) {
+        let mut names = vec![RANDOM];
+        names.extend(self.all.iter().map(|one| one.name.as_str()));
+        names.extend(self.omitted.iter().map(|(name, _)| name.as_str()));
+        names.extend(self.inapplicable.iter().map(|one| one.name.as_str()));
+        for name in inconclusive.iter().map(|name| name.to_string_lossy()) {
+            if !names.contains(&&*name) {
+                let message =
+                    format!("`inconclusive` lists `{name}`, but the gate has no such plan");
+                warn(unknown(message, &name, &names));
+            }
+        }
     }
 }
 

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::size;
+
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 /// The minimum disk size. A store needs some space to start.
 const LEAST: u64 = 1 << 20;
@@ -35,14 +37,12 @@ impl FromStr for DiskSize {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let size = UNITS.into_iter().find_map(|(unit, bytes)| {
-            let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
-            number.checked_mul(bytes)
-        });
-        size.filter(|&bytes| bytes >= LEAST)
-            .map(DiskSize)
+        // A plan is written in whole KiB, and must be read back unchanged.
+        size::parse(text)
+            .filter(|&bytes| bytes >= LEAST)
+            .map(|bytes| DiskSize(bytes - bytes % 1024))
             .ok_or_else(|| {
-                format!("invalid disk size {text:?}; expected at least 1MiB, in KiB, MiB or GiB, such as \"256MiB\"")
+                format!("invalid disk size {text:?}; expected at least 1MiB, such as \"256MiB\"")
             })
     }
 }
@@ -82,15 +82,8 @@ mod tests {
             assert_eq!(text.parse::<DiskSize>().unwrap().to_string(), text);
         }
         assert_eq!("2048KiB".parse::<DiskSize>().unwrap().to_string(), "2MiB");
-        for text in [
-            "256",
-            "256MB",
-            "0MiB",
-            "1KiB",
-            "x",
-            "-1MiB",
-            "99999999999GiB",
-        ] {
+        assert_eq!("1.5MB".parse::<DiskSize>(), "1464KiB".parse());
+        for text in ["256", "0MiB", "1KiB", "x", "-1MiB", "99999999999GiB"] {
             let error = text.parse::<DiskSize>().unwrap_err();
             assert!(error.contains("invalid disk size"), "{error}");
         }

@@ -15,6 +15,8 @@ mod must;
 pub mod names;
 mod releases;
 mod runtime;
+#[doc(hidden)]
+pub mod size;
 pub mod untried;
 mod variant;
 pub mod version;
