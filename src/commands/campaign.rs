@@ -35,6 +35,7 @@ use keyquake_plan::generate::HostCapabilities;
 use keyquake_results::shell_quote;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
+use keyquake_trials::progress::warn;
 use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
@@ -71,6 +72,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     if args.coverage {
         return coverage(&args, &file, &binaries);
     }
+    check_time(args.time, &file, &fixed).map_err(input)?;
     if args.dry_run {
         return dry_run(&args, &file, &fixed, &binaries, missing);
     }
@@ -82,7 +84,6 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
         .as_deref()
         .unwrap_or(Path::new(file.system.as_str()));
     let job = shared_job(&args.share, path, file.share.as_ref())?;
-    check_time(args.time, file.time + TRIAL_OVERHEAD).map_err(input)?;
     let given = GivenCampaign {
         file,
         fixed,
@@ -94,13 +95,24 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     run(&args, given)
 }
 
-fn check_time(time: Duration, longest: Duration) -> anyhow::Result<()> {
+/// Fails if no random trial fits in the campaign's `time`, and warns of each fixed plan that does not fit.
+fn check_time(time: Duration, file: &CampaignFile, fixed: &[FixedTrial]) -> anyhow::Result<()> {
+    let (limit, trial) = (humantime::format_duration(time), file.time + TRIAL_OVERHEAD);
     ensure!(
-        time >= longest,
-        "--time {} is too short for one trial, which takes {}",
-        humantime::format_duration(time),
-        humantime::format_duration(longest)
+        time >= trial,
+        "--time {limit} is too short for one trial, which takes {}; --time is the length of the campaign, and \
+         `time` in a campaign file is the length of each trial",
+        humantime::format_duration(trial)
     );
+    for one in fixed
+        .iter()
+        .filter(|one| one.plan.time + TRIAL_OVERHEAD > time)
+    {
+        warn(format_args!(
+            "--time {limit} is too short for the plan {}",
+            one.file.display()
+        ));
+    }
     Ok(())
 }
 

@@ -22,6 +22,7 @@ use crate::campaign::available::Available;
 use crate::campaign::chooser::{Chooser, GeneratedPlan};
 use crate::campaign::file::{CampaignFile, SuiteSelection};
 use crate::campaign::named::Named;
+use crate::campaign::nightly::TRIAL_OVERHEAD;
 
 /// How many times a required random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
@@ -266,6 +267,25 @@ fn release<'a>(file: &'a CampaignFile, builds: &'a GateBuilds) -> Option<&'a str
         .or_else(|| named(&builds.candidate))
 }
 
+/// Fails if no random trial fits in the gate's time limit. Only warns if the gate can pass without these trials.
+fn check_trial_time(file: &CampaignFile) -> anyhow::Result<()> {
+    let (rules, trial) = (&file.gate, file.time + TRIAL_OVERHEAD);
+    if trial > rules.limit {
+        let message = format!(
+            "the gate's `limit` of {} is too short for one random trial, which takes {}; raise `limit`, or lower \
+             `time`, which is the length of each trial",
+            humantime::format_duration(rules.limit),
+            humantime::format_duration(trial)
+        );
+        ensure!(
+            rules.suite.is_on() || rules.inconclusive.contains(&RANDOM.into()),
+            message
+        );
+        warn(message);
+    }
+    Ok(())
+}
+
 fn random(
     file: &CampaignFile,
     binaries: &Programs,
@@ -278,6 +298,7 @@ fn random(
     if count == 0 {
         return Ok(random);
     }
+    check_trial_time(file)?;
     let host = HostCapabilities {
         network: Some(network),
         power: can_lose_power(),
