@@ -65,6 +65,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
         return example(&CAMPAIGN, args.system.as_deref(), &programs, args.kms);
     }
     let (mut file, binaries) = campaign_input::read(&args)?;
+    file.system.warnings().into_iter().for_each(warn);
     let fixed = fixed_trials(&file).map_err(input)?;
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     check_servers(&file.combine.kms).map_err(input)?;

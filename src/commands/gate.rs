@@ -27,6 +27,7 @@ use keyquake_plan::Plan;
 use keyquake_results::counted;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
+use keyquake_trials::progress::warn;
 use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::{Shard, clock};
 
@@ -46,6 +47,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         );
     }
     let gate = GateInput::read(&args).map_err(input)?;
+    gate.file.system.warnings().into_iter().for_each(warn);
     let known = KnownFile::open(gate.file.known.clone()).map_err(input)?;
     let job = shared_job(&args.share, gate.path(), gate.file.share.as_ref())?;
     check_share(&args, job.as_ref()).map_err(input)?;

@@ -4,6 +4,7 @@ use anyhow::anyhow;
 use keyquake_cluster::{NetworkKind, NetworkMode};
 use keyquake_plan::Plan;
 use keyquake_plan::generate::{self, HostCapabilities};
+use keyquake_trials::progress::warn;
 
 use crate::cli::PlanArgs;
 use crate::exit::{Done, Failure, input};
@@ -13,6 +14,7 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     args.shape.set_runtime();
     let options = args.shape.options();
     let (system, runtime) = (options.cluster.system, options.cluster.runtime);
+    system.warnings().into_iter().for_each(warn);
     let binaries = args.programs.for_store(system, runtime).map_err(input)?;
     if let Some(scenario) = args.built_in.scenario {
         let plan = generate::scenario_plan(scenario, &options).map_err(input)?;

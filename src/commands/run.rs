@@ -14,6 +14,7 @@ use keyquake_plan::version::split_build;
 use keyquake_plan::{Plan, Programs};
 use keyquake_runner::{ExactRuns, RunError, RunErrorKind, RunOptions};
 use keyquake_terminal as terminal;
+use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::heal_dead_runs;
 
 use super::verdict;
@@ -36,6 +37,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
         .or(cluster.map(|one| one.runtime))
         .unwrap_or_default();
     let system = cluster.map_or(args.shape.system, |cluster| cluster.system);
+    system.warnings().into_iter().for_each(warn);
     let is_repeated = given.as_ref().is_some_and(|given| given.run.is_some());
     let may_replace_built_in =
         args.is_system_given || given.as_ref().is_some_and(uses_other_builds);

@@ -80,6 +80,14 @@ impl SystemName {
         }
     }
 
+    /// Returns the probable mistakes in the store's file.
+    pub fn warnings(self) -> Vec<String> {
+        match self {
+            SystemName::Described(store) => store.warnings(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns true if the store's nodes are queried with commands.
     pub fn has_query_commands(self) -> bool {
         matches!(self, SystemName::Described(store) if store.has_query_commands())
@@ -158,6 +166,14 @@ impl<'de> Deserialize<'de> for SystemName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn built_in_stores_have_no_warnings() {
+        assert_eq!(
+            Vec::from_iter(SystemName::all().flat_map(SystemName::warnings)),
+            [""; 0]
+        );
+    }
 
     #[test]
     fn store_names_round_trip() {

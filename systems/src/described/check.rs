@@ -424,8 +424,11 @@ fn check_lookup(lookup: &Lookup, mut known: Names) -> Result<Names, String> {
     Ok(known)
 }
 
-/// Returns the 1-based number of the first line that contains this placeholder.
-fn line_of(text: &str, name: &str) -> Option<usize> {
-    let offset = text.find(&format!("{{{name}}}"))?;
-    Some(1 + text[..offset].matches('\n').count())
+/// Returns the 1-based number of the first line that contains this placeholder and is not a comment.
+pub(super) fn line_of(text: &str, name: &str) -> Option<usize> {
+    let placeholder = format!("{{{name}}}");
+    let index = text
+        .lines()
+        .position(|line| line.contains(&placeholder) && !line.trim_start().starts_with('#'))?;
+    Some(index + 1)
 }

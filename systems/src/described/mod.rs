@@ -13,6 +13,7 @@ mod file;
 mod hooks;
 mod keys;
 mod launch;
+mod lint;
 mod maintenance;
 mod members;
 mod names;

@@ -10,6 +10,7 @@ use keyquake_formats::text_file;
 
 use super::check::{check, has_query_commands};
 use super::file::StoreFile;
+use super::lint::lints;
 use crate::binaries::Programs;
 use crate::system::SystemError;
 use crate::{executable, toml_text, user_path};
@@ -55,6 +56,13 @@ impl Store {
     pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
         let mut file: StoreFile = toml_text::parse(text).map_err(|error| error.to_string())?;
         check(&file, Some(text))?;
+        let errors: Vec<String> = lints(&file, Some(text))
+            .into_iter()
+            .filter_map(|lint| lint.is_error.then_some(lint.message))
+            .collect();
+        if !errors.is_empty() {
+            return Err(errors.join("\n"));
+        }
         // Released versions looked up a relative path in `PATH`, so a match there takes precedence.
         let program = &mut file.start.program;
         if let Some(dir) = dir
@@ -149,6 +157,14 @@ impl Store {
             executable::check_format(path)?;
         }
         Ok(())
+    }
+
+    /// Returns the probable mistakes in the store's file.
+    pub(crate) fn warnings(self) -> Vec<String> {
+        lints(self.0, None)
+            .into_iter()
+            .map(|lint| format!("store {}: {}", self.name(), lint.message))
+            .collect()
     }
 
     pub(crate) fn has_query_commands(self) -> bool {

@@ -29,7 +29,7 @@ pub(super) fn fill(text: &str, names: &Names) -> Result<String, String> {
     Ok(filled)
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     let is_alphanumeric = |ch: char| ch.is_ascii_lowercase() || ch.is_ascii_digit();
     text.starts_with(|first: char| first.is_ascii_lowercase())
         && text
