@@ -1,9 +1,11 @@
 //! Sets up the [`Session`] that runs trials for `replay`, `shrink` and `bisect`, from the options that they share.
 
+use std::path::Path;
 use std::time::Duration;
 
 use keyquake_campaigns::repeat::session::Session;
 use keyquake_campaigns::repeat::subject::Subject;
+use keyquake_trials::binaries::split_release;
 use rayon::ThreadPoolBuilder;
 
 use crate::cli::RepeatArgs;
@@ -14,6 +16,14 @@ pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Se
     let (results, exact) = (args.results.root.clone(), args.exact);
     let read = || Subject::read(&results, &args.subject, args.finding.as_deref(), exact);
     let subject = without_threads(read)?.map_err(input)?;
+    let cluster = &subject.plan.cluster;
+    for spec in &args.programs.binary {
+        let path = Path::new(split_release(spec).1);
+        cluster
+            .system
+            .check_binary(path, !cluster.runtime.is_process())
+            .map_err(input)?;
+    }
     Ok(Session::open(
         subject,
         results,

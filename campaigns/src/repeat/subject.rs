@@ -11,6 +11,7 @@ use keyquake_trials::read::read_trial;
 
 use super::binaries::binaries_of;
 use super::observed::{ObservedRun, with_progress};
+use crate::findings::fields::warn_if_malformed;
 use crate::findings::find::find;
 use crate::findings::tracked::TrackedFinding;
 
@@ -73,6 +74,7 @@ impl Subject {
                 name
             )
         })?;
+        warn_if_malformed(&must.show, &name);
         // `what` starts with the invariant and the anomaly, as in `LIN stale-read: …`.
         let anomaly = must.what.split([' ', ':']).nth(1).unwrap_or_default();
         Ok(Subject {

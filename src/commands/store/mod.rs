@@ -16,6 +16,7 @@ use anyhow::{Context, anyhow};
 use keyquake_operator::InFlight;
 use keyquake_runner::with_causes;
 use keyquake_systems::{Programs, SystemName, SystemOptions, facts};
+use keyquake_trials::progress::warn;
 use keyquake_workloads::Protocol;
 
 use self::cluster::TestCluster;
@@ -60,6 +61,10 @@ fn write_new(path: &Path, text: &str) -> io::Result<()> {
 
 fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
     let name: SystemName = args.store.parse().map_err(input)?;
+    name.warnings().into_iter().for_each(warn);
+    if let Some(path) = &args.binary {
+        name.check_binary(path, false).map_err(input)?;
+    }
     let binaries = Programs {
         other: args.binary.clone(),
         ..Programs::NONE
