@@ -226,10 +226,12 @@ impl Cluster {
             let cluster = Arc::clone(self);
             starts.spawn(async move { cluster.start(node).await });
         }
+        // Wait for all nodes even if one fails. A cancelled start would leave its entry in the heal journal open.
+        let mut outcome = Ok(());
         while let Some(started) = starts.join_next().await {
-            started??;
+            outcome = outcome.and(started?.map(drop));
         }
-        Ok(())
+        outcome
     }
 
     /// Starts a node that is down and returns its PID. The node is recorded in the heal journal before it starts.
