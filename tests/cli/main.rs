@@ -29,6 +29,7 @@ mod library;
 mod links;
 mod many_runs;
 mod matrix;
+mod mistakes;
 mod operator_schedules;
 mod operator_steps;
 mod output;
