@@ -33,6 +33,7 @@ mod mistakes;
 mod operator_schedules;
 mod operator_steps;
 mod output;
+mod packed_runs;
 mod plaintext;
 mod recorded;
 mod repeat;

@@ -42,6 +42,10 @@ fn run_stores_all_its_files_and_leaves_no_processes() {
         unrecorded.is_empty(),
         "no recording has {unrecorded:?}; add one as described in tests/recorded/README.md"
     );
+
+    crate::packed_runs::expand(&run);
+    let checked = scene.run(&["check", "latest", "--json"]).json();
+    assert_eq!(checked["invariants"], output.json()["invariants"]);
 }
 
 /// Returns the kinds of all files below a directory of a run.

@@ -3,7 +3,7 @@
 //!
 //! [`audit`] takes a [`Subject`], which lists the data directories, the sidecars, the KEK and the values that a run
 //! wrote. It returns an [`Audit`] with statistics and one verdict per invariant. The audit shares no code with the
-//! stores and never modifies their files.
+//! stores and never modifies their files. Only [`punch_holes`] and [`pack`] do, at the end of a run.
 //!
 //! - `disk` parses the file formats.
 //! - `inspect` decrypts the parsed files into disk snapshots. A disk snapshot is the view of one node's files at one
@@ -40,7 +40,8 @@ mod wording;
 pub use canaries::{Canaries, Carrier, ClearAllowed};
 pub use checks::{audit, audit_with_nonces, audited_invariants};
 pub use contents::Contents;
-pub use disk::sparse::{checksum as checksum_sparse, copy as copy_sparse, punch_holes};
+pub use disk::pack::pack;
+pub use disk::sparse::{SparseFile, copy as copy_sparse, punch_holes};
 pub use disk::vault::vault_envelopes;
 pub use disk::{DiskError, files as files_below};
 pub use evidence::{

@@ -173,7 +173,7 @@ impl StoredRun {
     /// Checks the run and writes the verdict, report and certificates to its directory. The verdict is written first,
     /// because the rest can be slow.
     ///
-    /// For a new run, `finished` is the time at which its cluster was torn down.
+    /// For a new run, `finished` is the time at which its cluster was torn down. Such a run is also packed.
     pub fn judge_and_store(
         mut self,
         mut info: RunInfo,
@@ -187,6 +187,13 @@ impl StoredRun {
         let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();
         if let Some(finished) = finished {
             written(Manifest::write(dir), &mut unwritten);
+            let packed = keyquake_audit::pack(dir.path()).with_context(|| {
+                format!(
+                    "failed to pack {}; archive it with `tar --sparse`",
+                    dir.path().display()
+                )
+            });
+            written(packed, &mut unwritten);
             info.phases.push(PhaseTiming {
                 name: "judge".to_owned(),
                 ms: finished.elapsed().as_millis() as u64,

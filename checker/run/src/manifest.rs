@@ -1,11 +1,10 @@
 //! `evidence/manifest.json`: the size and checksum of each file that the checkers read, as of the end of the run.
 
 use std::collections::{BTreeMap, HashMap};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
-use keyquake_audit::{checksum_sparse, files_below};
+use keyquake_audit::{SparseFile, files_below};
 use keyquake_cluster::KMS_RECORD_FILE;
 use keyquake_record::{counted, facts_path, grouped};
 use keyquake_results::{RunDir, write_atomically};
@@ -29,17 +28,21 @@ struct FileSummary {
 
 /// Checksums by device, inode and length. Most files in the copies of a disk are hard links to an earlier copy.
 #[derive(Default)]
-struct Checksums(HashMap<(u64, u64, u64), u32>);
+struct Checksums(HashMap<((u64, u64), u64), u32>);
 
 impl Checksums {
     /// Summarizes at most the first `limit` bytes of a file.
     fn summarize(&mut self, path: &Path, limit: u64) -> io::Result<FileSummary> {
-        let metadata = fs::metadata(path)?;
-        let bytes = metadata.len().min(limit);
-        let identity = (metadata.dev(), metadata.ino(), bytes);
+        // Opening a named pipe would block.
+        if !fs::metadata(path)?.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        let file = SparseFile::open(path)?;
+        let bytes = file.length().min(limit);
+        let identity = (file.inode(), bytes);
         let checksum = match self.0.get(&identity) {
             Some(known) => *known,
-            None => checksum_sparse(path, bytes)?,
+            None => file.checksum(bytes)?,
         };
         self.0.insert(identity, checksum);
         Ok(FileSummary { bytes, checksum })

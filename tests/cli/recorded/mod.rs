@@ -79,6 +79,7 @@ recordings![
     valid_halt,
     valid_kms_outage,
     valid_objects,
+    valid_packed,
     valid_partition,
     valid_rejected_steps,
     writes_wait_for_slowest,

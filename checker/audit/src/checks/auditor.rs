@@ -12,6 +12,7 @@ use keyquake_record::Place;
 use super::facts::Facts;
 use super::versions::Versions;
 use super::{AuditState, INVARIANTS, InvariantChecker, conclude};
+use crate::disk::sparse::SparseFile;
 use crate::disk::{self, Data, DiskContents};
 use crate::evidence::{NodeCopy, RunEvidence};
 use crate::inspect::{DiskSnapshot, Node, Occurrence, Reader};
@@ -339,5 +340,9 @@ fn signature(dir: &Path) -> Vec<(PathBuf, (u64, u64))> {
 }
 
 fn identity(path: &Path) -> (u64, u64) {
-    std::fs::metadata(path).map_or((0, 0), |about| (about.dev(), about.ino()))
+    // An unreadable file keeps its own identity, so that its scan reports the error.
+    SparseFile::open(path)
+        .map(|file| file.original_inode())
+        .or_else(|_| path.metadata().map(|about| (about.dev(), about.ino())))
+        .unwrap_or_default()
 }

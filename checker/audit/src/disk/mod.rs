@@ -3,6 +3,7 @@
 //! The rest of the audit uses [`DiskContents`], which is the same for every store. `reference` and `elastickv`
 //! implement each store's directory layout. `database` reads the reference store's engine, and `pebble` and `etcd`
 //! read elastickv's. `vault` and `vault_keys` list only ciphertexts and keys, with the help of `bbolt` and `msgpack`.
+//! All of them read through `sparse`, which uses a run's `layout` to undo what `pack` has changed.
 
 mod bbolt;
 mod bytes;
@@ -14,7 +15,9 @@ mod etcd;
 mod groups;
 mod journal;
 pub(crate) mod key_entry;
+mod layout;
 mod msgpack;
+pub(crate) mod pack;
 mod pebble;
 mod reference;
 pub(crate) mod registry;
@@ -23,9 +26,8 @@ pub(crate) mod sparse;
 pub(crate) mod vault;
 pub(crate) mod vault_keys;
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use keyquake_record::Place;
@@ -253,16 +255,16 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
     /// The last record may end with zeros, which a copy stores as part of the hole.
     const KEPT_ZEROS: u64 = 64 << 10;
     let read = || {
-        let file = File::open(path)?;
+        let file = sparse::SparseFile::open(path)?;
         let mut bytes = Vec::new();
-        for range in sparse::data(&file)? {
+        for range in file.data() {
             let end = usize::try_from(range.end).map_err(io::Error::other)?;
             let start = usize::try_from(range.start).map_err(io::Error::other)?;
             bytes.resize(end, 0);
             file.read_exact_at(&mut bytes[start..], range.start)?;
         }
         if !bytes.is_empty() {
-            let hole = file.metadata()?.len().saturating_sub(bytes.len() as u64);
+            let hole = file.length().saturating_sub(bytes.len() as u64);
             bytes.resize(bytes.len() + hole.min(KEPT_ZEROS) as usize, 0);
         }
         Ok(bytes)

@@ -1,10 +1,10 @@
-//! Helpers for sparse files.
+//! Reads, copies and creates sparse files.
 //!
 //! Stores preallocate large journals that stay mostly empty. Holes are neither copied nor scanned, and zeros that a
 //! store wrote are turned into holes.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
@@ -13,14 +13,182 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise};
 use nix::unistd::{Whence, lseek};
 
+use super::layout::{self, ListedFile};
+
 const CHUNK_BYTES: usize = 1 << 20;
 /// The smallest hole that file systems support.
-const BLOCK_BYTES: usize = 4096;
+pub(super) const BLOCK_BYTES: usize = 4096;
+
+/// An open file of a store. If its run was packed, it has the length, holes and contents that it had before.
+pub struct SparseFile {
+    file: File,
+    length: u64,
+    data: Vec<Range<u64>>,
+    storage: Storage,
+    inode: (u64, u64),
+    original_inode: (u64, u64),
+}
+
+enum Storage {
+    /// The file stores this many bytes at their original offsets. The rest are zeros.
+    Prefix(u64),
+    /// The file stores only the data ranges, at these offsets.
+    Extents(Vec<u64>),
+}
+
+impl SparseFile {
+    pub fn open(path: &Path) -> io::Result<SparseFile> {
+        let mut file = SparseFile::open_raw(path)?;
+        let Some(ListedFile {
+            run,
+            layout,
+            is_link,
+        }) = layout::find(path)?
+        else {
+            return Ok(file);
+        };
+        let first = run.join(&layout.path);
+        if is_link && layout.has_empty_links && file.length == 0 {
+            file = SparseFile::open_raw(&first)?;
+        }
+        // A file of another length was restored or damaged, so the layout no longer describes it.
+        if file.length != layout.stored_bytes {
+            return Ok(file);
+        }
+        if let Some(extents) = &layout.extents {
+            file = SparseFile::open_raw(&run.join(extents))?;
+            if file.length != layout.data_bytes() {
+                return Err(io::Error::other(format!(
+                    "{} has the wrong length",
+                    extents.display()
+                )));
+            }
+            let offsets = layout.data.iter().scan(0, |next, range| {
+                Some(std::mem::replace(next, *next + (range.end - range.start)))
+            });
+            file.storage = Storage::Extents(offsets.collect());
+        }
+        Ok(SparseFile {
+            length: layout.bytes,
+            data: layout.data.clone(),
+            original_inode: first
+                .metadata()
+                .map_or(file.inode, |first| (first.dev(), first.ino())),
+            ..file
+        })
+    }
+
+    /// Opens a file as it is stored, ignoring any layout.
+    pub(super) fn open_raw(path: &Path) -> io::Result<SparseFile> {
+        let file = File::open(path)?;
+        let metadata = file.metadata()?;
+        let (length, inode) = (metadata.len(), (metadata.dev(), metadata.ino()));
+        Ok(SparseFile {
+            data: data(&file, length)?,
+            storage: Storage::Prefix(length),
+            original_inode: inode,
+            file,
+            length,
+            inode,
+        })
+    }
+
+    pub fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// Returns the device and inode that store the contents.
+    pub fn inode(&self) -> (u64, u64) {
+        self.inode
+    }
+
+    /// Returns a device and inode that are the same for all paths that were hard links when the run ended.
+    pub(crate) fn original_inode(&self) -> (u64, u64) {
+        self.original_inode
+    }
+
+    /// Returns the ranges that are not holes, in order.
+    pub(crate) fn data(&self) -> &[Range<u64>] {
+        &self.data
+    }
+
+    /// Reads like [`FileExt::read_at`].
+    pub(crate) fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
+        let (stored_at, end) = match &self.storage {
+            Storage::Prefix(stored) if at < *stored => (Some(at), *stored),
+            Storage::Prefix(_) => (None, self.length),
+            Storage::Extents(offsets) => {
+                let next = self.data.partition_point(|range| range.end <= at);
+                match self.data.get(next) {
+                    Some(range) if range.start <= at => {
+                        (Some(offsets[next] + (at - range.start)), range.end)
+                    }
+                    Some(range) => (None, range.start),
+                    None => (None, self.length),
+                }
+            }
+        };
+        let wanted = end.saturating_sub(at).min(buffer.len() as u64) as usize;
+        if let Some(stored_at) = stored_at {
+            return self.file.read_at(&mut buffer[..wanted], stored_at);
+        }
+        buffer[..wanted].fill(0);
+        Ok(wanted)
+    }
+
+    pub(crate) fn read_exact_at(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
+        self.reader_at(at).read_exact(buffer)
+    }
+
+    /// Returns a reader that starts at this offset. Unlike a seek, this needs no system call.
+    pub(crate) fn reader_at(&self, at: u64) -> impl Read {
+        FileTail { file: self, at }
+    }
+
+    /// Returns the CRC-32C of the offset and contents of each nonzero block in the first `length` bytes. The result is
+    /// the same whether or not zeros are stored as holes.
+    pub fn checksum(&self, length: u64) -> io::Result<u32> {
+        let ranges = match self.storage {
+            // The layout's ranges would miss a later write into a hole.
+            Storage::Prefix(stored) => data(&self.file, stored)?,
+            Storage::Extents(_) => self.data.clone(),
+        };
+        let mut buffer = [0; 16 * BLOCK_BYTES];
+        let (mut at, mut crc) = (0, 0);
+        for range in ranges {
+            at = (range.start - range.start % BLOCK_BYTES as u64).max(at);
+            while at < range.end.min(length) {
+                let wanted = (length - at).min(buffer.len() as u64) as usize;
+                self.read_exact_at(&mut buffer[..wanted], at)?;
+                for block in buffer[..wanted].chunks(BLOCK_BYTES) {
+                    if *block != [0; BLOCK_BYTES][..block.len()] {
+                        crc = crc32c::crc32c_append(crc, &at.to_le_bytes());
+                        crc = crc32c::crc32c_append(crc, block);
+                    }
+                    at += block.len() as u64;
+                }
+            }
+        }
+        Ok(crc)
+    }
+}
+
+struct FileTail<'a> {
+    file: &'a SparseFile,
+    at: u64,
+}
+
+impl Read for FileTail<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.file.read_at(buffer, self.at)?;
+        self.at += read as u64;
+        Ok(read)
+    }
+}
 
 /// Returns the data ranges of a file in order. If the file system does not support holes, the entire file is one
 /// range.
-pub(crate) fn data(file: &File) -> io::Result<Vec<Range<u64>>> {
-    let length = file.metadata()?.len();
+fn data(file: &File, length: u64) -> io::Result<Vec<Range<u64>>> {
     let mut ranges = Vec::new();
     let mut at = 0;
     while at < length {
@@ -64,13 +232,10 @@ pub(crate) fn bytes_below(dir: &Path) -> io::Result<u64> {
 /// Copies a file to a new path, skipping holes and zeroed blocks, and returns the number of bytes copied. If the source
 /// shrinks during the copy, whatever is left of it is copied.
 pub fn copy(from: &Path, to: &Path) -> io::Result<u64> {
-    copy_file(&File::open(from)?, &File::create_new(to)?)
-}
-
-fn copy_file(from: &File, to: &File) -> io::Result<u64> {
-    to.set_len(from.metadata()?.len())?;
+    let (from, to) = (SparseFile::open(from)?, File::create_new(to)?);
+    to.set_len(from.length)?;
     let mut copied = 0;
-    each_chunk(from, |at, bytes| {
+    each_chunk(&from, |at, bytes| {
         for (is_zero, run) in runs(at, bytes) {
             if !is_zero {
                 let start = (run.start - at) as usize;
@@ -84,29 +249,6 @@ fn copy_file(from: &File, to: &File) -> io::Result<u64> {
     Ok(copied)
 }
 
-/// Returns the CRC-32C of the offset and contents of each nonzero block in the first `length` bytes of a file. The
-/// result is the same whether or not zeros are stored as holes.
-pub fn checksum(path: &Path, length: u64) -> io::Result<u32> {
-    let file = File::open(path)?;
-    let mut buffer = [0; 16 * BLOCK_BYTES];
-    let (mut at, mut crc) = (0, 0);
-    for range in data(&file)? {
-        at = (range.start - range.start % BLOCK_BYTES as u64).max(at);
-        while at < range.end.min(length) {
-            let wanted = (length - at).min(buffer.len() as u64) as usize;
-            file.read_exact_at(&mut buffer[..wanted], at)?;
-            for block in buffer[..wanted].chunks(BLOCK_BYTES) {
-                if *block != [0; BLOCK_BYTES][..block.len()] {
-                    crc = crc32c::crc32c_append(crc, &at.to_le_bytes());
-                    crc = crc32c::crc32c_append(crc, block);
-                }
-                at += block.len() as u64;
-            }
-        }
-    }
-    Ok(crc)
-}
-
 /// Frees the disk space taken by zeroed blocks and unused preallocation in all files under a directory. File contents
 /// do not change, and symbolic links are not followed.
 ///
@@ -116,7 +258,7 @@ pub fn punch_holes(dir: &Path) -> io::Result<()> {
     for path in super::files(dir).map_err(io::Error::other)? {
         // Skip files that are not writable.
         if let Ok(file) = File::options().read(true).write(true).open(&path) {
-            match dig(&file) {
+            match dig(&file, &SparseFile::open_raw(&path)?) {
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => return Ok(()),
                 dug => dug?,
             }
@@ -125,16 +267,16 @@ pub fn punch_holes(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn dig(file: &File) -> io::Result<()> {
-    let length = file.metadata()?.len();
+fn dig(writable: &File, file: &SparseFile) -> io::Result<()> {
+    let length = file.length;
     let punch = |hole: Range<u64>| -> io::Result<()> {
         let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         let bytes = (hole.end - hole.start) as i64;
-        Ok(fallocate(file, flags, hole.start as i64, bytes)?)
+        Ok(fallocate(writable, flags, hole.start as i64, bytes)?)
     };
     // Preallocated space is reported as a hole, but still occupies the disk.
     let mut end = 0;
-    for range in data(file)? {
+    for range in file.data() {
         if end < range.start {
             punch(end..range.start)?;
         }
@@ -150,11 +292,14 @@ fn dig(file: &File) -> io::Result<()> {
 }
 
 /// Calls `take` with the offset and bytes of each chunk of data in a file.
-fn each_chunk(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+fn each_chunk(
+    file: &SparseFile,
+    mut take: impl FnMut(u64, &[u8]) -> io::Result<()>,
+) -> io::Result<()> {
     // Readahead would cache preallocated blocks, which then count as data in the next copy.
-    let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+    let _ = posix_fadvise(&file.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
     let mut buffer = Vec::new();
-    for range in data(file)? {
+    for range in file.data() {
         let mut at = range.start;
         while at < range.end {
             let wanted = (range.end - at).min(CHUNK_BYTES as u64) as usize;
@@ -233,10 +378,10 @@ mod tests {
     #[test]
     fn finds_data_ranges_in_sparse_file() {
         let file = tempfile::tempfile().unwrap();
-        assert_eq!(data(&file).unwrap(), []);
+        assert_eq!(data(&file, 0).unwrap(), []);
         file.set_len(64 << 20).unwrap();
         file.write_all_at(b"here", 40 << 20).unwrap();
-        let ranges = data(&file).unwrap();
+        let ranges = data(&file, 64 << 20).unwrap();
         assert!(ranges.iter().any(|range| range.contains(&(40 << 20))));
         let bytes: u64 = ranges.iter().map(|range| range.end - range.start).sum();
         assert!(bytes >= 4, "{ranges:?}");

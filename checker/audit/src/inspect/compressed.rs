@@ -8,6 +8,7 @@ use keyquake_record::Place;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Item, Node, Occurrence, Reader, Source};
+use crate::disk::sparse::SparseFile;
 use crate::disk::{self, DiskError};
 use crate::scan::{Hit, StreamScan};
 use crate::snappy;
@@ -29,9 +30,7 @@ impl<'a> Reader<'a> {
         let mut scan = StreamScan::new(self.needles);
         self.note_failure(node, path, scan.file(path));
         if (encrypts_itself || matches!(place, Place::Other | Place::Sidecar | Place::Snapshots))
-            && path
-                .metadata()
-                .is_ok_and(|file| file.len() <= BLOCK_BYTES_MAX)
+            && SparseFile::open(path).is_ok_and(|file| file.length() <= BLOCK_BYTES_MAX)
             && let Ok(bytes) = disk::read_file(path)
         {
             snappy::expansions(&bytes)

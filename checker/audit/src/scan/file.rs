@@ -5,14 +5,12 @@
 //! Copying into a buffer that stays in the CPU cache is also cheaper than the page faults of a mapping.
 //! `benches/scan.rs` measures both.
 
-use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::{Hit, Needles};
-use crate::disk::sparse;
+use crate::disk::sparse::SparseFile;
 
 /// The number of bytes per read.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
@@ -22,15 +20,11 @@ pub(super) fn each_in(
     path: &Path,
     mut on_match: impl FnMut(Hit, u64),
 ) -> io::Result<u64> {
-    let file = File::open(path)?;
+    let file = SparseFile::open(path)?;
     let overlap = needles.longest() - 1;
     let mut buffer = vec![0; CHUNK_BYTES + overlap];
     let mut bytes = 0;
-    for range in with_rims(
-        &sparse::data(&file)?,
-        overlap as u64,
-        file.metadata()?.len(),
-    ) {
+    for range in with_rims(file.data(), overlap as u64, file.length()) {
         let mut at = range.start;
         // Keep the end of the previous chunk, so that matches across a chunk boundary are found.
         let mut kept = 0;

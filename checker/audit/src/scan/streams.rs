@@ -1,15 +1,13 @@
 //! Scans the compressed streams within a file or a value, without holding their content in memory.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::file::CHUNK_BYTES;
 use super::{Hit, Needles};
 use crate::decompress::{Decompressor, Format, base64_streams, each_fixed_text, stream_starts};
-use crate::disk::sparse;
+use crate::disk::sparse::SparseFile;
 
 /// Consecutive chunks overlap, so that one of them has the whole of a header or a short base64 string.
 const OVERLAP_BYTES: usize = 4 << 10;
@@ -48,9 +46,9 @@ impl<'a> StreamScan<'a> {
     }
 
     pub(crate) fn file(&mut self, path: &Path) -> io::Result<()> {
-        let file = File::open(path)?;
+        let file = SparseFile::open(path)?;
         let (mut chunk, mut done) = (Vec::new(), 0);
-        for range in sparse::data(&file)? {
+        for range in file.data() {
             for start in range.clone().step_by(CHUNK_BYTES) {
                 let end = range.end.min(start + (CHUNK_BYTES + OVERLAP_BYTES) as u64);
                 chunk.resize((end - start) as usize, 0);
@@ -58,12 +56,7 @@ impl<'a> StreamScan<'a> {
                 self.chunk(
                     &chunk,
                     start,
-                    || {
-                        BufReader::new(FileTail {
-                            file: &file,
-                            at: end,
-                        })
-                    },
+                    || BufReader::new(file.reader_at(end)),
                     &mut done,
                 )?;
             }
@@ -163,19 +156,5 @@ impl Write for ContentScan<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-/// Reads a file from an offset. Unlike a seek, creating one needs no system call.
-struct FileTail<'a> {
-    file: &'a File,
-    at: u64,
-}
-
-impl Read for FileTail<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.file.read_at(buffer, self.at)?;
-        self.at += read as u64;
-        Ok(read)
     }
 }
