@@ -116,10 +116,20 @@ pub fn run(plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
     if let Some(elsewhere) = &options.elsewhere {
         return elsewhere.run(plan, options);
     }
-    let recorded = record(plan, options)?;
+    let recorded = record(plan, options).inspect_err(pack_failed_run)?;
     let path = recorded.folder.path().to_owned();
     options.observer.judging();
-    check(plan, recorded).map_err(|error| RunError::of(&path, error))
+    check(plan, recorded)
+        .map_err(|error| RunError::of(&path, error))
+        .inspect_err(pack_failed_run)
+}
+
+/// Packs a run that has no verdict. Errors are ignored, so that they do not hide why the run failed.
+fn pack_failed_run(error: &RunError) {
+    if let Some(dir) = &error.folder {
+        let _ = keyquake_audit::punch_holes(&dir.join("nodes"));
+        let _ = keyquake_audit::pack(dir);
+    }
 }
 
 /// Executes a run without checking it.
