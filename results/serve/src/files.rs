@@ -16,12 +16,13 @@ const READ_ONLY: OFlag = OFlag::O_RDONLY
     .union(OFlag::O_CLOEXEC)
     .union(OFlag::O_NONBLOCK);
 
-/// The entries of a run directory that may be served. Keys and node data directories are deliberately excluded.
+/// The entries of a run directory that may be served. Keys and node data are deliberately excluded, and so is
+/// most of `evidence`, which has copies of the disks and the store's secrets. Sidecars contain only wrapped keys.
 const SHOWN: [&str; 11] = [
     "audit.json",
     "certificates",
     "disk-steps.json",
-    "evidence",
+    "evidence/sidecars",
     "histories",
     "junit.xml",
     "logs",
@@ -63,8 +64,7 @@ impl ResultsDir {
         let mut parts = path.components();
         let is_plain = parts.all(|part| matches!(part, Component::Normal(_)));
         let is_name = Path::new(run).file_name() == Some(OsStr::new(run));
-        let first = path.iter().next().and_then(|first| first.to_str());
-        let is_shown = first.is_some_and(|first| SHOWN.contains(&first));
+        let is_shown = SHOWN.iter().any(|shown| path.starts_with(shown));
         if !is_shown || !is_plain || !is_name {
             return Err(anyhow!(
                 "{} is not among the files that are served",
@@ -133,7 +133,6 @@ mod tests {
     fn opens_only_served_files_inside_results_dir() {
         let dir = tempfile::tempdir().unwrap();
         let (root, outside) = (dir.path().join("runs"), dir.path().join("secret"));
-        fs::create_dir_all(root.join("a/logs")).unwrap();
         fs::create_dir_all(root.join("b/logs")).unwrap();
         fs::write(&outside, "secret").unwrap();
         for file in [
@@ -141,8 +140,12 @@ mod tests {
             "a/run.json",
             "a/kek",
             "a/logs/n1.log",
+            "a/evidence/evidence.json",
+            "a/evidence/000-the-end/n1/data/n1/db",
+            "a/evidence/sidecars/n1/0001.json",
             "b/run.json",
         ] {
+            fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
             fs::write(root.join(file), "x").unwrap();
         }
         symlink(&outside, root.join("b/logs/n1.log")).unwrap();
@@ -150,11 +153,19 @@ mod tests {
         symlink(dir.path(), root.join("c")).unwrap();
         let results_dir = ResultsDir::open(&root).unwrap();
         let is_opened = |run: &str, path: &str| results_dir.open_file(run, Path::new(path)).is_ok();
-        for path in ["run.json", "logs/n1.log", "logs/n2.log"] {
+        for path in [
+            "run.json",
+            "logs/n1.log",
+            "logs/n2.log",
+            "evidence/sidecars/n1/0001.json",
+        ] {
             assert!(is_opened("a", path), "{path}");
         }
         for (run, path) in [
             ("a", "kek"),
+            ("a", "evidence/evidence.json"),
+            ("a", "evidence/sidecars/../evidence.json"),
+            ("a", "evidence/000-the-end/n1/data/n1/db"),
             ("a", "logs/../kek"),
             ("a", "logs/../../b/run.json"),
             ("a", "/etc/passwd"),

@@ -284,7 +284,7 @@ fn evidence(open: &OpenRun, medium: Medium) -> Markup {
                 summary { "Disk copies: " (collections.len()) }
                 ul {
                     @for copy in collections.iter().take(ROWS) {
-                        li { (clock(copy.time_ns)) ", " (copy.why) ": " (file(&copy.folder, medium)) }
+                        li { (clock(copy.time_ns)) ", " (copy.why) ": " (copy.folder) }
                     }
                 }
             }
