@@ -1,5 +1,7 @@
 //! A temporary cluster on loopback, in its own directory, for one `store check`.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,14 +33,19 @@ impl TestCluster {
         nodes: u16,
         options: &SystemOptions,
     ) -> anyhow::Result<TestCluster> {
-        let dir = std::env::temp_dir();
-        let dir = dir.join(format!("keyquake-store-{}-{nodes}", std::process::id()));
+        let dir = tempfile::Builder::new()
+            .prefix("keyquake-store-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir()
+            .context(
+                "failed to create a temporary directory; set TMPDIR to a writable directory",
+            )?;
         let system = system_of(name, binaries.clone());
         let network = NetworkKind::Loopback {
             why: "a store check does not need partitions".to_owned(),
         };
-        let specs = system.prepare(nodes, &dir, &network, options)?;
-        let journal = Arc::new(Journal::open(&dir.join("journal"), "check")?);
+        let specs = system.prepare(nodes, dir.path(), &network, options)?;
+        let journal = Arc::new(Journal::open(&dir.path().join("journal"), "check")?);
         let network = Arc::new(Network::build(&network, nodes).await?);
         let runtime = ProcessRuntime::new(network.clone(), journal.marker(), Instant::now())?;
         let cluster = Cluster::new(Arc::new(runtime), network, specs.clone(), journal.clone())?;
@@ -49,7 +56,7 @@ impl TestCluster {
             specs,
             cluster,
             journal,
-            folder: dir,
+            folder: dir.keep(),
         };
         match started.cluster.start_all().await {
             Ok(()) => Ok(started),
