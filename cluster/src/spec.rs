@@ -37,6 +37,8 @@ pub struct Launch {
     pub args: Vec<String>,
     /// Variables to set in addition to keyquake's own environment.
     pub env: Vec<(String, String)>,
+    /// The variables of keyquake's environment that the node does not inherit. `env` can still set them.
+    pub removed_env: Vec<String>,
     /// The commands of companion processes, which start, pause and exit together with the node.
     pub beside: Vec<Vec<String>>,
     /// Files to write before the node starts.

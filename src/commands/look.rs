@@ -32,6 +32,7 @@ pub fn look(args: &LookArgs) -> Result<Done, Failure> {
         ))
     })?;
     let binaries = binaries_of(&run, &plan.cluster).map_err(input)?;
+    keyquake_trials::notices::print(&plan);
     let options = RunOptions {
         programs: binaries,
         stop: terminal::stop_token("stopping the emulated VM")?,

@@ -98,6 +98,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
             "--binary requires --system, because the reference store is built in"
         )));
     }
+    keyquake_trials::notices::print(&plan);
     check_releases(&plan, &options.programs, is_scenario).map_err(input)?;
     if plan.mounts_disks() && args.exact.is_none() {
         enter_own_mounts().map_err(|error| match args.plan {

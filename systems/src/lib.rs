@@ -14,6 +14,7 @@ mod dir;
 pub mod duration_text;
 pub mod elastickv;
 mod encoding;
+mod environment;
 mod errors;
 pub mod etcd;
 mod executable;
@@ -62,6 +63,22 @@ pub fn system_of(name: SystemName, binaries: Programs) -> Arc<dyn System> {
 /// Returns the store with this name. It has no binaries, so it can be connected to but not started.
 pub fn system(name: SystemName) -> Arc<dyn System> {
     system_of(name, Programs::NONE)
+}
+
+/// Returns the variables in keyquake's environment that nodes do not inherit, because they would reconfigure this store.
+pub fn ignored_variables(name: SystemName) -> Vec<String> {
+    environment::settings(match name {
+        SystemName::Reference | SystemName::Elastickv => SystemName::Elastickv.as_str(),
+        SystemName::Described(store) => &store.file().start.program,
+    })
+}
+
+/// Returns the commands to show before this store runs, if they come from a plan.
+pub fn embedded_commands(name: SystemName) -> Option<Vec<String>> {
+    match name {
+        SystemName::Reference | SystemName::Elastickv => None,
+        SystemName::Described(store) => store.embedded_commands(),
+    }
 }
 
 /// Returns what the store with this name supports and promises.

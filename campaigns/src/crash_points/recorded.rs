@@ -48,7 +48,9 @@ fn steps_of_runs(
 ) -> anyhow::Result<Vec<ListedDiskStep>> {
     let mut steps = Vec::new();
     for _ in 0..LISTINGS {
-        let run = match keyquake_runner::run(&operation.listing()?, options) {
+        let plan = operation.listing()?;
+        keyquake_trials::notices::print(&plan);
+        let run = match keyquake_runner::run(&plan, options) {
             Err(error) if error.kind == RunErrorKind::Stopped => return Ok(Vec::new()),
             run => run?,
         };

@@ -23,6 +23,7 @@ mod feature_kind;
 mod features;
 pub mod ledger;
 pub mod needs;
+pub mod notices;
 mod own_limits;
 pub mod plan_features;
 pub mod planned;

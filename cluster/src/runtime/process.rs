@@ -135,6 +135,9 @@ impl ProcessRuntime {
 
     fn command(&self, spec: &NodeSpec, binary: &Path) -> Command {
         let mut command = companions::command(binary, &spec.launch);
+        for name in &spec.launch.removed_env {
+            command.env_remove(name);
+        }
         command
             .envs(spec.launch.env.iter().map(|(name, value)| (name, value)))
             .env(RUN_VARIABLE, &self.marker)

@@ -7,6 +7,7 @@ use keyquake_cluster::{Launch, LaunchFile};
 use super::file::StoreFile;
 use super::names::{NodeText, names};
 use super::text::fill;
+use crate::environment;
 
 /// Builds the launch configuration for the node at index `index`. `key` is the number of the encryption key that the
 /// node starts with. On failure, returns the unknown placeholder.
@@ -52,6 +53,7 @@ pub(super) fn launch(
     Ok(Launch {
         files: written.collect::<Result<_, String>>()?,
         env: env.collect::<Result<_, String>>()?,
+        removed_env: environment::removed(&file.start.program),
         beside: beside.map(|one| expand(one)).collect::<Result<_, _>>()?,
         // Validation of the store file guarantees that the command is not empty.
         program: PathBuf::from(command.remove(0)),

@@ -8,6 +8,7 @@ mod adapter;
 mod ask;
 mod check;
 mod command;
+mod executed;
 mod facts;
 mod file;
 mod hooks;

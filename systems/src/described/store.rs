@@ -9,6 +9,7 @@ use keyquake_cluster::find_on_path;
 use keyquake_formats::text_file;
 
 use super::check::{check, has_query_commands};
+use super::executed;
 use super::file::StoreFile;
 use super::lint::lints;
 use crate::binaries::Programs;
@@ -32,6 +33,9 @@ static STORES: LazyLock<Vec<Store>> = LazyLock::new(|| {
     stores.collect()
 });
 
+/// The stores that this process has read from their own files. Generated plans embed them too.
+static FROM_FILES: Mutex<Vec<Store>> = Mutex::new(Vec::new());
+
 /// A handle to a store file. Each distinct file is interned for the lifetime of the process, so that handles are
 /// small and `Copy`.
 #[derive(Clone, Copy)]
@@ -50,7 +54,12 @@ impl Store {
         };
         let text = text_file::read(path).map_err(|error| failed(error.to_string()))?;
         let path = std::path::absolute(path).map_err(|error| failed(error.to_string()))?;
-        Store::parse(&text, path.parent()).map_err(failed)
+        let store = Store::parse(&text, path.parent()).map_err(failed)?;
+        FROM_FILES
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(store);
+        Ok(store)
     }
 
     pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<Store, String> {
@@ -169,6 +178,20 @@ impl Store {
 
     pub(crate) fn has_query_commands(self) -> bool {
         has_query_commands(self.0)
+    }
+
+    /// Returns the commands of a store that is known only from a plan, with their settings, as one line each. Returns
+    /// `None` if they are those of a built-in store.
+    pub(crate) fn embedded_commands(self) -> Option<Vec<String>> {
+        let from_files = FROM_FILES.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.is_built_in() || from_files.contains(&self) {
+            return None;
+        }
+        let lines = executed::lines(self.0);
+        let is_known = Store::built_in()
+            .iter()
+            .any(|store| executed::lines(store.0) == lines);
+        (!is_known).then_some(lines)
     }
 
     pub fn is_built_in(self) -> bool {

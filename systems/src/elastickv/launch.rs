@@ -78,6 +78,7 @@ pub(super) fn prepare(
                     program: change::program(name, binaries, &release)?,
                     args,
                     env: environment(name, options),
+                    removed_env: crate::environment::removed(SystemName::Elastickv.as_str()),
                     ..Launch::default()
                 },
                 id,

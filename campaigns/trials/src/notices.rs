@@ -1,0 +1,35 @@
+//! Prints what the user must know before a plan runs.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+use keyquake_plan::Plan;
+use keyquake_systems::{embedded_commands, ignored_variables};
+
+/// Prints the commands that a plan embeds, and the variables that its nodes do not inherit. A command can run many
+/// plans, so each notice is printed only once per process.
+pub fn print(plan: &Plan) {
+    if let Some(commands) = embedded_commands(plan.cluster.system) {
+        print_once(format!(
+            "warning: the plan embeds a store file, whose commands run with your privileges:\n  {}",
+            commands.join("\n  ")
+        ));
+    }
+    let ignored = ignored_variables(plan.cluster.system);
+    if !ignored.is_empty() && plan.cluster.runtime.is_process() {
+        print_once(format!(
+            "warning: nodes do not inherit {}; to configure the store, use `env` in a store file, or pass a wrapper \
+             script to --binary",
+            ignored.join(", ")
+        ));
+    }
+}
+
+fn print_once(text: String) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if !printed.contains(&text) {
+        eprintln!("{text}");
+        printed.insert(text);
+    }
+}
