@@ -41,6 +41,7 @@ mod saved_verdicts;
 mod scenarios;
 mod serve;
 mod smoke;
+mod store_commands;
 mod stored;
 mod stores;
 mod summary;

@@ -103,6 +103,7 @@ pub fn run_all<Q: TrialQueue>(
     thread::scope(|scope| {
         let (sender, receiver) = mpsc::channel();
         let start = |trial: Trial<Q::About>| {
+            crate::notices::print(&trial.plan);
             let sender = sender.clone();
             let at_start = running.fetch_add(1, Ordering::SeqCst) + 1;
             let number = starts.fetch_add(1, Ordering::SeqCst) + 1;
