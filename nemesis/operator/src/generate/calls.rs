@@ -202,7 +202,7 @@ impl ScheduleBuilder<'_> {
         let Some((next, entry)) = next.zip(entry) else {
             return false;
         };
-        let hits = entry::fault_during(call, hold, kind);
+        let hits = entry::fault_during(&mut self.rng, call, hold, kind);
         self.schedule.extend([entry, hits]);
         self.at += hold + self.rng.between(FAULT_GAP);
         self.model = next;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keyquake_nemesis::{FaultKind, PlannedFault, Seconds, Target, Trigger, When};
+use keyquake_nemesis::{FaultKind, PlannedFault, Seconds, SeededRng, Target, Trigger, When};
 use keyquake_rollout::{Call, FlagChange, MemberChange, Model, Release, Setup, Step, Switch};
 use toml::Table;
 
@@ -11,13 +11,18 @@ use crate::steps::{ADMIN, MEMBER, ROLL, SAVE, TRANSFER};
 
 /// Returns a fault that hits the leader as soon as a call is sent. If the fault were delayed at all, the call could
 /// complete first.
-pub(super) fn fault_during(call: Call, hold: u64, kind: &'static FaultKind) -> PlannedFault {
+pub(super) fn fault_during(
+    rng: &mut SeededRng,
+    call: Call,
+    hold: u64,
+    kind: &'static FaultKind,
+) -> PlannedFault {
     PlannedFault {
         when: Some(When {
             trigger: Trigger::During(call.as_str().to_owned()),
             within: None,
         }),
-        ..PlannedFault::held(0, hold, kind, Target::Leader)
+        ..PlannedFault::generated(rng, 0, hold, kind, Target::Leader)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::ClusterPlan;
 fn plan_with(fault: &str, seed: u64, cluster: ClusterPlan) -> Plan {
     let options = PlanOptions {
         seed: Some(seed),
-        faults: vec![fault.to_owned()],
+        faults: fault.split(',').map(str::to_owned).collect(),
         ..PlanOptions::new(cluster)
     };
     let host = HostCapabilities {
@@ -162,4 +162,18 @@ fn any_workload_runs_at_full_speed_with_frequent_tasks() {
         assert!(plan.faults.iter().filter(|one| one.kind.step).count() >= 5);
     }
     assert!(names.len() > 5, "{names:?}");
+}
+
+#[test]
+fn every_power_loss_imitates_a_real_file_system() {
+    let cluster = ClusterPlan::new(SystemName::Reference, 3);
+    let faults =
+        (0..64).flat_map(|seed| plan_with("power-loss,operator", seed, cluster.clone()).faults);
+    let losses = Vec::from_iter(faults.filter(|fault| fault.kind == &keyquake_nemesis::POWER_LOSS));
+    assert!(losses.iter().any(|fault| fault.when.is_some()));
+    assert!(
+        losses
+            .iter()
+            .all(|fault| fault.details.contains_key("like"))
+    );
 }
