@@ -37,9 +37,9 @@ const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The additional time for the final reads with several Raft groups. The locks of a crashed transaction coordinator
 /// block reads until they expire.
 const LOCK_EXPIRY: Duration = Duration::from_secs(30);
-/// The timeout for the final reads after the majority was lost. It is short because a correct store cannot serve reads
-/// without a majority.
-const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for the final reads if the run has its finding, or if a correct store could not serve them because the
+/// majority was lost.
+const SHORT_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
 /// After the schedule is abandoned, clients continue for the store's maximum recovery time plus this margin, so that the
 /// history shows any outage.
 const OUTAGE_MARGIN: Duration = Duration::from_secs(1);
@@ -145,7 +145,13 @@ async fn phases(
     }
     running.recorder.phase(Phase::Main)?;
     let probe = Probe::default();
-    let overtime = overtime(&running, &probe, &delays);
+    // A run that only looks for one finding does not have to be conclusive.
+    let overtime = overtime(
+        &running,
+        &probe,
+        &delays,
+        environment.stop.finding.is_none(),
+    );
     let started = Instant::now();
     let (found, result, probes, backoff) = tokio::join!(
         stop_at_finding(environment, &running, stop),
@@ -161,7 +167,8 @@ async fn phases(
     }
     environment.end_phase("main");
     let read_within = match early.lost_majority.get() {
-        Some(_) => LOST_FINAL_READS_TIMEOUT,
+        Some(_) => SHORT_FINAL_READS_TIMEOUT,
+        None if found.is_some() => SHORT_FINAL_READS_TIMEOUT,
         None if running.plan.cluster.groups > 1 => FINAL_READS_TIMEOUT + LOCK_EXPIRY,
         None => FINAL_READS_TIMEOUT,
     };

@@ -7,9 +7,8 @@ use anyhow::anyhow;
 use keyquake_campaigns::repeat::exact::reproduce_exactly;
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
-use keyquake_campaigns::repeat::observed::with_progress;
+use keyquake_campaigns::repeat::observed::{typical_progress, with_progress};
 use keyquake_campaigns::repeat::rate::Tally;
-use keyquake_campaigns::repeat::session::Session;
 use keyquake_campaigns::repeat::shrink::Shrinking;
 use keyquake_campaigns::repeat::subject::Subject;
 use keyquake_campaigns::repeat::trials::PlanRunner;
@@ -58,12 +57,13 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let mut shrinking = Shrinking {
         plan: session.subject.plan.clone(),
         tally: Tally::default(),
+        runs: Vec::new(),
         is_exact: args.repeat.exact,
         trials,
         on_shrunk: &|plan| print_timestamped(size(plan)),
     };
     let reproduced = shrinking.shrink(&session.subject.observed)?;
-    let (mut plan, searched) = (shrinking.plan, shrinking.tally);
+    let (mut plan, searched, runs) = (shrinking.plan, shrinking.tally, shrinking.runs);
     let is_out_of_time = session.trials.is_out_of_time();
     if !reproduced && !is_out_of_time {
         let (trials, parallel) = (session.trials.done, session.trials.concurrency(&plan));
@@ -93,10 +93,24 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         };
         (found.map(|found| command(found.run.seed)), None)
     } else {
-        let tally = measure(&mut session, &mut plan)?;
+        plan = with_progress(plan, typical_progress(&runs));
+        // The trials that selected the plan overestimate its reproduction rate, so measure it in new ones.
+        let tally = session.trials.run_times(&plan, MEASURED)?;
+        // A reproduction ends its trial early, so canceled trials are more often misses. Omitting them from the stored
+        // rate would give a pinned plan too few trials.
+        let started = Tally {
+            trials: MEASURED - session.trials.left,
+            ..tally
+        };
+        let stored = if tally.trials > 0 { started } else { tally };
+        session.remember(&plan, stored);
+        let canceled = match started.trials - tally.trials {
+            0 => String::new(),
+            count => format!(" and left {count} unfinished"),
+        };
         (
-            (tally.trials > 0).then(|| format!("in {tally}")),
-            tally.frequency(),
+            (tally.trials > 0).then(|| format!("in {tally}{canceled}")),
+            stored.frequency(),
         )
     };
     let in_search = || {
@@ -135,29 +149,15 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     })
 }
 
-/// Adds the progress of a typical reproduction to the plan, and measures the result in new trials. The trials that
-/// selected the plan overestimate its reproduction rate.
-fn measure(session: &mut Session, plan: &mut Plan) -> anyhow::Result<Tally> {
-    let runs = session.trials.reproductions(plan);
-    let mut recorded = Vec::from_iter(runs.iter().filter_map(|run| run.progress.as_ref()));
-    recorded.sort_by_key(|progress| progress.writes);
-    *plan = with_progress(plan.clone(), recorded.get(recorded.len() / 2).copied());
-    let before = session.trials.left;
-    let mut tally = session.trials.run_times(plan, MEASURED)?;
-    // A reproduction ends its trial early, so the trials that the deadline cancels are mostly misses. Omitting them
-    // would overstate the rate, and a pinned plan would get too few trials.
-    if tally.trials > 0 {
-        tally.trials = before - session.trials.left;
-    }
-    session.remember(plan, tally);
-    Ok(tally)
-}
-
 fn size(plan: &Plan) -> String {
     format!(
-        "faults and steps: {}, workloads: {}, nodes: {}, time: {}",
+        "faults and steps: {}, workloads: {}, clients: {}, nodes: {}, time: {}",
         plan.faults.len(),
         plan.workloads.len(),
+        plan.workloads
+            .iter()
+            .map(|one| u64::from(one.clients))
+            .sum::<u64>(),
         plan.cluster.nodes,
         humantime::format_duration(plan.time)
     )

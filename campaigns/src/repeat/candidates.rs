@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use keyquake_cluster::node_name;
-use keyquake_nemesis::PlannedFault;
+use keyquake_nemesis::{PlannedFault, StoreProgress};
 use keyquake_operator::{MEMBER, Outcome, Roll};
 use keyquake_plan::{Encryption, Plan};
 use keyquake_record::FaultInterval;
@@ -76,8 +76,10 @@ impl Evidence<'_> {
             ..plan
         };
         let without_faults = self.plan_with(&Entries::new()).map(longer);
-        let repeated = with_involved(self.similar(&involved)).map(longer);
-        vec![vec![first, without_faults], vec![repeated, related, all]]
+        vec![
+            vec![first, without_faults, self.repeated(&involved)],
+            vec![related, all],
+        ]
     }
 
     /// Returns the matching entries that started before the violation.
@@ -136,20 +138,32 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Returns further faults of the involved kinds, so that both make up at most half of the schedule.
-    fn similar(&self, involved: &Entries) -> Entries {
-        let faults = &self.plan.faults;
-        let is_similar = |at: &usize| {
-            !faults[*at].kind.step
-                && involved
-                    .iter()
-                    .any(|one| faults[*one].kind == faults[*at].kind)
-        };
-        let others = (0..faults.len()).filter(|at| !involved.contains(at));
-        others
-            .filter(is_similar)
-            .take((faults.len() / 2).saturating_sub(involved.len()))
-            .collect()
+    /// Returns a plan that repeats the involved faults for up to half of the original schedule. A fault catches at most
+    /// one request of each client, so the plan also has more clients.
+    fn repeated(&self, involved: &Entries) -> Option<Plan> {
+        let mut entries = involved.clone();
+        entries.retain(|at| !self.plan.faults[*at].kind.step);
+        let mut plan = self.plan_with(&entries)?;
+        let (mut round, period) = (plan.faults.clone(), plan.time.checked_sub(AFTERWARDS)?);
+        if round.is_empty() {
+            return None;
+        }
+        while 2 * (plan.faults.len() + round.len()) <= self.plan.faults.len()
+            && 2 * (plan.time + period) <= self.plan.time
+        {
+            for entry in &mut round {
+                entry.at += period * u32::from(entry.when.is_none());
+                entry.progress = StoreProgress::default();
+            }
+            plan.faults.extend_from_slice(&round);
+            plan.time += period;
+        }
+        let workload = &mut plan.workloads[0];
+        (workload.clients, workload.keys) = (
+            workload.clients.saturating_mul(2),
+            workload.keys.saturating_mul(2),
+        );
+        runnable(plan)
     }
 
     /// Adds the entries without which these cannot run: those that arm their triggers, and those that add their nodes.
@@ -353,7 +367,7 @@ pub(super) mod tests {
         let plans = first_tier(Some(1), None, Some(11));
         assert_eq!(
             Vec::from_iter(plans.iter().map(entries)),
-            [vec!["pause n1"], vec![]]
+            [vec!["pause n1"], vec![], vec!["pause n1"; 2]]
         );
         assert!(
             plans

@@ -31,24 +31,40 @@ impl ObservedRun {
         })
     }
 
-    /// Returns the time of the violation in terms of the plan, which excludes the delays of earlier entries.
+    /// Returns the time of the violation in the plan.
     pub fn seen_at(&self, plan: &Plan) -> Option<Duration> {
-        let seen_ns = *self.involvement.period_ns.as_ref()?.end();
+        self.planned_time(plan, *self.involvement.period_ns.as_ref()?.end())
+    }
+
+    /// Returns the time in the plan at which the workloads ended.
+    pub fn ended_at(&self, plan: &Plan) -> Option<Duration> {
+        self.planned_time(plan, self.timeline.final_ns?)
+    }
+
+    /// Converts a time in the history to one in the plan, which excludes the delays of earlier entries.
+    fn planned_time(&self, plan: &Plan, time_ns: u64) -> Option<Duration> {
         let entries = (0..)
             .zip(&plan.faults)
             .filter(|(_, entry)| entry.when.is_none());
-        let mut seen_at = Duration::from_nanos(seen_ns.saturating_sub(self.timeline.main_ns?));
+        let mut time = Duration::from_nanos(time_ns.saturating_sub(self.timeline.main_ns?));
         for (number, entry) in entries {
             let interval = self.timeline.faults.get(&number);
-            match interval.and_then(|one| seen_ns.checked_sub(one.start_ns())) {
-                Some(since_ns) => seen_at = entry.at + Duration::from_nanos(since_ns),
+            match interval.and_then(|one| time_ns.checked_sub(one.start_ns())) {
+                Some(since_ns) => time = entry.at + Duration::from_nanos(since_ns),
                 None => {
-                    return Some(seen_at.min(entry.at.saturating_sub(Duration::from_millis(1))));
+                    return Some(time.min(entry.at.saturating_sub(Duration::from_millis(1))));
                 }
             }
         }
-        Some(seen_at)
+        Some(time)
     }
+}
+
+/// Returns the progress of the run with the median number of writes.
+pub fn typical_progress(runs: &[ObservedRun]) -> Option<&RunProgress> {
+    let mut recorded = Vec::from_iter(runs.iter().filter_map(|run| run.progress.as_ref()));
+    recorded.sort_by_key(|progress| progress.writes);
+    recorded.get(recorded.len() / 2).copied()
 }
 
 /// Returns a plan that waits for the recorded progress of one of its runs.

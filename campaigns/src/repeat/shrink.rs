@@ -18,7 +18,7 @@ use super::rate::{ERROR, StillShown, Tally, UsefulRate};
 use super::trials::PlanRunner;
 
 /// The number of trials in which a candidate must show the finding at least once.
-const ATTEMPTS: u32 = 3;
+const ATTEMPTS: u32 = 2;
 /// The number of trials that estimate the rate of a candidate.
 const SAMPLE: u32 = 6;
 /// A candidate with this rate makes the larger ones unnecessary.
@@ -27,7 +27,7 @@ const RELIABLE: f64 = 0.8;
 const SEEDS: u32 = 4;
 /// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
 const FIRST_MAX: u32 = 20;
-/// A plan without faults lasts this many times as long as its slowest reproduction.
+/// A plan lasts this many times as long as its slowest reproduction.
 const TIME_MARGIN: f64 = 1.5;
 
 /// A search for the smallest plan.
@@ -38,6 +38,8 @@ pub struct Shrinking<'a> {
     /// The trial counts that led to `plan` being chosen. They overestimate its reproduction rate, because a plan that
     /// reproduced the finding more often by chance is more likely to be chosen.
     pub tally: Tally,
+    /// The trials in which `plan` reproduced the finding.
+    pub runs: Vec<ObservedRun>,
     /// Whether the trials are exact runs, which can be reproduced from a seed.
     pub is_exact: bool,
     /// Called with each smaller plan.
@@ -95,7 +97,7 @@ impl Shrinking<'_> {
                 }
             }
             if self.tally != before {
-                (self.on_shrunk)(&self.plan);
+                self.adopt(self.plan.clone(), self.tally);
             }
             // An unreliable candidate is compared with one more tier.
             if before.shown > 0
@@ -138,13 +140,16 @@ impl Shrinking<'_> {
 
     /// Reduces the duration of the plan.
     fn shorten(&mut self, test: StillShown) -> anyhow::Result<()> {
-        let runs = self.trials.reproductions(&self.plan);
-        let times: Option<Vec<Duration>> = runs.iter().map(|run| run.seen_at(&self.plan)).collect();
-        let slowest = times.into_iter().flatten().max();
-        if let Some(slowest) = slowest.filter(|_| self.plan.faults.is_empty()) {
+        if let Some(slowest) = self.latest(|run| run.seen_at(&self.plan)) {
+            let shorter = until(&self.plan, slowest.mul_f64(TIME_MARGIN));
+            self.try_plan(
+                shorter.filter(|plan| plan.time.mul_f64(TIME_MARGIN) <= self.plan.time),
+                test,
+            )?;
             // Halving the time until the test fails would leave a plan that barely passes it.
-            self.try_plan(until(&self.plan, slowest.mul_f64(TIME_MARGIN)), test)?;
-            return Ok(());
+            if self.plan.faults.is_empty() {
+                return Ok(());
+            }
         }
         self.try_plan(compacted(&self.plan), test)?;
         while self.try_plan(faster(&self.plan), test)? {}
@@ -218,10 +223,33 @@ impl Shrinking<'_> {
             .decide(tally)
             .unwrap_or(tally.shown == tally.trials && tally.shown > 1);
         if is_taken {
-            (self.plan, self.tally) = (plan, tally);
-            (self.on_shrunk)(&self.plan);
+            self.adopt(plan, tally);
         }
         Ok(is_taken)
+    }
+
+    /// Continues with this plan. If all its reproductions ended early, the rest of it is removed without further trials.
+    fn adopt(&mut self, plan: Plan, tally: Tally) {
+        self.runs = self.trials.reproductions(&plan);
+        let end = self
+            .latest(|run| run.ended_at(&plan))
+            .filter(|_| tally.shown > ATTEMPTS);
+        let margin = if plan.faults.is_empty() {
+            TIME_MARGIN
+        } else {
+            1.0
+        };
+        self.plan = end
+            .and_then(|end| until(&plan, end.mul_f64(margin)))
+            .unwrap_or(plan);
+        self.tally = tally;
+        (self.on_shrunk)(&self.plan);
+    }
+
+    /// Returns the latest time among the reproductions, if each has one.
+    fn latest(&self, time: impl Fn(&ObservedRun) -> Option<Duration>) -> Option<Duration> {
+        let times: Option<Vec<Duration>> = self.runs.iter().map(time).collect();
+        times?.into_iter().max()
     }
 }
 
@@ -267,7 +295,7 @@ mod tests {
             self.done > 2_000
         }
 
-        fn reproductions(&self, _: &Plan) -> Vec<&ObservedRun> {
+        fn reproductions(&self, _: &Plan) -> Vec<ObservedRun> {
             Vec::new()
         }
     }
@@ -285,6 +313,7 @@ mod tests {
         let mut shrinking = Shrinking {
             plan: Plan::parse(text).unwrap(),
             tally: Tally::default(),
+            runs: Vec::new(),
             is_exact,
             trials: &mut store,
             on_shrunk: &|_| {},
@@ -338,6 +367,7 @@ mod tests {
             let mut shrinking = Shrinking {
                 plan: Plan::parse(&text).unwrap(),
                 tally: Tally::default(),
+                runs: Vec::new(),
                 is_exact: false,
                 trials: &mut store,
                 on_shrunk: &|_| {},

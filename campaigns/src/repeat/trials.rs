@@ -47,7 +47,7 @@ pub trait PlanRunner {
     fn is_exhausted(&self) -> bool;
 
     /// Returns the runs of a plan that showed the finding.
-    fn reproductions(&self, plan: &Plan) -> Vec<&ObservedRun>;
+    fn reproductions(&self, plan: &Plan) -> Vec<ObservedRun>;
 }
 
 /// The trials of one command.
@@ -55,7 +55,7 @@ pub struct Trials {
     /// The ID of the finding.
     pub wanted: String,
     pub parallel: u32,
-    /// Whether a plan with a heavy load counts as several trials, and each starved trial lowers `parallel`. Trials that
+    /// Whether a plan with a heavy load counts as several trials, and starved trials lower `parallel`. Trials that
     /// wait for the store's progress gain nothing from overloading the host.
     pub avoids_overload: bool,
     pub options: RunOptions,
@@ -101,14 +101,14 @@ impl Trials {
 
     /// Returns how many trials of this plan run concurrently.
     pub fn concurrency(&self, plan: &Plan) -> u32 {
-        self.parallel / self.weight(plan)
+        self.parallel.div_ceil(self.weight(plan))
     }
 }
 
 impl PlanRunner for Trials {
-    fn reproductions(&self, plan: &Plan) -> Vec<&ObservedRun> {
+    fn reproductions(&self, plan: &Plan) -> Vec<ObservedRun> {
         let of_plan = self.reproductions.iter().filter(|(other, _)| other == plan);
-        of_plan.map(|(_, run)| run).collect()
+        of_plan.map(|(_, run)| run.clone()).collect()
     }
 
     fn is_exhausted(&self) -> bool {
@@ -142,13 +142,19 @@ struct Round<'a> {
     trials: &'a mut Trials,
 }
 
-impl TrialQueue for Round<'_> {
+struct TrialStart {
     /// The index of the plan.
-    type About = usize;
+    plan: usize,
+    /// The concurrency limit when the trial started.
+    parallel: u32,
+}
+
+impl TrialQueue for Round<'_> {
+    type About = TrialStart;
     /// `None` if the trial was stopped.
     type Result = Result<Option<(TrialRecord, RunDir)>, String>;
 
-    fn next(&mut self) -> anyhow::Result<NextTrial<usize>> {
+    fn next(&mut self) -> anyhow::Result<NextTrial<TrialStart>> {
         if self.trials.is_exhausted() {
             return Ok(NextTrial::Nothing);
         }
@@ -165,16 +171,20 @@ impl TrialQueue for Round<'_> {
         let load: u32 = running
             .map(|(plan, (_, in_progress))| in_progress * self.trials.weight(plan))
             .sum();
-        if load + self.trials.weight(&self.plans[at]) > self.trials.parallel {
+        if load >= self.trials.parallel {
             return Ok(NextTrial::Nothing);
         }
         self.tallies[at].1 += 1;
         self.trials.left -= 1;
         let plan = self.plans[at].clone();
-        Ok(NextTrial::Concurrent(Trial { plan, about: at }))
+        let about = TrialStart {
+            plan: at,
+            parallel: self.trials.parallel,
+        };
+        Ok(NextTrial::Concurrent(Trial { plan, about }))
     }
 
-    fn examine(_: &Trial<usize>, finished: FinishedTrial) -> Self::Result {
+    fn examine(_: &Trial<TrialStart>, finished: FinishedTrial) -> Self::Result {
         let Some(run) = finished.finished() else {
             return Ok(None);
         };
@@ -183,7 +193,7 @@ impl TrialQueue for Round<'_> {
         Ok(Some((record, run.folder)))
     }
 
-    fn name(trial: &Trial<usize>) -> String {
+    fn name(trial: &Trial<TrialStart>) -> String {
         title(&features(&trial.plan))
     }
 
@@ -194,8 +204,8 @@ impl TrialQueue for Round<'_> {
         format!("{done} done, {found} reproduced the finding, at most {left} remaining")
     }
 
-    fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
-        let (tally, in_progress) = &mut self.tallies[trial.about];
+    fn done(&mut self, trial: Trial<TrialStart>, result: Self::Result) -> anyhow::Result<()> {
+        let (tally, in_progress) = &mut self.tallies[trial.about.plan];
         *in_progress -= 1;
         let (record, run) = match result {
             Ok(None) => return Ok(()),
@@ -216,8 +226,12 @@ impl TrialQueue for Round<'_> {
             // it.
             return remove(&run_dir);
         }
-        if record.was_starved && self.trials.avoids_overload && self.trials.parallel > 2 {
-            self.trials.parallel -= 1;
+        if record.was_starved && self.trials.avoids_overload {
+            // Trials that were starved together lower the limit only once.
+            self.trials.parallel = self
+                .trials
+                .parallel
+                .min((trial.about.parallel * 2).div_ceil(3));
         }
         let shows = record.find(&self.trials.wanted).is_some();
         let observe = || ObservedRun::read(&run, &trial.plan, &self.trials.wanted);

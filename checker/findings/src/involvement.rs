@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Judgement;
 
 use crate::context::FindingContext;
@@ -51,6 +52,13 @@ impl Involvement {
         }
         times.extend(crate::defects::power_loss(violation, context).map(|fault| fault.start_ns()));
         times.retain(|time| *time < final_ns);
+        // A read of a duplicate does not show when it was written.
+        if violation.anomaly == Anomaly::DuplicateElements {
+            times = vec![
+                0,
+                times.into_iter().max().unwrap_or(context.timeline.end_ns),
+            ];
+        }
         let workload = context.workload(violation);
         let node = defect.node().filter(|_| !defect.is_of_clients());
         Involvement {

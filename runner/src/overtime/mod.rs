@@ -22,7 +22,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const NOTICEABLE_NS: u64 = 2_000_000_000;
 
 /// Returns when the clients may stop. Call it at the planned end, after the last fault has been healed.
-pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWatch) {
+pub async fn overtime(
+    running: &RunningCluster,
+    probe: &Probe,
+    delays: &DelayWatch,
+    needs_operations: bool,
+) {
     let planned_ns = running.now_ns();
     let expectations = keyquake_check::run_expectations(&running.plan, &RecordedRun::default());
     let limits = outages::Limits::new(planned_ns, running.system.facts().recovery_bound, LIMIT);
@@ -40,7 +45,7 @@ pub async fn overtime(running: &RunningCluster, probe: &Probe, delays: &DelayWat
         });
         let reason = outage.map(|one| one.to_string()).or_else(|| {
             let left = LIMIT.checked_sub(Duration::from_nanos(now_ns - planned_ns))?;
-            operations::shortage(running, &expectations, left)
+            operations::shortage(running, &expectations, left).filter(|_| needs_operations)
         });
         let Some(reason) = reason else { return };
         if !is_announced && now_ns - planned_ns > NOTICEABLE_NS {
