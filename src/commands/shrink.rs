@@ -14,6 +14,7 @@ use keyquake_campaigns::repeat::subject::Subject;
 use keyquake_campaigns::repeat::trials::PlanRunner;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
+use keyquake_results::counted;
 use keyquake_trials::clock;
 use keyquake_trials::progress::print_timestamped;
 
@@ -71,7 +72,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
             "cannot shrink the plan, because {id} did not reproduce in {}. Try:\n  {}",
-            keyquake_results::counted(trials, "trial"),
+            counted(trials, "trial"),
             hints.join("\n  ")
         )));
     }
@@ -81,7 +82,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         "shrunk"
     };
 
-    let found_before = session.trials.found;
+    let (found_before, mut unfinished) = (session.trials.found, 0);
     (session.trials.until, session.trials.left) = (end, MEASURED);
     let (measured, frequency) = if args.repeat.exact {
         let found = reproduce_exactly(&mut session, &[&plan], MEASURED)?;
@@ -104,12 +105,9 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         };
         let stored = if tally.trials > 0 { started } else { tally };
         session.remember(&plan, stored);
-        let canceled = match started.trials - tally.trials {
-            0 => String::new(),
-            count => format!(" and left {count} unfinished"),
-        };
+        unfinished = started.trials - tally.trials;
         (
-            (tally.trials > 0).then(|| format!("in {tally}{canceled}")),
+            (tally.trials > 0).then(|| format!("in {tally}")),
             stored.frequency(),
         )
     };
@@ -135,6 +133,12 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         |text| format!("reproduced {text}"),
     );
     println!("{id}: {result} with the {which} plan; total trials: {trials}");
+    if unfinished > 0 {
+        println!(
+            "{} of that plan did not finish",
+            counted(unfinished, "more trial")
+        );
+    }
     if is_out_of_time {
         println!("the search ran out of time; a longer --time may find a smaller plan");
     }

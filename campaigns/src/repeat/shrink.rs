@@ -51,21 +51,25 @@ impl Shrinking<'_> {
     /// reproduced the finding.
     pub fn shrink(&mut self, original: &ObservedRun) -> anyhow::Result<bool> {
         self.choose_start(original)?;
-        let first = self.tally;
+        let mut first = self.tally;
         if first.shown == 0 {
             return Ok(false);
         }
-        let test = if self.is_exact {
-            StillShown::Once(SEEDS)
-        } else {
-            StillShown::Often(UsefulRate::beside(first))
+        // The sample of a plan with several workloads ended at its first reproduction, and overestimates the rate.
+        let cautious = Tally {
+            trials: first.trials + 1,
+            ..first
         };
-        self.cut(single_workloads(&self.plan), test)?;
+        self.cut(single_workloads(&self.plan), self.test(cautious))?;
+        if first.trials < SAMPLE && !self.is_exact {
+            first += self.trials.run_times(&self.plan, SAMPLE)?;
+        }
+        let test = self.test(first);
         while self.cut(quarters(&self.plan), test)? {
             self.try_plan(compacted(&self.plan), test)?;
         }
         // A single trial can easily miss a rare finding, so allow several rounds without progress.
-        let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).round() as u32;
+        let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).ceil() as u32;
         let mut in_vain = 0;
         while in_vain < rounds && !self.trials.is_exhausted() {
             if in_vain == 0 {
@@ -79,6 +83,14 @@ impl Shrinking<'_> {
             }
         }
         Ok(true)
+    }
+
+    fn test(&self, before: Tally) -> StillShown {
+        if self.is_exact {
+            StillShown::Once(SEEDS)
+        } else {
+            StillShown::Often(UsefulRate::beside(before))
+        }
     }
 
     /// Adopts the candidate that reproduces the finding most often. The original plan, whose trials are the slowest,
