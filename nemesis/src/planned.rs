@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use keyquake_record::StoreProgress;
 use toml::Table;
 
 use crate::kind::FaultKind;
 use crate::rng::SeededRng;
-use crate::store_progress::StoreProgress;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;

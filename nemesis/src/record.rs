@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use keyquake_invariants::Invariant;
-use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts, fault_number};
+use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts, StoreProgress, fault_number};
 
 use crate::kind::FaultKind;
-use crate::store_progress::StoreProgress;
 
 /// A state change of a fault, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 
 use elle_rs::history::words;
 use jiff::Timestamp;
-use keyquake_nemesis::StoreProgress;
+use keyquake_record::StoreProgress;
 use keyquake_record::counted;
 use keyquake_rollout::UNNAMED_RELEASE;
 use serde::{Deserialize, Serialize};

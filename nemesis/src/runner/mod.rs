@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use keyquake_cluster::Cluster;
-use keyquake_record::FaultStep;
+use keyquake_record::{FaultStep, StoreProgress};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -30,7 +30,6 @@ use crate::active::ActiveFaults;
 use crate::fault::{Context, Fault, Health, LeaderFinder, Supervisor};
 use crate::planned::PlannedFault;
 use crate::record::{FAILED_HEALS_MAX, FaultOutcome, FaultSink, ScheduleReport};
-use crate::store_progress::StoreProgress;
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::timeout::Timeout;
 use crate::trigger::{Fired, Watcher, When};

@@ -5,6 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use keyquake_record::StoreProgress;
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -16,7 +17,6 @@ use crate::faults::FAULTS;
 use crate::kind::{FaultKind, Isolation};
 use crate::planned::PlannedFault;
 use crate::seconds::Seconds;
-use crate::store_progress::StoreProgress;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;

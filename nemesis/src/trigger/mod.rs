@@ -14,8 +14,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{HeldStep, StepPattern, WriteTrap, node_name};
-
-use crate::store_progress::StoreProgress;
+use keyquake_record::StoreProgress;
 
 /// The default timeout of a trigger.
 const WITHIN: Duration = Duration::from_secs(10);

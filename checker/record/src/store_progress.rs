@@ -31,15 +31,21 @@ mod node_text {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     pub fn serialize<S: Serializer>(node: &Option<u16>, serializer: S) -> Result<S::Ok, S::Error> {
-        node.map(keyquake_cluster::node_name).serialize(serializer)
+        node.map(|node| elle_rs::history::words::node(node).to_string())
+            .serialize(serializer)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<u16>, D::Error> {
         let name = String::deserialize(deserializer)?;
-        crate::target::position(&name)
+        let invalid = || {
+            D::Error::custom(format!(
+                "`{name}` is not a node name; nodes are called n1, n2, …"
+            ))
+        };
+        crate::node::node_position(&name)
             .map(Some)
-            .map_err(D::Error::custom)
+            .ok_or_else(invalid)
     }
 }
