@@ -51,6 +51,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let trials = &mut session.trials;
     (trials.until, trials.cancels_late_trials) = (search_end.min(end), true);
     trials.avoids_overload = args.repeat.side_by_side.is_none() && !args.repeat.exact;
+    trials.original = Some(session.subject.plan.clone());
     // Only the final check can tell an outage from host load.
     if !session.subject.is_timing_related {
         trials.options.stop = trials.options.stop.at_finding(&id);

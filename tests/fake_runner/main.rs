@@ -86,6 +86,7 @@ fn main() -> ExitCode {
         regressions::replays_are_limited_to_a_third_of_the_time_and_are_merged,
         regressions::a_group_is_accepted_only_on_request,
         repeat::shrink_keeps_the_fault_that_the_bug_needs,
+        repeat::shrink_continues_after_plans_that_cannot_start,
         repeat::shrink_stops_at_its_time_limit,
         repeat::replay_counts_the_trials_that_reproduce_the_finding,
         repeat::replay_gives_up_after_three_runner_failures,

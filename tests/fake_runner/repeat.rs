@@ -45,6 +45,15 @@ pub fn shrink_keeps_the_fault_that_the_bug_needs(cli: &FakeCli) {
     assert_eq!(faults, ["partition-one"]);
 }
 
+pub fn shrink_continues_after_plans_that_cannot_start(cli: &FakeCli) {
+    cli.write("plan.toml", STALE_READ);
+    // The first six trials measure the original plan.
+    let script = [&[Outcome::ByPlan; 6][..], &[Outcome::Fail; 4]].concat();
+    let shrink = cli.run_scripted("shrink plan.toml --parallel 1", &script);
+    assert_eq!(shrink.code, 0);
+    assert_contains(&shrink.stdout, "with the shrunk plan");
+}
+
 pub fn shrink_stops_at_its_time_limit(cli: &FakeCli) {
     // Six trials of 15 s reproduce the finding, and no time remains for a cut or a measurement.
     let (stdout, faults) = shrink(cli, "--parallel 6 --time 25s");

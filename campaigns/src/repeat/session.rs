@@ -71,6 +71,7 @@ impl Session {
             until_found: false,
             until: clock::now() + time,
             cancels_late_trials: false,
+            original: None,
             left: trials,
             done: 0,
             found: 0,

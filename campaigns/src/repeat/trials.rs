@@ -66,6 +66,8 @@ pub struct Trials {
     pub until: Instant,
     /// Whether trials must also end by the deadline.
     pub cancels_late_trials: bool,
+    /// The plan that is being shrunk. A simplified plan may be unable to start, so its trials without a verdict are misses.
+    pub original: Option<Plan>,
     /// The remaining trial budget.
     pub left: u32,
     /// The number of finished trials.
@@ -212,6 +214,15 @@ impl TrialQueue for Round<'_> {
             Ok(Some(finished)) => finished,
             Err(reason) => {
                 print_timestamped(format_args!("a trial ended without a verdict: {reason}"));
+                if self
+                    .trials
+                    .original
+                    .as_ref()
+                    .is_some_and(|plan| *plan != trial.plan)
+                {
+                    tally.trials += 1;
+                    return Ok(());
+                }
                 self.failures += 1;
                 if self.failures == FAILURES {
                     bail!("{FAILURES} consecutive trials had no verdict; last error: {reason}");
