@@ -161,6 +161,8 @@ fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
         && !command.contains("--plan")
         && !command.contains("--scenario");
     match args.iter().position(|arg| *arg == "--time") {
+        // A dry run takes no time, and rejects a campaign that is too short for one trial.
+        Some(_) if command.contains("--dry-run") => {}
         Some(at) => args[at + 1] = time,
         None if generates_plan => {
             let at = args
