@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.." || exit 4
 runs=${1:-50}
 RANDOM=${2:-1}
 keyquake=$(realpath "${KEYQUAKE:-target/debug/keyquake}")
-[ -x "$keyquake" ] || cargo build || exit 4
+[ -x "$keyquake" ] || cargo build --profile test || exit 4
 folder=$(mktemp -d)
 results=$folder/results
 trap 'rm -rf "$folder"' EXIT

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 runs=${1:-20}
 keyquake=${KEYQUAKE:-target/debug/keyquake}
-[ -x "$keyquake" ] || cargo build
+[ -x "$keyquake" ] || cargo build --profile test
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 RANDOM=1

@@ -158,7 +158,7 @@ grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 export KEYQUAKE_TEST_RETRIES=$TMPDIR/retries
 export KEYQUAKE_TEST_CONTROLS=$TMPDIR/controls
-cargo build --locked --workspace --example run
+cargo build --profile test --locked --workspace --example run
 status=0
 cargo nextest run --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
     status=$?

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use aes_gcm::aead::{Aead, KeyInit, Payload};
-use aes_gcm::{Aes256Gcm, Nonce as AesNonce};
 use keyquake_formats::Purpose;
+use keyquake_formats::cipher::Decryptor;
 use keyquake_formats::keys::{Dek, Kek};
 use keyquake_formats::sidecar::Sidecar;
 
@@ -16,7 +15,7 @@ pub(crate) struct UnwrappedKey {
     pub(crate) purpose: Purpose,
     pub(crate) dek: Dek,
     print: KeyFingerprint,
-    cipher: Aes256Gcm,
+    cipher: Decryptor,
 }
 
 #[derive(Default)]
@@ -59,7 +58,7 @@ impl Keyring {
             }
             match kek.unwrap(&key.wrapped) {
                 Ok(dek) => {
-                    let cipher = Aes256Gcm::new(&(*dek.expose()).into());
+                    let cipher = Decryptor::new(dek.expose());
                     let purpose = key.purpose;
                     let key = UnwrappedKey {
                         purpose,
@@ -124,11 +123,6 @@ impl Keyring {
 impl UnwrappedKey {
     /// Decrypts an envelope. Returns `None` unless it was encrypted with this key and associated data.
     pub(crate) fn open(&self, envelope: &Envelope, aad: &[u8]) -> Option<Vec<u8>> {
-        let payload = Payload {
-            msg: &envelope.sealed,
-            aad,
-        };
-        let nonce = AesNonce::from(envelope.nonce.0);
-        self.cipher.decrypt(&nonce, payload).ok()
+        self.cipher.decrypt(envelope.nonce.0, &envelope.sealed, aad)
     }
 }

@@ -9,7 +9,7 @@
 //! - `inspect` decrypts the parsed files into disk snapshots. A disk snapshot is the view of one node's files at one
 //!   time, and is unrelated to Raft snapshots.
 //! - `listing` is the format in which a store file's command lists the ciphertexts of any other store.
-//! - `scan` searches the raw bytes, and whatever `decompress` finds in them.
+//! - `scan` searches the raw bytes, and whatever `keyquake_decompress` finds in them.
 //! - `checks` contains the invariant checkers, one per file.
 //! - `nonces` tracks nonces across audits.
 
@@ -21,7 +21,6 @@
 mod canaries;
 mod checks;
 mod contents;
-mod decompress;
 mod disk;
 mod envelope;
 mod evidence;

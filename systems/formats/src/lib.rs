@@ -5,6 +5,7 @@
 //! No code is shared with the reference store.
 
 pub mod canary;
+pub mod cipher;
 pub mod keys;
 pub mod node_id;
 pub mod sidecar;

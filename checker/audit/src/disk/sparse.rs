@@ -298,12 +298,11 @@ fn each_chunk(
 ) -> io::Result<()> {
     // Readahead would cache preallocated blocks, which then count as data in the next copy.
     let _ = posix_fadvise(&file.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
-    let mut buffer = Vec::new();
     for range in file.data() {
         let mut at = range.start;
         while at < range.end {
             let wanted = (range.end - at).min(CHUNK_BYTES as u64) as usize;
-            buffer.resize(wanted, 0);
+            let mut buffer = vec![0; wanted];
             let read = file.read_at(&mut buffer, at)?;
             if read == 0 {
                 break;

@@ -4,8 +4,7 @@
 
 use std::path::Path;
 
-use aes_gcm::aead::{Aead, KeyInit, Payload};
-use aes_gcm::{Aes256Gcm, Nonce};
+use keyquake_formats::cipher::Decryptor;
 use prost::Message;
 use serde::Deserialize;
 
@@ -59,8 +58,5 @@ pub(crate) fn recover(data_dir: &Path, unseal_key: &str) -> Option<Vec<(String, 
 
 fn decrypt(key: &str, sealed: &[u8], aad: &[u8]) -> Option<Vec<u8>> {
     let (nonce, msg) = sealed.split_first_chunk::<12>()?;
-    let cipher = Aes256Gcm::new_from_slice(&decode_text(key)?).ok()?;
-    cipher
-        .decrypt(&Nonce::from(*nonce), Payload { msg, aad })
-        .ok()
+    Decryptor::new(decode_text(key)?.as_array()?).decrypt(*nonce, msg, aad)
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 
+use keyquake_decompress::{Decompressor, Format, base64_streams, each_fixed_text, stream_starts};
+
 use super::file::CHUNK_BYTES;
 use super::{Hit, Needles};
-use crate::decompress::{Decompressor, Format, base64_streams, each_fixed_text, stream_starts};
 use crate::disk::sparse::SparseFile;
 
 /// Consecutive chunks overlap, so that one of them has the whole of a header or a short base64 string.
@@ -47,11 +48,11 @@ impl<'a> StreamScan<'a> {
 
     pub(crate) fn file(&mut self, path: &Path) -> io::Result<()> {
         let file = SparseFile::open(path)?;
-        let (mut chunk, mut done) = (Vec::new(), 0);
+        let mut done = 0;
         for range in file.data() {
             for start in range.clone().step_by(CHUNK_BYTES) {
                 let end = range.end.min(start + (CHUNK_BYTES + OVERLAP_BYTES) as u64);
-                chunk.resize((end - start) as usize, 0);
+                let mut chunk = vec![0; (end - start) as usize];
                 file.read_exact_at(&mut chunk, start)?;
                 self.chunk(
                     &chunk,
@@ -78,7 +79,9 @@ impl<'a> StreamScan<'a> {
         tail: impl Fn() -> R,
         done: &mut u64,
     ) -> io::Result<()> {
-        each_fixed_text(bytes, |at, text| self.content.scan(base + at as u64, text));
+        each_fixed_text(bytes, &mut |at, text| {
+            self.content.scan(base + at as u64, text)
+        });
         for (at, format) in stream_starts(bytes) {
             let offset = base + at as u64;
             if offset < *done {

@@ -177,7 +177,7 @@ fn has_literal_code(bytes: &[u8]) -> Option<bool> {
 ///
 /// Such a block has a header of only three bits. But the first two bits of a character's code always differ, and in
 /// ciphertext that is rarely true of 15 consecutive bytes.
-pub(crate) fn each_fixed_text(bytes: &[u8], mut on_text: impl FnMut(usize, &[u8])) {
+pub fn each_fixed_text(bytes: &[u8], on_text: &mut dyn FnMut(usize, &[u8])) {
     let (mut ends, mut text) = ([0; 8], Vec::new());
     for (number, word) in bytes.as_chunks::<WORD_BYTES>().0.iter().enumerate() {
         let bits = u128::from_le_bytes(*word);

@@ -1,6 +1,9 @@
 //! Recognizes and decompresses streams at any offset of data whose layout is unknown.
 //!
 //! Ciphertext sometimes looks like the start of a stream. That costs only time, because its output has no canary.
+//!
+//! The disk audit spends most of its time here, so this crate is optimized in every profile. Keep its public functions
+//! free of type parameters, because generic code is compiled at the caller's optimization level.
 
 mod deflate;
 mod s2;
@@ -13,10 +16,10 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use memchr::memmem::Finder;
 
 use deflate::Inflater;
-pub(crate) use deflate::each_fixed_text;
+pub use deflate::each_fixed_text;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Format {
+pub enum Format {
     Gzip,
     Zlib,
     Deflate,
@@ -49,7 +52,7 @@ static BASE64_FINDERS: LazyLock<[Finder<'_>; BASE64_MAGICS.len()]> =
     LazyLock::new(|| BASE64_MAGICS.map(Finder::new));
 
 /// Returns the offsets at which a stream may start, in ascending order.
-pub(crate) fn stream_starts(bytes: &[u8]) -> Vec<(usize, Format)> {
+pub fn stream_starts(bytes: &[u8]) -> Vec<(usize, Format)> {
     let mut starts = Vec::new();
     for (finder, format) in &*FINDERS {
         starts.extend(finder.find_iter(bytes).map(|at| (at, *format)));
@@ -60,7 +63,7 @@ pub(crate) fn stream_starts(bytes: &[u8]) -> Vec<(usize, Format)> {
 }
 
 /// Decodes each base64 string that may hold a stream, and returns it with its offset.
-pub(crate) fn base64_streams(bytes: &[u8]) -> Vec<(usize, Vec<u8>)> {
+pub fn base64_streams(bytes: &[u8]) -> Vec<(usize, Vec<u8>)> {
     let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
     let starts = BASE64_FINDERS
         .iter()
@@ -86,13 +89,13 @@ pub(crate) fn base64_streams(bytes: &[u8]) -> Vec<(usize, Vec<u8>)> {
 
 /// Keeps the decoder state that is too expensive to allocate for every false start.
 #[derive(Default)]
-pub(crate) struct Decompressor {
+pub struct Decompressor {
     inflater: Option<Box<Inflater>>,
 }
 
 impl Decompressor {
     /// Decompresses one stream. A truncated or corrupt stream still writes what precedes the error.
-    pub(crate) fn copy(
+    pub fn copy(
         &mut self,
         format: Format,
         input: &mut dyn BufRead,
