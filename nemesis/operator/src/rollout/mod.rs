@@ -58,8 +58,8 @@ struct State {
     removed: BTreeSet<u16>,
     /// The time at which each node started serving.
     serves_since: BTreeMap<u16, Instant>,
-    /// The key states that nodes have reported.
-    shown: Vec<KeyState>,
+    /// The key states that each node has reported, oldest first.
+    shown: BTreeMap<u16, Vec<KeyState>>,
 }
 
 /// The outcomes that a step may have, from the plan or from the model.
@@ -253,10 +253,11 @@ impl Rollout {
     }
 
     /// Updates the model with the keys that a node reports.
-    pub(crate) fn observe_keys(&self, keys: &KeyState) {
+    pub(crate) fn observe_keys(&self, node: u16, keys: &KeyState) {
         let mut state = self.state();
-        if !state.shown.contains(keys) {
-            state.shown.push(*keys);
+        let shown = state.shown.entry(node).or_default();
+        if !shown.contains(keys) {
+            shown.push(*keys);
         }
         if let Some(model) = &mut state.model {
             let any = keys.storage_key != 0;
@@ -266,7 +267,11 @@ impl Rollout {
 
     /// Checks whether any node has reported these keys before.
     pub(crate) fn was_shown(&self, keys: &KeyState) -> bool {
-        self.state().shown.contains(keys)
+        self.state().shown.values().any(|all| all.contains(keys))
+    }
+
+    pub(crate) fn shown_by(&self, node: u16) -> Vec<KeyState> {
+        self.state().shown.get(&node).cloned().unwrap_or_default()
     }
 
     /// Checks whether the model expects a majority of the voters to be able to apply log entries.

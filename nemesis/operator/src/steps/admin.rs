@@ -14,7 +14,7 @@ use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Send, Step};
 
 use super::outcome::OutcomeSubject;
 use super::reachability::Reachability;
-use super::reported_keys::{changed, is_rotated, keys, may_rotate_on_startup};
+use super::reported_keys::{changed, is_rotated, keys, may_rotate_on_startup, reactivated};
 use super::rotation::Rotation;
 use super::standstill::no_halt_rule;
 use super::{EXPECT, ResolvedEntry, StepContext, Supervision};
@@ -142,8 +142,8 @@ impl AdminStep<'_> {
     ) -> (Answer, String) {
         let exit_guard = context.rollout.exit_checks(rule.members.keys().copied());
         let (ends, before) = (context.log_ends().await, keys(context).await);
-        for keys in before.values() {
-            context.rollout.observe_keys(keys);
+        for (node, keys) in &before {
+            context.rollout.observe_keys(*node, keys);
         }
         let open_call = context.rollout.start_call();
         let kms_failures = affected_kms_requests(context);
@@ -174,6 +174,8 @@ impl AdminStep<'_> {
             && (is_repeated || matches!(response.outcome, Outcome::Refused(_)))
         {
             texts.push(self.unchanged(context, rule, before, is_repeated).await);
+        } else if is_repeated {
+            texts.extend(self.check_reactivation(context, rule, &before).await);
         }
         let (mut members, more) = context.members(rule, &members, &ends).await;
         texts.extend(more);
@@ -295,6 +297,31 @@ impl AdminStep<'_> {
             CallResult::Lost => Ok("the call may have been committed".to_owned()),
             CallResult::Nothing => Err(format!("{} was not accepted", self.request)),
         }
+    }
+
+    /// Checks a repeated call after which the keys may differ, such as the retry of an indeterminate rotation. Even
+    /// then, no node may return to a key that it has replaced.
+    async fn check_reactivation(
+        &self,
+        context: &StepContext<'_>,
+        rule: &StepRule,
+        before: &BTreeMap<u16, KeyState>,
+    ) -> Option<String> {
+        tokio::time::sleep(SETTLE).await;
+        let evidence = keys(context).await.into_iter().find_map(|(node, is)| {
+            let key = reactivated(&context.rollout.shown_by(node), before.get(&node)?, &is)?;
+            let name = context.run.cluster.id(node);
+            Some(format!(
+                "{name} reactivated key {key}, which it had replaced"
+            ))
+        })?;
+        let about = OutcomeSubject {
+            facts: OutcomeFacts::of(StepSubject::keys_after(self.request, true), None),
+            node: None,
+            expected: &[Outcome::Unchanged],
+        };
+        context.outcome(rule, about, &Outcome::Changed, &evidence);
+        Some(evidence)
     }
 
     /// Checks that a rejected or repeated call left all keys unchanged, and records the result.

@@ -19,6 +19,23 @@ pub(super) fn changed(
     Some((*new.0, *new.1))
 }
 
+/// Returns an active key in `after` that is older than the one in `before`. `history` has the node's earlier reports.
+pub(super) fn reactivated(
+    history: &[KeyState],
+    before: &KeyState,
+    after: &KeyState,
+) -> Option<u32> {
+    let older = |key: fn(&KeyState) -> u32| {
+        let first_seen = |state| {
+            history
+                .iter()
+                .position(|one| key(one) != 0 && key(one) == key(state))
+        };
+        (first_seen(after)? < first_seen(before)?).then(|| key(after))
+    };
+    older(|state| state.storage_key).or(older(|state| state.raft_key))
+}
+
 /// Returns whether `after` differs from an earlier state with keys only in its active keys.
 pub(super) fn is_rotated(before: &BTreeMap<u16, KeyState>, after: KeyState) -> bool {
     let cutovers = |keys: &KeyState| (keys.storage_cutover, keys.raft_cutover);
@@ -91,6 +108,23 @@ mod tests {
         assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
         assert_eq!(node(&[], &[(2, 7)]), Some(2));
         assert_eq!(node(&[], &[]), None);
+    }
+
+    #[test]
+    fn only_a_replaced_key_is_reactivated() {
+        let keys = |(storage_key, raft_key)| KeyState {
+            storage_key,
+            raft_key,
+            ..KeyState::default()
+        };
+        let history = [(0, 0), (9, 8), (9, 7), (5, 7)].map(keys);
+        let key = |before, after| reactivated(&history, &keys(before), &keys(after));
+        assert_eq!(key((5, 7), (5, 8)), Some(8));
+        assert_eq!(key((5, 7), (9, 7)), Some(9));
+        assert_eq!(key((5, 7), (5, 7)), None);
+        assert_eq!(key((5, 7), (5, 3)), None, "the first request was lost");
+        assert_eq!(key((9, 8), (5, 7)), None, "a wiped node catches up");
+        assert_eq!(key((5, 7), (0, 0)), None, "it has no keys");
     }
 
     #[test]
