@@ -299,6 +299,15 @@ impl AdminStep<'_> {
         }
     }
 
+    /// Describes the keys after this call. Both checks of the keys use it, so that their findings share an ID.
+    fn keys_subject(&self, is_repeated: bool) -> OutcomeSubject<'static> {
+        OutcomeSubject {
+            facts: OutcomeFacts::of(StepSubject::keys_after(self.request, is_repeated), None),
+            node: None,
+            expected: &[Outcome::Unchanged],
+        }
+    }
+
     /// Checks a repeated call after which the keys may differ, such as the retry of an indeterminate rotation. Even
     /// then, no node may return to a key that it has replaced.
     async fn check_reactivation(
@@ -315,11 +324,7 @@ impl AdminStep<'_> {
                 "{name} reactivated key {key}, which it had replaced"
             ))
         })?;
-        let about = OutcomeSubject {
-            facts: OutcomeFacts::of(StepSubject::keys_after(self.request, true), None),
-            node: None,
-            expected: &[Outcome::Unchanged],
-        };
+        let about = self.keys_subject(true);
         context.outcome(rule, about, &Outcome::Changed, &evidence);
         Some(evidence)
     }
@@ -392,11 +397,7 @@ impl AdminStep<'_> {
                 ),
             ),
         };
-        let about = OutcomeSubject {
-            facts: OutcomeFacts::of(StepSubject::keys_after(self.request, is_repeated), None),
-            node: None,
-            expected: &[Outcome::Unchanged],
-        };
+        let about = self.keys_subject(is_repeated);
         context.outcome(rule, about, &outcome, &evidence);
         format!("keys are {outcome}")
     }
