@@ -22,6 +22,9 @@ use super::suite::{PlanForm, PlanForms, Weakening, WeakerStep};
 const CONFIRMING_TRIALS: usize = 2;
 /// The most trials of one form that the choice waits for, if some prove nothing.
 const TRIALS_MAX: usize = 4;
+/// Later trials of a form do not affect the choice. A comparison can add a hundred, and a bug that occurs in about half
+/// of them would change the form again and again.
+const DECIDING_TRIALS: usize = 8;
 
 /// An old violation that is frequent enough to hide a new one.
 #[derive(Clone, Debug)]
@@ -41,7 +44,7 @@ pub struct Obstacle {
 pub struct FormChoice {
     pub form: PlanForm,
     pub causes: Vec<(Weakening, Obstacle)>,
-    /// The number of trials of this form that the choice needs. Each further trial can still change it.
+    /// The number of trials of this form that the choice needs. Further trials can still change it.
     pub trials: usize,
 }
 
@@ -55,9 +58,10 @@ pub fn choose(
     loop {
         let form = PlanForm::from_iter(causes.iter().map(|(weakening, _)| weakening.clone()));
         let plan = forms.plan(&form)?;
-        let (useless, trials): (Vec<_>, Vec<_>) = trials_of(&form)
+        let (useless, mut trials): (Vec<_>, Vec<_>) = trials_of(&form)
             .into_iter()
             .partition(|one| one.gap.is_some() && one.occurrences.is_empty());
+        trials.truncate(DECIDING_TRIALS);
         let (mut remedies, known) = (Vec::new(), unavoidable.len());
         for obstacle in obstacles(&trials) {
             let kind = &obstacle.violation.kind;

@@ -129,6 +129,27 @@ fn rare_findings_and_single_outages_weaken_nothing() {
 }
 
 #[test]
+fn a_long_comparison_does_not_change_the_form() {
+    let forms = forms("concurrency");
+    let (valid, violated) = (sample(vec![]), sample(vec![found("lost", None)]));
+    for (first, later, steps) in [(&valid, &violated, 0), (&violated, &valid, 1)] {
+        let trials = [
+            vec![first.clone(); DECIDING_TRIALS],
+            vec![later.clone(); 100],
+        ]
+        .concat();
+        let choice = choose(&forms, |form| {
+            if form.is_empty() {
+                trials.clone()
+            } else {
+                vec![]
+            }
+        });
+        assert_eq!(choice.unwrap().form.len(), steps);
+    }
+}
+
+#[test]
 fn a_plan_keeps_at_least_one_workload() {
     let forms = forms("followers");
     let choice = choose(&forms, |form| {
