@@ -73,7 +73,7 @@ pub use store_progress::StoreProgress;
 pub use subject::{StepSubject, SubjectKind};
 pub use timeline::{FaultInterval, StepOutcome, Timeline};
 pub use verdict::{InvariantVerdict, Verdict};
-pub use violation::{Location, OutageLength, Violation};
+pub use violation::{Location, OutageLength, REACTIVATED_KEY, Violation};
 pub use watch_lag::{WatchLag, WatchStall};
 pub use wording::{counted, fault_number, grouped};
 pub use written_twice::WrittenTwice;

@@ -12,6 +12,9 @@ use crate::legacy;
 use crate::place::Place;
 use crate::wording::counted;
 
+/// The [mechanism](Violation::mechanism) of data under an old key that the node's sidecar has made active again.
+pub const REACTIVATED_KEY: &str = "reactivated key";
+
 /// An anomaly that violates an invariant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {

@@ -9,14 +9,14 @@ use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
 use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{Location, Place, counted, grouped};
+use keyquake_record::{Location, Place, REACTIVATED_KEY, counted, grouped};
 
 use super::rollout::committed;
 use super::rotate_listed::ListedRotations;
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::KeyEntry;
 use crate::inspect::{DiskSnapshot, Need, Source};
-use crate::violation::Violations;
+use crate::violation::{Violations, violation};
 
 const ID: Invariant = Invariant::EncRotate;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -39,6 +39,13 @@ fn grace_entries(purpose: Purpose) -> u64 {
     match purpose {
         Purpose::Storage => 300,
         Purpose::Raft => 1_000,
+    }
+}
+
+fn active_key(sidecar: &Sidecar, purpose: Purpose) -> u32 {
+    match purpose {
+        Purpose::Storage => sidecar.active.storage,
+        Purpose::Raft => sidecar.active.raft,
     }
 }
 
@@ -179,8 +186,8 @@ impl InvariantChecker for Rotations {
         for one in committed(all) {
             keys.register(one.index, one.entry);
         }
-        for state in all.known.states.by_node.values().flatten() {
-            keys.see_sidecar(&state.sidecar);
+        for states in all.known.states.by_node.values() {
+            keys.see_sidecars(states.iter().map(|state| &state.sidecar));
         }
         let rotated_to = keys.rotated_to();
         let rotations = keys.rotations.max(rotated_to.len() as u64);
@@ -207,8 +214,16 @@ impl InvariantChecker for Rotations {
                      registered for the newer key {newer} since index {since}",
                     last.index
                 );
-                let location = last.location.clone();
-                all.findings.add(ID, Anomaly::OldKeyUsed, location, text);
+                let mut found = violation(Anomaly::OldKeyUsed, last.location.clone(), text);
+                let states = all.known.states.by_node.get(&**name).into_iter().flatten();
+                let active = states.map(|state| active_key(&state.sidecar, purpose));
+                if active
+                    .skip_while(|key| *key != newer)
+                    .any(|key| key == key_id)
+                {
+                    found.mechanism = Some(REACTIVATED_KEY.to_owned());
+                }
+                all.findings.push(ID, Anomaly::OldKeyUsed, found);
             }
         }
         let registrations = keys.registered.len() as u64;
@@ -237,6 +252,8 @@ struct Keys {
     created: BTreeMap<u32, (Purpose, u64)>,
     /// Pairs of (inactive key, active key) that have the same purpose and appeared together in a sidecar.
     replaced: BTreeSet<(u32, u32)>,
+    /// The pairs in `replaced` whose active key was new to a node that already had the inactive one.
+    superseded: BTreeSet<(u32, u32)>,
     /// Maps (key ID, node ID) to the index of the first committed registration after a rotation, or to an upper bound
     /// on that index.
     registered: BTreeMap<(u32, u16), u64>,
@@ -277,15 +294,20 @@ impl Keys {
         self.registered.entry(slot).or_insert(index);
     }
 
-    fn see_sidecar(&mut self, sidecar: &Sidecar) {
-        for (&key_id, key) in &sidecar.keys {
-            let active = match key.purpose {
-                Purpose::Storage => sidecar.active.storage,
-                Purpose::Raft => sidecar.active.raft,
-            };
-            if key_id != active && sidecar.keys.contains_key(&active) {
-                self.replaced.insert((key_id, active));
+    /// Records the states of one node's sidecar, oldest first.
+    fn see_sidecars<'a>(&mut self, states: impl Iterator<Item = &'a Sidecar>) {
+        let mut seen = BTreeSet::<u32>::new();
+        for sidecar in states {
+            for (&key_id, key) in &sidecar.keys {
+                let active = active_key(sidecar, key.purpose);
+                if key_id != active && sidecar.keys.contains_key(&active) {
+                    self.replaced.insert((key_id, active));
+                    if seen.contains(&key_id) && !seen.contains(&active) {
+                        self.superseded.insert((key_id, active));
+                    }
+                }
             }
+            seen.extend(sidecar.keys.keys());
         }
     }
 
@@ -293,8 +315,12 @@ impl Keys {
     fn is_newer(&self, new: u32, old: u32) -> bool {
         match (self.created.get(&new), self.created.get(&old)) {
             (Some(new), Some(old)) => new.0 == old.0 && new.1 > old.1,
-            // If the sidecars contradict each other, the order of the keys is unknown.
-            _ => self.replaced.contains(&(old, new)) && !self.replaced.contains(&(new, old)),
+            // After a reactivation, each key has replaced the other, so only their arrival shows the order.
+            _ => [&self.superseded, &self.replaced]
+                .into_iter()
+                .map(|pairs| (pairs.contains(&(old, new)), pairs.contains(&(new, old))))
+                .find(|(forward, backward)| forward != backward)
+                .is_some_and(|(forward, _)| forward),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Tests ENC-ROTATE after the rotation and registration entries have been compacted out of the log.
 
 use fjall::Keyspace;
-use keyquake_record::{InvariantVerdict, Verdict};
+use keyquake_record::{InvariantVerdict, REACTIVATED_KEY, Verdict};
+use serde_json::Value;
 
 use crate::evidence::{audited, copy, evidence, registered, registry_row, sidecar, states};
 use crate::fixture::{EPOCH, HEADER, NODE_IDS, OLD_KEY, STORAGE_KEY, nonce, row_key};
@@ -18,10 +19,23 @@ fn rotation_with(
     epoch: u16,
     edit: impl FnOnce(&Keyspace),
 ) -> InvariantVerdict {
+    rotation_after(|rotated| vec![rotated], index, key, epoch, edit)
+}
+
+/// `history` derives the states of n1's sidecar from the one after the rotation.
+fn rotation_after(
+    history: impl FnOnce(Value) -> Vec<Value>,
+    index: u64,
+    key: u32,
+    epoch: u16,
+    edit: impl FnOnce(&Keyspace),
+) -> InvariantVerdict {
     let disks = registered();
     let mut evidence = evidence();
-    evidence.index.sidecars = states(&disks, &[sidecar(&disks)]);
+    evidence.index.sidecars = states(&disks, &history(sidecar(&disks)));
     evidence.index.collections = vec![copy(&disks, "n1", "early", false)];
+    // The copy includes the rotated sidecar, so it must not precede the first state.
+    evidence.index.collections[0].nodes[0].time_ns = 1_500_000_000;
     disks.edit_table("n1", |rows| {
         let bound = [&HEADER[..], &row_key(index)].concat();
         let nonce = nonce(NODE_IDS[0], epoch, index);
@@ -81,4 +95,21 @@ fn old_key_is_found_in_a_row_that_does_not_decrypt() {
 #[test]
 fn replaced_node_may_replay_the_log_with_the_old_key() {
     assert_eq!(verdict(392, OLD_KEY, EPOCH + 1), Verdict::Valid);
+}
+
+#[test]
+fn reactivated_key_is_still_the_old_one() {
+    let history = |rotated: Value| {
+        let mut reactivated = rotated.clone();
+        reactivated["active"]["storage"] = OLD_KEY.into();
+        let mut first = reactivated.clone();
+        first["keys"]
+            .as_object_mut()
+            .unwrap()
+            .remove(&STORAGE_KEY.to_string());
+        vec![first, rotated, reactivated]
+    };
+    let found = rotation_after(history, 392, OLD_KEY, EPOCH, |_| {}).findings;
+    assert_eq!(found[0].mechanism.as_deref(), Some(REACTIVATED_KEY));
+    assert_eq!(rotation(392, OLD_KEY, EPOCH).findings[0].mechanism, None);
 }

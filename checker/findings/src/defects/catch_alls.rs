@@ -1,12 +1,12 @@
-//! Narrows the names that any bug can have, such as that of a node that does not serve, by the store's own error.
-//! Otherwise, accepting one such bug would accept all others.
+//! Narrows the names that any bug can have, such as that of a node that does not serve, by the store's own error or
+//! state. Otherwise, accepting one such bug would accept all others.
 
 use std::cell::LazyCell;
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::{Judgement, Violation, majority_class};
-use keyquake_record::{EvidenceIndex, REJECTION_CLASSES, node_position};
+use keyquake_record::{EvidenceIndex, REACTIVATED_KEY, REJECTION_CLASSES, node_position};
 use keyquake_rollout::Outcome;
 
 use super::{Defect, exits, steps};
@@ -102,7 +102,7 @@ fn specific_class(violation: &Violation) -> Option<&str> {
     })
 }
 
-/// Replaces a catch-all name if the violation has the store's error.
+/// Replaces a catch-all name if the violation has the store's error, or shows why an old key was used.
 pub fn narrow(defect: &mut Defect<'_>) {
     // A symptom already has the name of its cause.
     if defect.is_symptom {
@@ -115,6 +115,10 @@ pub fn narrow(defect: &mut Defect<'_>) {
         (None, Some(class)) => (
             format!("{}: {class}", name.signature),
             format!("{}: `{class}` errors", name.title),
+        ),
+        _ if violation.mechanism.as_deref() == Some(REACTIVATED_KEY) => (
+            format!("{}: {REACTIVATED_KEY}", name.signature),
+            format!("{}: the key was reactivated", name.title),
         ),
         (None, None) => return,
     };

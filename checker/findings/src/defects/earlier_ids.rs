@@ -184,7 +184,7 @@ fn of_disk(invariant: &str, violation: &Violation) -> String {
         violation
             .mechanism
             .as_deref()
-            .filter(|_| violation.anomaly != Anomaly::ClearAboveCutover)
+            .filter(|_| !violation.is_any(&[Anomaly::ClearAboveCutover, Anomaly::OldKeyUsed]))
     };
     disks::signature(invariant, disks::canonical(&violation.anomaly, detail))
 }

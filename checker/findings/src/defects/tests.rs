@@ -330,6 +330,19 @@ fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
 }
 
 #[test]
+fn a_reactivated_key_has_its_own_name_and_keeps_the_released_ids() {
+    let [general, reactivated] = [None, Some(keyquake_record::REACTIVATED_KEY)].map(|mechanism| {
+        let used = Violation {
+            mechanism: mechanism.map(str::to_owned),
+            ..violation("old-key-used", Some("n2"), None)
+        };
+        occurrences(&[("ENC-ROTATE", used)]).remove(0)
+    });
+    assert!(!general.has_id(&reactivated.signature.id()));
+    assert!(general.names().all(|name| reactivated.has_id(&name.id())));
+}
+
+#[test]
 fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
     for mechanism in [
         "single entries are missing",
