@@ -82,28 +82,6 @@ fn a_bug_that_shows_only_in_an_upgrade_blocks() {
 }
 
 #[test]
-fn an_old_bug_is_a_blind_spot_and_a_new_one_is_a_regression() {
-    let (bug, file) = (
-        "bugs='--bug old-key-returns'",
-        "[gate]\nsuite = ['rotation']\nlimit = '15m'",
-    );
-    let old = run_gate(&Scene::new(), [bug, bug], file);
-    assert_eq!(old.code, 0, "{}{}", old.stdout, old.stderr);
-    let blind_spot = &old.json()["blind_spots"][0];
-    assert_eq!(blind_spot["what"], "A late duplicate of a rotation request");
-
-    let new = run_gate(&Scene::new(), [bug, ""], file);
-    assert_eq!(new.code, 1, "{}{}", new.stdout, new.stderr);
-    let report = new.json();
-    assert!(
-        findings(&report, "regression")
-            .iter()
-            .any(|one| one["id"] == blind_spot["finding"]),
-        "{blind_spot} {report:#}"
-    );
-}
-
-#[test]
 fn a_single_panic_at_startup_blocks() {
     let scene = Scene::new();
     let plan = scene.file("plan.toml", "format = 1\nseed = 1\ntime = '1s'\ncluster = { system = 'reference', nodes = 1 }\nworkloads = [{ name = 'register' }]");
@@ -139,4 +117,30 @@ fn a_previous_release_of_an_earlier_stage_stops_the_gate_with_advice() {
         "{}",
         output.stderr
     );
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn an_old_bug_is_a_blind_spot_and_a_new_one_is_a_regression() {
+        let (bug, file) = (
+            "bugs='--bug old-key-returns'",
+            "[gate]\nsuite = ['rotation']\nlimit = '15m'",
+        );
+        let old = run_gate(&Scene::new(), [bug, bug], file);
+        assert_eq!(old.code, 0, "{}{}", old.stdout, old.stderr);
+        let blind_spot = &old.json()["blind_spots"][0];
+        assert_eq!(blind_spot["what"], "A late duplicate of a rotation request");
+
+        let new = run_gate(&Scene::new(), [bug, ""], file);
+        assert_eq!(new.code, 1, "{}{}", new.stdout, new.stderr);
+        let report = new.json();
+        assert!(
+            findings(&report, "regression")
+                .iter()
+                .any(|one| one["id"] == blind_spot["finding"]),
+            "{blind_spot} {report:#}"
+        );
+    }
 }

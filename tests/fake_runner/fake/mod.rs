@@ -63,6 +63,9 @@ pub fn main(config: Config) -> ExitCode {
         report(panic);
         std::process::exit(101);
     }));
+    // Without SHA extensions, hashing this large binary in every process would take half of the tests' time.
+    let own = std::env::current_exe().expect("the test executable");
+    keyquake_results::cache_digest(&own, &format!("sha256:{:064}", 0)).expect("a readable file");
     let clock = Arc::new(SimulatedClock::resume(&config.state));
     let runner = Arc::new(FakeRunner::new(config, clock.clone()));
     let code = keyquake::entry::main_with(runner, clock.clone());
