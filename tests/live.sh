@@ -98,7 +98,8 @@ clean_up() {
         wait "$dockerd_pid" || true
     fi
     if mountpoint --quiet "$TMPDIR"; then
-        umount --recursive "$TMPDIR" || true
+        # After Ctrl-C, a run may still be stopping.
+        umount --lazy --recursive "$TMPDIR" || true
     fi
     rm -rf --one-file-system "$TMPDIR"
 }

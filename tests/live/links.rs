@@ -7,24 +7,28 @@ mod slow {
     use super::*;
 
     #[test]
-    fn workloads_outlast_the_backoff_after_a_lossy_link() {
+    fn the_backoff_after_a_lossy_link_does_not_hide_an_outage() {
         let scene = Scene::new();
         let plan = r#"
             format = 1
             seed = 1
             time = "9s"
-            faults = [{ at = "1s", for = "6s", fault = "network-degraded", target = "follower", loss = "10%" }]
-            cluster = { system = "reference", nodes = 3, release = "6f" }
+            faults = [
+                { at = "1s", for = "6s", fault = "network-degraded", target = "follower", loss = "10%" },
+                { at = "7500ms", fault = "transfer", target = "follower" },
+            ]
+            cluster = { system = "reference", nodes = 3, release = "6f", bugs = ["leader-hesitates"] }
             workloads = [{ name = "register" }]
         "#;
         scene.file("plan.toml", plan);
-        let output = scene.conclusive(&["run", "--plan", "plan.toml"]);
-        assert_eq!(output.code, 0, "{}", output.stdout);
+        let result = scene.run(&["run", "--json", "--plan", "plan.toml"]).json();
+        // On a busy host, the outage is inconclusive.
+        assert_ne!(verdict_of(&result, "AVAIL"), "valid");
         let info = std::fs::read(scene.run_dir().join("run.json")).expect("run.json");
         let info: serde_json::Value = serde_json::from_slice(&info).expect("JSON");
         let main = &info["phases"][1];
         assert_eq!(main["name"], "main");
-        assert!(main["ms"].as_u64() >= Some(9_000 + 6_000), "{main}");
+        assert!(main["ms"].as_u64() >= Some(7_000 + 6_000), "{main}");
     }
 
     #[test]

@@ -8,8 +8,8 @@ use keyquake_test_support::run_dirs;
 
 use super::{Cli, assert_contains, string};
 
-/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults and the second
-/// workload.
+/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults and the
+/// registers. Most writes are appends, because a dropped write of a register leaves no trace once it is overwritten.
 pub const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -27,11 +27,11 @@ bugs = ["drops-writes-from-6d"]
 
 [[workloads]]
 name = "register"
-rate = 100.0
+rate = 30.0
 
 [[workloads]]
 name = "append"
-rate = 50.0
+rate = 200.0
 "#;
 
 /// Stores a violated run of [`PLAN`], and returns the ID of its finding.
