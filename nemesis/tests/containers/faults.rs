@@ -15,7 +15,8 @@ use crate::actors::{fault, pid, serving, up};
 use crate::outcomes::{self, LONG, lost, never};
 use crate::stage::{Fixture, block_on, until};
 
-const SIZE: u64 = 8 << 20;
+/// The test nodes write 200 KiB per second, and must not fill their disks by themselves, even if a test takes minutes.
+const SIZE: u64 = 64 << 20;
 
 /// Returns a placeholder network kind. It does not matter here, because each container has its own network.
 fn kind() -> NetworkKind {
@@ -275,7 +276,7 @@ pub fn memory_limit() {
 pub fn full_disk() {
     block_on(async {
         let fixture = up(Fixture::on_disks(2, "scribe", SIZE).await).await;
-        let full = fault(&FULL_DISK, Target::Leader, 700);
+        let full = fault(&FULL_DISK, Target::Leader, 1_500);
         let seen = holds(&fixture, full, async {
             let exit_status = fixture.cluster.wait_exit(1).await.unwrap();
             assert_eq!(exit_status, Ending::Code(28));

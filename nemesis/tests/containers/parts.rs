@@ -68,7 +68,7 @@ fn scribe() {
     file.write_all(&[7; 4096]).unwrap();
     serve();
     while file.write_all(&[7; 4096]).is_ok() {
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep(Duration::from_millis(20));
     }
     std::process::exit(28);
 }

@@ -1,7 +1,7 @@
 //! Test doubles for the scenarios: a fixed leader, fake nodes, and a sink that collects fault records.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -64,13 +64,13 @@ impl LeaderFinder for Leads {
     }
 }
 
-/// A health check that passes if, since its last start, the node has logged that it is serving.
+/// A health check that passes if, since its last start, the node has logged that it is serving, and has not exited.
 pub struct LogHealth<'a>(pub &'a Fixture);
 
 #[async_trait]
 impl Health for LogHealth<'_> {
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String> {
-        while !serves(self.0, node) {
+        while !serves(self.0, node) || has_exited_unnoticed(self.0, node) {
             if Instant::now() > deadline {
                 return Err("it never logged that it serves".into());
             }
@@ -92,6 +92,16 @@ impl Health for NeverHealthy {
 fn serves(fixture: &Fixture, node: u16) -> bool {
     let log = log_since_start(fixture, node);
     log.contains("out serving") && !log.contains("out silent")
+}
+
+/// Returns whether a node's process is gone, although the cluster still reports it. A busy Docker engine can take
+/// seconds to report an exit, and a real health check would fail during that time.
+fn has_exited_unnoticed(fixture: &Fixture, node: u16) -> bool {
+    fixture.cluster.status(node).pid().is_some_and(|pid| {
+        // Unlike the directory, this link does not outlive the process until it is reaped.
+        let executable = std::fs::read_link(format!("/proc/{pid}/exe"));
+        executable.is_err_and(|error| error.kind() == ErrorKind::NotFound)
+    })
 }
 
 /// Returns a node's log since its last start.

@@ -13,7 +13,8 @@ use crate::loopback;
 use crate::outcomes::{LONG, holds, lost, never};
 use crate::stage::{DATA, Fixture, block_on, launch_part};
 
-const SIZE: u64 = 8 << 20;
+/// The test nodes write 200 KiB per second, and must not fill their disks by themselves, even if a test takes minutes.
+const SIZE: u64 = 64 << 20;
 /// The exit code of a test node whose write fails.
 const CANT_WRITE: i32 = 28;
 
@@ -44,7 +45,7 @@ fn scribe(on_error: impl Fn()) {
             std::io::stdout().flush().unwrap();
             announced = true;
         }
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep(Duration::from_millis(20));
     }
 }
 
