@@ -38,7 +38,7 @@ pub(crate) use self::health::requirements;
 pub(crate) use self::rejections::Rejections;
 pub(crate) use self::requirements::Requirements;
 use self::slowdowns::Slowdowns;
-use self::stalls::Stalls;
+use self::stalls::{StallCertainty, Stalls};
 pub(crate) use self::starvation::too_busy;
 pub(crate) use self::times::Times;
 use crate::certified::Certified;
@@ -162,7 +162,9 @@ impl Checker for Availability<'_> {
         let (certain, starved): (Vec<_>, Vec<_>) = outages::outages(&measured, required.bound_ns)
             .into_iter()
             .partition(|outage| outage.first.verdict == Verdict::Violated);
-        let stalls = self.stalls.findings(&required.starved);
+        let stalls = self
+            .stalls
+            .findings(&required.starved, StallCertainty::Certain);
         let (slower, possibly_slower) = self.slowdowns.finish(&run.observed.leaders);
 
         let (bound, mut reasons) = (seconds(required.bound_ns), Vec::new());
@@ -190,8 +192,21 @@ impl Checker for Availability<'_> {
             );
             reasons.push(too_busy(&found, &required.starved));
         }
-        if stalls.is_empty() && !self.stalls.findings(&Times::default()).is_empty() {
-            reasons.push(too_busy(stalled, &required.starved));
+        if stalls.is_empty() {
+            let may_stall = |ignored: &Times| {
+                !self
+                    .stalls
+                    .findings(ignored, StallCertainty::Possible)
+                    .is_empty()
+            };
+            if may_stall(&required.starved) {
+                reasons.push(format!(
+                    "{stalled}, but most other requests were slow too, so the host may be at fault. Repeat the run on \
+                     a less loaded host"
+                ));
+            } else if may_stall(&Times::default()) {
+                reasons.push(too_busy(stalled, &required.starved));
+            }
         }
         reasons.extend(possibly_slower);
         if reasons.is_empty() && measured.iter().any(|one| one.is_unresolved(required)) {

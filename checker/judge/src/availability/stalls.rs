@@ -20,6 +20,9 @@ const STALL_NS: u64 = 500_000_000;
 /// A stall must also last at least this multiple of the median latency. If all operations are slow, long gaps between
 /// successes are normal.
 const TIMES: u64 = 2;
+/// A stall is certain only at this multiple of the first quartile of the latency. Shorter ones also occur when a busy host
+/// slows all requests, by delaying the clients or each of a node's threads a little. That does not count as starvation.
+const CERTAIN_TIMES: u64 = 8;
 /// Stalls are reported if at least `STALLS_MIN` of them start within `WITHIN_NS`.
 const STALLS_MIN: usize = 4;
 const WITHIN_NS: u64 = 40_000_000_000;
@@ -30,6 +33,12 @@ const SETTLED_NS: u64 = 1_000_000_000;
 const PAUSE_NS: u64 = 250_000_000;
 /// The maximum number of stalls that are kept.
 const KEPT_MAX: usize = 1_000;
+
+#[derive(Clone, Copy)]
+pub(super) enum StallCertainty {
+    Possible,
+    Certain,
+}
 
 /// A period in which operations were in flight and none succeeded.
 struct Stall {
@@ -121,21 +130,30 @@ impl StallTracker {
         self.waiting_ns = (!self.open.is_empty()).then_some(now_ns);
     }
 
-    /// Returns an upper bound on the median latency.
-    fn usual_ns(&self) -> u64 {
+    /// Returns an upper bound on a percentile of the latency.
+    fn latency_ns(&self, percentile: u64) -> u64 {
         let all: u64 = self.took.values().sum();
         let mut faster = 0;
         let mut took = self.took.iter();
-        let middle = took.find(|(_, successes)| {
+        let bucket = took.find(|(_, successes)| {
             faster += **successes;
-            2 * faster > all
+            100 * faster > percentile * all
         });
-        middle.map_or(0, |(digits, _)| 1 << (*digits).min(u64::BITS - 1))
+        bucket.map_or(0, |(digits, _)| 1 << (*digits).min(u64::BITS - 1))
     }
 
     /// Returns a violation if there are enough stalls that did not begin or continue at the `ignored` times.
-    fn violation(&self, node: Option<u16>, ignored: &Times) -> Option<Violation> {
-        let least_ns = TIMES * self.usual_ns();
+    fn violation(
+        &self,
+        node: Option<u16>,
+        ignored: &Times,
+        certainty: StallCertainty,
+    ) -> Option<Violation> {
+        let possible_ns = TIMES * self.latency_ns(50);
+        let least_ns = match certainty {
+            StallCertainty::Possible => possible_ns,
+            StallCertainty::Certain => possible_ns.max(CERTAIN_TIMES * self.latency_ns(25)),
+        };
         let stalls: Vec<&Stall> = self
             .found
             .iter()
@@ -240,7 +258,7 @@ impl<'a> Stalls<'a> {
 
     /// Returns a violation for the whole store if it stalls repeatedly, and one for each node that does so at other
     /// times. Stalls during the `starved` times or large transfers, or shortly after them, are ignored.
-    pub fn findings(&self, starved: &Times) -> Vec<Violation> {
+    pub(super) fn findings(&self, starved: &Times, certainty: StallCertainty) -> Vec<Violation> {
         let busy = starved
             .iter()
             .chain(&self.large_transfers)
@@ -248,13 +266,15 @@ impl<'a> Stalls<'a> {
         // If the whole cluster had only one request, that request may simply be expensive, such as a large write.
         let single = self.all.found.iter().filter(|stall| stall.requests == 1);
         let explained = busy.chain(single.map(Stall::time));
-        let of_store = self.all.violation(None, &explained.clone().collect());
+        let of_store = self
+            .all
+            .violation(None, &explained.clone().collect(), certainty);
         let reported = self.all.found.iter().filter(|_| of_store.is_some());
         let ignored = explained.chain(reported.map(Stall::time)).collect();
         let of_nodes = self
             .nodes
             .iter()
-            .filter_map(|(node, stalls)| stalls.violation(Some(*node), &ignored));
+            .filter_map(|(node, stalls)| stalls.violation(Some(*node), &ignored, certainty));
         of_store.into_iter().chain(of_nodes).collect()
     }
 }

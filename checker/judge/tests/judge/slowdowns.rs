@@ -229,6 +229,31 @@ fn detects_repeated_stalls() {
 }
 
 #[test]
+fn stalls_are_inconclusive_if_all_requests_are_slow() {
+    let run_check = |usual_ms, stall_ms| {
+        let mut history = History::new();
+        for round in 1..=100 {
+            let pending =
+                [0, 1, 2].map(|client| history.start_operation(write(1, round * 3 + client)));
+            history.wait(if round % 10 == 0 { stall_ms } else { usual_ms });
+            for one in &pending {
+                history.end(one, Kind::Ok);
+            }
+        }
+        history.check_with(&Expectations {
+            promises: Promises {
+                recovery_bound_ns: 5_000 * MILLISECOND,
+                ..small_promises()
+            },
+            ..small_expectations()
+        })
+    };
+    assert_inconclusive(&run_check(100, 700), "AVAIL", "other requests were slow");
+    assert_violated(&run_check(10, 700), "AVAIL", &["stalls"]);
+    assert_violated(&run_check(100, 2_000), "AVAIL", &["stalls"]);
+}
+
+#[test]
 fn expensive_requests_are_not_stalls() {
     // One value of every 90th round is large, starting with round `first_large`.
     let has_stalls = |clients: u64, first_large: u64| {
