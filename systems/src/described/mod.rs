@@ -57,6 +57,8 @@ pub use store::{Store, in_directory};
 
 /// The timeout for a query. It is short so that a paused node does not delay queries to the others.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
+/// The timeout of the `[ready]` query doubles up to this limit whenever it expires, because a slow node is still ready.
+const READY_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 /// The timeout for one probe write, after which it is retried.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -205,7 +207,11 @@ impl DescribedSystem {
     }
 
     /// Checks that a node's hooks have succeeded and that it reports being ready, if the store file defines a readiness query.
-    async fn check_reports_ready(&self, node: &NodeSpec) -> Result<(), ClientError> {
+    async fn check_reports_ready(
+        &self,
+        node: &NodeSpec,
+        timeout: Duration,
+    ) -> Result<(), ClientError> {
         let pending = self.hooks.get().map(|hooks| hooks.pending(node.index));
         if let Some(pending) = pending.filter(|pending| !pending.is_empty()) {
             return Err(Rejected("not-ready").with(pending.join("; ")));
@@ -233,7 +239,7 @@ impl DescribedSystem {
             self.client_port(),
             node,
             &names,
-            QUERY_TIMEOUT,
+            timeout,
         )
         .await?;
         let mismatches: Option<Vec<String>> = ready
@@ -343,10 +349,17 @@ impl System for DescribedSystem {
     }
 
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
+        let mut timeout = QUERY_TIMEOUT;
         loop {
-            let seen = match self.check_reports_ready(node).await {
+            let started = Instant::now();
+            let seen = match self.check_reports_ready(node, timeout).await {
                 Ok(()) => self.read(node).await,
-                not_ready => not_ready,
+                not_ready => {
+                    if started.elapsed() >= timeout {
+                        timeout = READY_TIMEOUT_MAX.min(2 * timeout);
+                    }
+                    not_ready
+                }
             };
             let Err(mut last) = seen else { return Ok(()) };
             if Instant::now() >= deadline {

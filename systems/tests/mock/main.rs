@@ -3,3 +3,4 @@
 mod closed_ports;
 mod dynamo;
 mod no_hidden_retry;
+mod slow_readiness;
