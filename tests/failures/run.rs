@@ -43,7 +43,7 @@ pub struct Finding {
     pub id: String,
     pub invariant: String,
     pub anomaly: String,
-    pub title: String,
+    pub explanation: String,
 }
 
 impl Run {
@@ -139,7 +139,7 @@ fn findings(scene: &Scene) -> anyhow::Result<Vec<Finding>> {
         id: text(&finding["id"]),
         invariant: text(&finding["sighting"]["invariant"]),
         anomaly: text(&finding["sighting"]["anomaly"]),
-        title: text(&finding["title"]),
+        explanation: text(&finding["sighting"]["explanation"]),
     };
     Ok(listed.iter().map(finding).collect())
 }
@@ -155,7 +155,7 @@ impl fmt::Display for Outcome {
             write!(
                 f,
                 "\n  {} {} {}: {}",
-                finding.id, finding.invariant, finding.anomaly, finding.title
+                finding.id, finding.invariant, finding.anomaly, finding.explanation
             )?;
         }
         for (id, reason) in &self.inconclusive {
