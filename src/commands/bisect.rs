@@ -4,12 +4,12 @@ use anyhow::{anyhow, ensure};
 use keyquake_campaigns::repeat::bisect::{Bisection, SURE};
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
-use keyquake_campaigns::repeat::rate::Tally;
-use keyquake_campaigns::repeat::revisions;
+use keyquake_campaigns::repeat::rate::{Tally, enough};
 use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
 use keyquake_campaigns::repeat::trials::PlanRunner;
+use keyquake_campaigns::repeat::{frequencies, revisions};
 use keyquake_docker::ImageSource;
-use keyquake_plan::Programs;
+use keyquake_plan::{Frequency, Programs};
 use keyquake_trials::binaries::split_release;
 use keyquake_trials::progress::print_timestamped;
 use serde_json::json;
@@ -18,7 +18,8 @@ use super::repeat_session::open_session;
 use crate::cli::{BisectArgs, ProgramArgs};
 use crate::exit::{Done, Failure, input};
 
-/// The number of initial trials on the build that must reproduce the finding.
+/// The number of initial trials on the build that must reproduce the finding. A finding that is known to be rare gets
+/// more if these miss it.
 const FIRST: u32 = 6;
 /// The number of trials per build in each later round.
 const TRIALS_PER_ROUND: u32 = 3;
@@ -54,6 +55,10 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         session.close(false)?;
         return Err(input(error));
     }
+    let attempts = known_frequency(&session)?.map_or(FIRST, enough).max(FIRST);
+    if builds[last].tally.shown == 0 && attempts > FIRST {
+        try_build(&mut session, args, &mut builds[last], attempts - FIRST)?;
+    }
     if builds[last].tally.shown == 0 {
         let (name, tally) = (&builds[last].name, builds[last].tally);
         let (end, give) = if args.fixed {
@@ -69,7 +74,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         return Err(Failure::Suite(error));
     }
     let (first, probability) = loop {
-        let mut beginning = Bisection::among(builds.len(), FIRST);
+        let mut beginning = Bisection::among(builds.len(), attempts);
         for (at, build) in builds.iter().enumerate() {
             beginning.learn(at, build.tally);
         }
@@ -88,6 +93,15 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     };
     session.close(false)?;
     print(args, &id, &builds, first, probability)
+}
+
+/// Returns how often the plan has reproduced the finding, according to the plan itself or to earlier replays.
+fn known_frequency(session: &Session) -> anyhow::Result<Option<Frequency>> {
+    let plan = &session.subject.plan;
+    match plan.must.as_ref().and_then(|must| must.frequency) {
+        None => frequencies::of(&session.results, &session.subject.id, plan),
+        stated => Ok(stated),
+    }
 }
 
 /// Runs the plan on a build. Returns false if the revision fails to build.

@@ -28,7 +28,7 @@ pub trait Cli {
     /// Runs a command until it exits.
     fn output(&self, command: Command) -> CommandOutput;
 
-    /// Adds a violated run of [`repeat::PLAN`] to the results. Its recording has other rates.
+    /// Adds a violated run of [`repeat::PLAN`] to the results. Its recording has other workloads.
     fn store_run_that_drops_writes(&self);
 
     fn run(&self, line: &str) -> CommandOutput {

@@ -8,8 +8,8 @@ use keyquake_test_support::run_dirs;
 
 use super::{Cli, assert_contains, string};
 
-/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults and the
-/// registers. Most writes are appends, because a dropped write of a register leaves no trace once it is overwritten.
+/// A plan that can be shrunk. Its seeded bug makes followers drop writes even without the faults, and with either
+/// workload. It has no registers, because a dropped write leaves no trace once it is overwritten.
 pub const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -26,12 +26,12 @@ release = "6d"
 bugs = ["drops-writes-from-6d"]
 
 [[workloads]]
-name = "register"
-rate = 30.0
+name = "counter"
+rate = 100.0
 
 [[workloads]]
 name = "append"
-rate = 200.0
+rate = 100.0
 "#;
 
 /// Stores a violated run of [`PLAN`], and returns the ID of its finding.
@@ -112,6 +112,12 @@ fn pin(cli: &impl Cli, id: &str) {
     let not_fixed = cli.run("replay always.toml --release 6e --json");
     assert_eq!(not_fixed.code, 1);
     assert_eq!(not_fixed.json()["trials"], 2);
+
+    // `bisect` also uses the rate, to decide when to give up on a build that should have the bug.
+    let rare = format!("{plan}[must.frequency]\nshown = 3\ntrials = 10\n");
+    cli.write("rare.toml", &rare);
+    let absent = cli.run("bisect rare.toml --release 6b,6c");
+    assert_contains(&absent.stderr, "reproduced in 0 of 16 trials");
 
     let unordered = cli.run("replay plans/kept.toml --release main");
     assert_eq!(unordered.code, 2);
