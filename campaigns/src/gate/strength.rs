@@ -4,8 +4,8 @@
 //! release that fixes a bug gets a new one. The candidate's findings don't count, or a regression could weaken the plan
 //! that would show it.
 //!
-//! - A form passes after one clean trial, or two if it has a race. It fails if half of its completed trials show the
-//!   same violation. The remaining bugs are compared instead.
+//! - A form passes after one clean trial, or two if it has a race. It fails if half of its completed trials, up to the
+//!   eighth, show the same violation. The remaining bugs are compared instead.
 //! - A violation in one workload weakens only that workload, if the plan has such a step.
 //! - A violation must occur twice if host load could explain it, or if it would remove a workload and is not harm.
 //! - If even the weakest form always shows a violation, the steps that were taken for it are undone.

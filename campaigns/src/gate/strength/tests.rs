@@ -53,6 +53,18 @@ fn chosen(name: &str, store: impl Fn(&Plan) -> Vec<FindingOccurrence>) -> Vec<St
     choice.form.into_iter().map(describe).collect()
 }
 
+/// Returns the number of chosen steps if only the strongest form of a plan has trials.
+fn steps_after(name: &str, trials: &[BuildSample]) -> usize {
+    let trials_of = |form: &PlanForm| {
+        if form.is_empty() {
+            trials.to_vec()
+        } else {
+            vec![]
+        }
+    };
+    choose(&forms(name), trials_of).unwrap().form.len()
+}
+
 fn lists(plan: &Plan) -> &WorkloadOptions {
     plan.workloads
         .iter()
@@ -100,7 +112,6 @@ fn encryption_is_dropped_for_a_crash_but_not_for_a_failed_audit() {
 
 #[test]
 fn rare_findings_and_single_outages_weaken_nothing() {
-    let forms = forms("concurrency");
     for (anomaly, violated, valid, is_weakened) in [
         ("lost", 1, 1, true),
         ("lost", 1, 2, false),
@@ -112,16 +123,8 @@ fn rare_findings_and_single_outages_weaken_nothing() {
             vec![sample(vec![]); valid],
         ]
         .concat();
-        let choice = choose(&forms, |form| {
-            if form.is_empty() {
-                trials.clone()
-            } else {
-                vec![]
-            }
-        })
-        .unwrap();
         assert_eq!(
-            !choice.form.is_empty(),
+            steps_after("concurrency", &trials) > 0,
             is_weakened,
             "{anomaly} {violated} {valid}"
         );
@@ -130,7 +133,6 @@ fn rare_findings_and_single_outages_weaken_nothing() {
 
 #[test]
 fn a_long_comparison_does_not_change_the_form() {
-    let forms = forms("concurrency");
     let (valid, violated) = (sample(vec![]), sample(vec![found("lost", None)]));
     for (first, later, steps) in [(&valid, &violated, 0), (&violated, &valid, 1)] {
         let trials = [
@@ -138,14 +140,7 @@ fn a_long_comparison_does_not_change_the_form() {
             vec![later.clone(); 100],
         ]
         .concat();
-        let choice = choose(&forms, |form| {
-            if form.is_empty() {
-                trials.clone()
-            } else {
-                vec![]
-            }
-        });
-        assert_eq!(choice.unwrap().form.len(), steps);
+        assert_eq!(steps_after("concurrency", &trials), steps);
     }
 }
 
@@ -174,9 +169,7 @@ fn a_workload_is_removed_only_for_a_repeated_finding() {
         ..found("stale-read", Some(LISTS))
     };
     for (trials, steps) in [(1, 0), (2, 1)] {
-        let choice = choose(&forms("followers"), |form| {
-            vec![sample(vec![stale.clone()]); if form.is_empty() { trials } else { 0 }]
-        });
-        assert_eq!(choice.unwrap().form.len(), steps);
+        let trials = vec![sample(vec![stale.clone()]); trials];
+        assert_eq!(steps_after("followers", &trials), steps);
     }
 }
