@@ -89,9 +89,20 @@ impl PlannedFault {
         (self.kind.call)(&self.details, &self.target)
     }
 
+    /// Returns the node that the entry's file trigger watches, if it has one.
+    pub(crate) fn file_trigger_target(&self) -> Option<Target> {
+        let Trigger::File { node, .. } = &self.when.as_ref()?.trigger else {
+            return None;
+        };
+        Some(match (node, &self.target) {
+            (Some(node), _) => Target::Nodes(vec![*node]),
+            (None, Target::Nodes(nodes)) => Target::Nodes(vec![*nodes.first()?]),
+            (None, other) => other.clone(),
+        })
+    }
+
     /// Checks whether the fault terminates a node exactly when the node performs a given file operation.
     pub(crate) fn crashes_at_file(&self) -> bool {
-        let at_file = |when: &When| matches!(when.trigger, Trigger::File { .. });
-        self.kind.terminates_nodes && self.when.as_ref().is_some_and(at_file)
+        self.kind.terminates_nodes && self.file_trigger_target().is_some()
     }
 }

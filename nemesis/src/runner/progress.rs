@@ -116,7 +116,7 @@ impl<'a> ScheduleProgress<'a> {
     ///
     /// All earlier entries must have started, those that are planned to end by its start time must have finished, and
     /// no operator step may be running. Earlier faults must also have been applied, unless they are simultaneous or
-    /// wait for a node to shut down.
+    /// wait for a node to shut down. A triggered fault must have been applied only if this group would replace its trigger.
     fn blockers_in(&self, all: &EntryStates, number: usize) -> impl Iterator<Item = usize> {
         let entry = &self.schedule[number];
         (all.over..number).filter(move |&earlier| {
@@ -132,12 +132,24 @@ impl<'a> ScheduleProgress<'a> {
             } else {
                 EntryState::Running
             };
-            let has_started = planned.when.is_some() || state >= required;
+            let has_started = if planned.when.is_some() {
+                state >= EntryState::Applied || !self.replaces_trigger(number, planned)
+            } else {
+                state >= required
+            };
             let busy =
                 planned.kind.step && matches!(state, EntryState::Running | EntryState::Applied);
             let over = state == EntryState::Over || self.groups.ends(earlier) > entry.at;
             !has_started || !over || busy
         })
+    }
+
+    /// Returns whether a group has a file trigger for the same node as an earlier entry. A node can have only one.
+    fn replaces_trigger(&self, anchor: usize, earlier: &PlannedFault) -> bool {
+        let watched = earlier.file_trigger_target();
+        watched.is_some()
+            && group::triggered(self.schedule, Some(anchor))
+                .any(|entry| self.schedule[entry].file_trigger_target() == watched)
     }
 
     /// Waits until the earlier entries allow an entry with `at` to start.
@@ -283,9 +295,48 @@ impl Drop for EntryGuard<'_> {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
+    use keyquake_cluster::StepPattern;
 
     use super::*;
-    use crate::{FULL_DISK, FaultKind, KILL, Target};
+    use crate::{FULL_DISK, FaultKind, KILL, PAUSE, Target, Trigger, When};
+
+    #[test]
+    fn a_file_trigger_waits_for_the_previous_one_of_its_node() {
+        let arming = |at| PlannedFault::held(at, 100, &PAUSE, Target::Leader);
+        let crash = |target, node| {
+            let step = StepPattern {
+                file: "*".to_owned(),
+                event: None,
+                before_folder_sync: false,
+                number: 1,
+            };
+            let trigger = Trigger::File { step, node };
+            PlannedFault {
+                when: Some(When {
+                    trigger,
+                    within: None,
+                }),
+                ..PlannedFault::held(0, 100, &KILL, Target::Nodes(vec![target]))
+            }
+        };
+        for (target, watched, waits) in [(0, None, true), (1, Some(0), true), (1, None, false)] {
+            let schedule = [
+                arming(0),
+                crash(0, None),
+                arming(2_000),
+                crash(target, watched),
+            ];
+            let progress = ScheduleProgress::of(&schedule);
+            let is_waiting = || progress.wait_for_predecessors(2).now_or_never().is_none();
+            progress.set_state(0, EntryState::Over);
+            for state in [EntryState::Armed, EntryState::Running] {
+                progress.set_state(1, state);
+                assert_eq!(is_waiting(), waits);
+            }
+            progress.set_state(1, EntryState::Applied);
+            assert!(!is_waiting());
+        }
+    }
 
     #[test]
     fn only_a_simultaneous_fault_starts_before_an_overlapping_one_is_applied() {
