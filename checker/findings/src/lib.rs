@@ -14,6 +14,7 @@
 //!   fault.
 
 mod anomalies;
+mod append_flood;
 mod background;
 mod causes;
 mod context;

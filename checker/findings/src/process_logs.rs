@@ -50,6 +50,8 @@ pub struct ProcessLog {
     pub problems: Vec<LogMessage>,
     /// The messages about the installation of a Raft snapshot, with which a node skips log entries.
     pub snapshots: Vec<LogMessage>,
+    /// The times at which a full send buffer made the process drop a Raft append.
+    pub dropped_appends_ns: Vec<u64>,
 }
 
 pub struct LogMessage {
@@ -106,6 +108,9 @@ pub fn parse(node: u16, log: &str) -> Vec<ProcessLog> {
         if level == Level::Info && !is_snapshot_installation(&text) {
             continue;
         }
+        if is_dropped_append(output) {
+            process.dropped_appends_ns.push(time_ns);
+        }
         let masked = without_values(&text);
         let message = LogMessage {
             node,
@@ -148,6 +153,10 @@ fn is_specific(level: Level, message: &str) -> bool {
     let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
     let is_error = level == Level::Error || level == Level::Warning && has(&FAILURES);
     is_error && !has(&EFFECTS)
+}
+
+fn is_dropped_append(line: &str) -> bool {
+    line.contains("sending buffer is full") && line.contains(r#""message-type":"MsgApp""#)
 }
 
 fn is_snapshot_installation(message: &str) -> bool {

@@ -72,6 +72,9 @@ pub struct Violation {
 pub struct OutageLength {
     /// The time during which the store had to serve.
     pub duration_ns: u64,
+    /// The end of that time, which can have gaps. Older verdicts lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_ns: Option<u64>,
     /// Whether the requests succeeded again before the run ended.
     pub has_ended: bool,
     /// Whether only the workload of the violation's operations noticed the outage.

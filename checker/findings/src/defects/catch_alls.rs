@@ -10,12 +10,13 @@ use keyquake_record::{EvidenceIndex, REACTIVATED_KEY, REJECTION_CLASSES, node_po
 use keyquake_rollout::Outcome;
 
 use super::{Defect, exits, steps};
+use crate::append_flood::{APPEND_FLOOD, is_flooded};
 use crate::context::FindingContext;
 use crate::process_logs::{self, error_message};
 use crate::start_errors::StartErrors;
 
-/// Sets `start_error` or `error_class` in the violations that have a catch-all name. `logs` is the directory of the
-/// nodes' logs.
+/// Sets `start_error`, `error_class` or `mechanism` in the violations that have a catch-all name. `logs` is the
+/// directory of the nodes' logs.
 pub fn add_store_errors(
     judgement: &mut Judgement,
     context: &FindingContext,
@@ -27,12 +28,20 @@ pub fn add_store_errors(
     let errors = LazyCell::new(|| {
         StartErrors::new(process_logs::read(logs), context.nodes.unwrap_or(0), starts)
     });
+    let processes = LazyCell::new(|| process_logs::read(logs));
     for invariant in &mut judgement.invariants {
         for violation in &mut invariant.findings {
             let node = violation.location.node.as_deref().and_then(node_position);
             if is_unexplained_start(violation, context) {
                 violation.start_error =
                     node.and_then(|node| errors.first_new(node, violation.time_ns));
+            }
+            if node.is_some()
+                && violation.outage.is_some()
+                && is_general_outage(violation)
+                && is_flooded(violation, &processes)
+            {
+                violation.mechanism = Some(APPEND_FLOOD.to_owned());
             }
             if violation.error_class.is_none() {
                 violation.error_class = error_class(violation, context, evidence);
@@ -84,15 +93,21 @@ fn error_class(
     majority_class(errors.iter().map(|error| (error.split(':').next(), 1)))
 }
 
-/// Returns the error class of an outage, unless any outage can have it, such as `timeout`.
-fn specific_class(violation: &Violation) -> Option<&str> {
-    // An outage of a single command is already specific.
-    let is_catch_all = violation.is_any(&[
+/// Returns whether a violation is an outage of more than a single command, which would already be specific.
+fn is_general_outage(violation: &Violation) -> bool {
+    violation.is_any(&[
         Anomaly::Unavailable,
         Anomaly::MajorityUnserved,
         Anomaly::MemberUnserved,
-    ]) && matches!(violation.about.as_deref(), None | Some("reads" | "writes"));
-    let class = violation.error_class.as_deref().filter(|_| is_catch_all);
+    ]) && matches!(violation.about.as_deref(), None | Some("reads" | "writes"))
+}
+
+/// Returns the error class of an outage, unless any outage can have it, such as `timeout`.
+fn specific_class(violation: &Violation) -> Option<&str> {
+    let class = violation
+        .error_class
+        .as_deref()
+        .filter(|_| is_general_outage(violation));
     class.filter(|class| match *class {
         // Every node of a cluster without a leader returns this error.
         "not-leader" => violation.location.node.is_some(),
@@ -102,7 +117,7 @@ fn specific_class(violation: &Violation) -> Option<&str> {
     })
 }
 
-/// Replaces a catch-all name if the violation has the store's error, or shows why an old key was used.
+/// Replaces a catch-all name if the violation has the store's error, or a known mechanism.
 pub fn narrow(defect: &mut Defect<'_>) {
     // A symptom already has the name of its cause.
     if defect.is_symptom {
@@ -119,6 +134,11 @@ pub fn narrow(defect: &mut Defect<'_>) {
         _ if violation.mechanism.as_deref() == Some(REACTIVATED_KEY) => (
             format!("{}: {REACTIVATED_KEY}", name.signature),
             format!("{}: the key was reactivated", name.title),
+        ),
+        // Timing decides which requests fail, and whether a fault is still active.
+        _ if violation.mechanism.as_deref() == Some(APPEND_FLOOD) => (
+            format!("clients: a node does not serve: {APPEND_FLOOD}"),
+            "A node does not serve while the leader sends a flood of log entries".to_owned(),
         ),
         (None, None) => return,
     };

@@ -60,6 +60,7 @@ fn an_outage_has_its_duration_and_a_lasting_one_is_another_symptom() {
     let [ended, lasting] = [true, false].map(|has_ended| {
         let outage = Some(keyquake_judge::OutageLength {
             duration_ns: 7 * SECOND,
+            end_ns: None,
             has_ended,
             is_of_one_workload: false,
         });

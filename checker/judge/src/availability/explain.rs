@@ -39,7 +39,7 @@ pub(super) fn findings(
                 first.explanation
             ),
             about: None,
- outage: None,
+            outage: None,
             location: Location::default(),
             ..first
         });
@@ -80,6 +80,7 @@ fn violation(run: &Run<'_>, outage: &Outage<'_>, bound_ns: u64) -> Violation {
     Violation {
         outage: Some(OutageLength {
             duration_ns: outage.first.required.total_ns(),
+            end_ns: Some(outage.first.required.span().end),
             has_ended: !outage.gaps.iter().any(is_open),
             is_of_one_workload: !ops.is_empty()
                 && outage

@@ -267,3 +267,53 @@ fn an_outage_is_named_by_most_of_its_errors_if_they_are_specific() {
         "The cluster does not serve writes"
     );
 }
+
+#[test]
+fn an_outage_is_a_flood_only_if_another_node_drops_many_appends_during_it() {
+    let finding = |anomaly, (node, second, kind, drops): (&str, u64, &str, usize)| {
+        let logs = tempfile::tempdir().unwrap();
+        let message = serde_json::json!({
+            "level": "warn", "msg": "dropped, because the sending buffer is full", "message-type": kind,
+        });
+        let log = format!("0.1 --- started {node} as pid 7, release unnamed\n")
+            + &format!("{second} err {message}\n").repeat(drops);
+        std::fs::write(logs.path().join(format!("{node}.log")), log).unwrap();
+        let outage = Violation {
+            time_ns: Some(5 * SECOND),
+            outage: Some(keyquake_judge::OutageLength {
+                duration_ns: 7 * SECOND,
+                end_ns: Some(20 * SECOND),
+                has_ended: true,
+                is_of_one_workload: false,
+            }),
+            ..violation(anomaly, Some("n3"), None)
+        };
+        let mut judgement = judgement(&[("AVAIL", outage)]);
+        add_store_errors(
+            &mut judgement,
+            &FindingContext::default(),
+            None,
+            logs.path(),
+        );
+        defects(&judgement, None).remove(0)
+    };
+    let ids = ["unavailable", "majority-unserved"].map(|anomaly| {
+        let unnamed = finding(anomaly, ("n1", 15, "MsgApp", 0));
+        let general = unnamed.signature.id();
+        for log in [
+            ("n1", 15, "MsgApp", 9),
+            ("n1", 15, "MsgAppResp", 200),
+            ("n1", 15, "MsgHeartbeat", 200),
+            ("n1", 4, "MsgApp", 200),
+            ("n1", 21, "MsgApp", 200),
+            ("n3", 15, "MsgApp", 200),
+        ] {
+            assert_eq!(finding(anomaly, log).signature.id(), general, "{log:?}");
+        }
+        let flood = finding(anomaly, ("n1", 15, "MsgApp", 200));
+        assert_ne!(flood.signature.id(), general);
+        assert!(unnamed.names().all(|name| flood.has_id(&name.id())));
+        flood.signature.id()
+    });
+    assert_eq!(ids[0], ids[1]);
+}
