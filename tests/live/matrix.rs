@@ -31,6 +31,25 @@ fn a_missed_bug_fails_the_matrix() {
     assert!(output.stderr.contains("kept in "), "{}", output.stderr);
 }
 
+#[test]
+fn a_run_that_could_not_start_is_not_resumed_as_done() {
+    let scene = Scene::new();
+    let table = docs("matrix.toml");
+    for _ in 0..2 {
+        let mut matrix = scene.keyquake(&[
+            "matrix",
+            "--table",
+            &table,
+            "--bug",
+            "kms-outage-is-mismatch",
+        ]);
+        let output = matrix.env("PATH", scene.dir.path()).output();
+        let stderr = CommandOutput::of(output.expect("keyquake exits")).stderr;
+        assert!(stderr.contains("needs `vault` in PATH"), "{stderr}");
+        assert!(!stderr.contains("already done"), "{stderr}");
+    }
+}
+
 mod slow {
     use super::*;
 

@@ -185,10 +185,11 @@ impl TrialQueue for Sweep<'_> {
             }
         }
         print_timestamped(&point);
-        if point.hit || point.verdict == Some(Verdict::Violated) {
+        let has_passed = point.hit && point.verdict == Some(Verdict::Valid);
+        if has_passed || point.verdict == Some(Verdict::Violated) {
             return self.points.put(&crash.name, &trial.plan, point);
         }
-        // If the crash missed its target step, don't store the result, so that rerunning the command retries the trial.
+        // Don't store a missed or inconclusive point, so that rerunning the command retries it.
         self.points.known.insert(crash.name.clone(), point);
         Ok(())
     }

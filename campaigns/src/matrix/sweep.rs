@@ -104,7 +104,11 @@ impl TrialQueue for Sweep<'_> {
         }
         if let Some(result) = run.result {
             log(format_args!("{cell}: {result}"));
-            self.results.put(&cell.key(), &trial.plan, result)?;
+            if result.is_decided() {
+                return self.results.put(&cell.key(), &trial.plan, result);
+            }
+            // The next invocation repeats the run, because the user may have fixed the host by then.
+            self.results.known.insert(cell.key(), result);
         }
         Ok(())
     }
