@@ -3,6 +3,7 @@
 # the test targets named `live*` with nextest.
 #
 #   tests/live.sh live|slow [NAME]
+#   tests/live.sh install           # only installs the prerequisites of `live`, which CI does during its build
 #
 # When run as root on Debian, this script installs missing packages. Otherwise it skips the tests that need them, and
 # the summary lists what to install. In CI, a missing package is an error.
@@ -79,8 +80,7 @@ docker_responds() { has docker && timeout 10 docker info >/dev/null 2>&1; }
 
 dockerd_pid=
 start_docker() {
-    is_root || return 1
-    has dockerd || apt_install docker.io || return 1
+    is_root && has dockerd || return 1
     dockerd --data-root "$TMPDIR/docker" >"$TMPDIR/dockerd.log" 2>&1 &
     dockerd_pid=$!
     for _ in $(seq 60); do
@@ -141,6 +141,8 @@ has moto_server || install_moto ||
 has vault || conda_install vault vault=2.0.1 ||
     missing "test(/^vault::|^(key_lifecycle|failures)::.*vault/) | ($kms_plans)" \
         "vault is missing (conda install -c conda-forge vault)"
+docker_responds || has dockerd || apt_install docker.io || true
+[ "$tier" != install ] || exit 0
 docker_responds || start_docker ||
     missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
         "no Docker daemon responds (on Debian, as root: apt-get install docker.io)"
