@@ -25,6 +25,9 @@ const STARVED_ABOVE: u64 = 50;
 /// If a thread waits for a CPU for more than this percentage of a sampling window, the host is considered busy, and
 /// that window is excluded from latency comparisons.
 const BUSY_ABOVE: u64 = 35;
+/// A busy period between two starved ones counts as starved if it is shorter than this. It is too short for the nodes to
+/// work off their backlog, so the requests in it time out too.
+const RESPITE_NS: u64 = 3 * WINDOW.as_nanos() as u64;
 /// A sampling window that lasts this long shows that keyquake itself was stopped, for example in a paused VM or a
 /// throttled control group. The delay counters don't advance during such a stop.
 const STOPPED_NS: u64 = 2 * WINDOW.as_nanos() as u64;
@@ -222,20 +225,24 @@ impl DelayWindows {
         };
         self.total_ns += length_ns;
         self.waited_ns += waited_ns;
-        for (above, periods) in [
-            (STARVED_ABOVE, &mut self.starved),
-            (BUSY_ABOVE, &mut self.busy),
-        ] {
-            if 100 * waited_ns > above * length_ns {
-                match periods.last_mut() {
-                    Some(last) if last.until_ns == window.from_ns => {
-                        last.until_ns = window.until_ns
-                    }
-                    _ => periods.push(window),
-                }
-            }
+        if 100 * waited_ns <= BUSY_ABOVE * length_ns {
+            return;
+        }
+        let busy_since_ns = extend(&mut self.busy, window, window.from_ns);
+        if 100 * waited_ns > STARVED_ABOVE * length_ns {
+            let since_ns = busy_since_ns.max(window.from_ns.saturating_sub(RESPITE_NS - 1));
+            extend(&mut self.starved, window, since_ns);
         }
     }
+}
+
+/// Adds a window to the last period if that lasted until at least `since_ns`, or else starts a new period. Returns the
+/// start of the period.
+fn extend(periods: &mut Vec<StarvedTime>, window: StarvedTime, since_ns: u64) -> u64 {
+    let continued = periods.pop_if(|last| last.until_ns >= since_ns);
+    let from_ns = continued.unwrap_or(window).from_ns;
+    periods.push(StarvedTime { from_ns, ..window });
+    from_ns
 }
 
 #[cfg(test)]
@@ -264,26 +271,38 @@ mod tests {
         assert!(!is_measured("trial", "'network-hold'"));
     }
 
-    #[test]
-    fn merges_consecutive_windows_above_a_threshold() {
+    /// Returns the starved and the busy periods of consecutive windows, in seconds. Each window is given by its length,
+    /// and its delay as a percentage of a second.
+    fn periods(samples: &[(u64, u64)]) -> [Vec<(u64, u64)>; 2] {
         const SECOND: u64 = 1_000_000_000;
         let mut windows = DelayWindows::default();
         let mut from_ns = 0;
-        // The last window is three times as long as it should be.
-        for (seconds, percent) in [(1, 0), (1, 95), (1, 85), (1, 40), (1, 10), (3, 0)] {
+        for (seconds, percent) in samples {
             let until_ns = from_ns + seconds * SECOND;
             windows.add(StarvedTime { from_ns, until_ns }, SECOND * percent / 100);
             from_ns = until_ns;
         }
-        let seconds = |periods: &[StarvedTime]| {
-            Vec::from_iter(
-                periods
-                    .iter()
-                    .map(|one| (one.from_ns / SECOND, one.until_ns / SECOND)),
-            )
+        let seconds = |one: &StarvedTime| (one.from_ns / SECOND, one.until_ns / SECOND);
+        [windows.starved, windows.busy].map(|periods| periods.iter().map(seconds).collect())
+    }
+
+    #[test]
+    fn merges_consecutive_windows_above_a_threshold() {
+        // The last window is three times as long as it should be.
+        let [starved, busy] = periods(&[(1, 0), (1, 95), (1, 85), (1, 40), (1, 10), (3, 0)]);
+        assert_eq!(starved, [(1, 3), (5, 8)]);
+        assert_eq!(busy, [(1, 4), (5, 8)]);
+    }
+
+    #[test]
+    fn only_a_short_and_busy_respite_counts_as_starved() {
+        let starved = |percents: &[u64]| {
+            let [starved, _] = periods(&Vec::from_iter(percents.iter().map(|one| (1, *one))));
+            starved
         };
-        assert_eq!(seconds(&windows.starved), [(1, 3), (5, 8)]);
-        assert_eq!(seconds(&windows.busy), [(1, 4), (5, 8)]);
+        assert_eq!(starved(&[40, 60, 45, 60, 40, 40, 60, 40]), [(1, 7)]);
+        assert_eq!(starved(&[60, 40, 40, 40, 60]), [(0, 1), (4, 5)]);
+        assert_eq!(starved(&[60, 20, 60]), [(0, 1), (2, 3)]);
     }
 
     #[test]
