@@ -118,6 +118,7 @@ impl GateSchedule {
             };
             let compared = (plan.comparisons.iter())
                 .filter(|one| regressions.is_empty() || !is_affected(one) && is_obvious(one))
+                .filter(|one| is_worth_comparing(one, plan.samples.role))
                 .filter_map(|one| for_comparison(one, slot));
             let own = (Self::for_plan(plan, slot, evidence.has_previous())).filter(|_| {
                 regressions.is_empty()
@@ -230,6 +231,12 @@ impl GateSchedule {
             _ => None,
         }
     }
+}
+
+/// Returns whether a comparison may get more trials. Under a superseded form, only those that block the release do: the
+/// chosen form compares the same symptoms, apart from those in its blind spots.
+fn is_worth_comparing(one: &SymptomComparison, role: PlanRole) -> bool {
+    role != PlanRole::Superseded || one.result >= ComparisonResult::Waived
 }
 
 /// Returns the trial that advances a comparison. The builds alternate, so that both see the same host load.

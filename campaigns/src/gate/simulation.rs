@@ -13,7 +13,7 @@ use super::decision::decide;
 use super::decision::tests::{compared_suite, decided, scope};
 use super::evidence::GateEvidence;
 use super::report::{Problem, ProblemKind};
-use super::samples::{BuildSample, PlanRole, PlanSamples};
+use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE};
 use super::session::GateWork;
 use crate::campaign::file::SUITE_ROUNDS;
@@ -237,6 +237,36 @@ fn intermittent_crashes_are_blocked() {
 fn every_plan_runs_before_any_comparison() {
     let (work, _) = Store::new(SUITE, 16).gate(SUITE.plans, usize::MAX);
     assert!(work.compared.iter().all(|plan| plan.candidate.len() == 1));
+}
+
+#[test]
+fn a_superseded_form_runs_only_for_comparisons_that_block() {
+    let needs_trial = |role, previous: [&[&str]; 3]| {
+        let mut evidence = GateEvidence::new(true, 1);
+        let position = evidence.add_plan(PlanSamples {
+            role,
+            ..PlanSamples::default()
+        });
+        let candidate: [&[&str]; 3] = [&["bug"], &[], &["bug"]];
+        for (side, trials) in [
+            (BuildSide::Candidate, candidate),
+            (BuildSide::Previous, previous),
+        ] {
+            for found in trials {
+                evidence.add_trial(position, side, BuildSample::of(&trial("", found)));
+            }
+        }
+        let mut schedule = GateSchedule {
+            slots: vec![PlanSlot::default()],
+            limit: Duration::from_secs(1),
+            optional_share: SUITE_OPTIONAL_SHARE,
+        };
+        schedule.start(&evidence, Duration::ZERO).is_some()
+    };
+    let old_bug: [&[&str]; 3] = [&["bug"], &[], &["bug"]];
+    assert!(needs_trial(PlanRole::Suite, old_bug));
+    assert!(!needs_trial(PlanRole::Superseded, old_bug));
+    assert!(needs_trial(PlanRole::Superseded, [&[]; 3]));
 }
 
 #[test]
