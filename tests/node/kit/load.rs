@@ -21,6 +21,10 @@ const DEFINITE: [&str; 3] = [
 ];
 /// The number of clients per node. Each has one put in flight at a time.
 const CLIENTS_PER_NODE: usize = 2;
+/// A client's pause after each write, so that requests do not queue up on a slow disk.
+const PAUSE: Duration = Duration::from_millis(2);
+/// The pause of a throttled client.
+const THROTTLED_PAUSE: Duration = Duration::from_millis(500);
 
 /// The outcomes of the writes.
 #[derive(Default)]
@@ -34,6 +38,8 @@ pub struct Outcome {
 pub struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
+    /// The clients are throttled while `done` is at least this value.
+    throttle_at: Arc<AtomicUsize>,
     clients: JoinSet<Outcome>,
 }
 
@@ -42,17 +48,31 @@ impl Load {
     pub fn start(lab: &Lab, nodes: usize, prefix: &str) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let done = Arc::new(AtomicUsize::new(0));
+        let throttle_at = Arc::new(AtomicUsize::new(usize::MAX));
         let mut clients = JoinSet::new();
         for client in 0..nodes * CLIENTS_PER_NODE {
             let url = format!("http://{}", lab.cluster.grpc(client % nodes));
             let name = format!("{prefix}-{client}");
-            clients.spawn(run(url, name, stop.clone(), done.clone()));
+            clients.spawn(run(
+                url,
+                name,
+                stop.clone(),
+                done.clone(),
+                throttle_at.clone(),
+            ));
         }
         Self {
             stop,
             done,
+            throttle_at,
             clients,
         }
+    }
+
+    /// Lets the clients make `count` more writes at full speed, and then throttles them until the next call.
+    pub fn throttle_after(&self, count: usize) {
+        let done = self.done.load(Ordering::Relaxed);
+        self.throttle_at.store(done + count, Ordering::Relaxed);
     }
 
     /// Waits until `count` more writes have been acknowledged.
@@ -79,7 +99,13 @@ impl Load {
     }
 }
 
-async fn run(url: String, name: String, stop: Arc<AtomicBool>, done: Arc<AtomicUsize>) -> Outcome {
+async fn run(
+    url: String,
+    name: String,
+    stop: Arc<AtomicBool>,
+    done: Arc<AtomicUsize>,
+    throttle_at: Arc<AtomicUsize>,
+) -> Outcome {
     let mut outcome = Outcome::default();
     let mut number = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -105,8 +131,8 @@ async fn run(url: String, name: String, stop: Arc<AtomicBool>, done: Arc<AtomicU
                 }
                 _ => break,
             }
-            // Limit the rate, so that requests do not queue up on a slow disk.
-            sleep(Duration::from_millis(2)).await;
+            let is_throttled = done.load(Ordering::Relaxed) >= throttle_at.load(Ordering::Relaxed);
+            sleep(if is_throttled { THROTTLED_PAUSE } else { PAUSE }).await;
         }
     }
     outcome

@@ -91,12 +91,15 @@ async fn live(mut lab: Lab, rounds: usize, busy: bool) {
         for round in 0..rounds {
             println!("{point}, round {round}");
             let load = busy.then(|| Load::start(&lab, 3, &format!("{point}-{round}")));
-            if let Some(load) = &load {
-                load.more(30).await;
-            }
             let leader = lab.leader().await;
             let follower = (leader + 1) % 3;
             for nodes in [&[follower][..], &[leader], &[0, 1, 2]] {
+                if let Some(load) = &load {
+                    // The kill interrupts a burst. At full speed throughout, each slow restart would add more data,
+                    // which would slow down the next one.
+                    load.throttle_after(50);
+                    load.more(10).await;
+                }
                 restart(&mut lab, nodes).await;
             }
             if let Some(load) = load {
