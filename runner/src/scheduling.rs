@@ -1,4 +1,4 @@
-//! Measures how long the nodes wait for a CPU, to determine when the store can't be blamed for being slow.
+//! Measures how long the nodes and clients wait for a CPU, to determine when the store can't be blamed for being slow.
 //!
 //! The host's overall load is not used, because it would also excuse a node that is sleeping or deadlocked. Such a node
 //! does not wait for a CPU, no matter how busy the host is. The kernel reports each thread's scheduling delay in
@@ -25,6 +25,9 @@ const STARVED_ABOVE: u64 = 50;
 /// If a thread waits for a CPU for more than this percentage of a sampling window, the host is considered busy, and
 /// that window is excluded from latency comparisons.
 const BUSY_ABOVE: u64 = 35;
+/// The delay of a client thread counts only if it waits this long for each time slice, on average. All clients share a
+/// few threads, so on any busy host these wait for most of the time, but too briefly to make a request time out.
+const CLIENT_SLICE_WAIT_NS: u64 = 10_000_000;
 /// A busy period between two starved ones counts as starved if it is shorter than this. It is too short for the nodes to
 /// work off their backlog, so the requests in it time out too.
 const RESPITE_NS: u64 = 3 * WINDOW.as_nanos() as u64;
@@ -87,7 +90,7 @@ pub fn unmeasured_load() -> Option<anyhow::Error> {
     KERNEL.warning()
 }
 
-/// Samples the scheduling delay of the nodes until it is dropped.
+/// Samples the scheduling delay of the nodes and clients until it is dropped.
 pub struct DelayWatch {
     windows: Arc<Mutex<DelayWindows>>,
     task: JoinHandle<()>,
@@ -123,20 +126,40 @@ impl Drop for DelayWatch {
 }
 
 async fn sample(running: Arc<RunningCluster>, windows: Arc<Mutex<DelayWindows>>) {
-    let mut before = node_delays(&running);
+    let (mut nodes_before, mut clients_before) = (node_delays(&running), client_delays());
     let mut from_ns = running.now_ns();
     loop {
         tokio::time::sleep(WINDOW).await;
-        let (now, until_ns) = (node_delays(&running), running.now_ns());
-        let waited_ns = longest_wait(&before, &now);
+        let (nodes, clients) = (node_delays(&running), client_delays());
+        let until_ns = running.now_ns();
+        let waited_ns = u64::max(
+            longest_wait(&nodes_before, &nodes, 0),
+            longest_wait(&clients_before, &clients, CLIENT_SLICE_WAIT_NS),
+        );
         let mut windows = windows.lock().unwrap_or_else(PoisonError::into_inner);
         windows.add(StarvedTime { from_ns, until_ns }, waited_ns);
-        (before, from_ns) = (now, until_ns);
+        (nodes_before, clients_before, from_ns) = (nodes, clients, until_ns);
     }
 }
 
-/// The total scheduling delay of each thread in nanoseconds, keyed by its directory in `/proc`.
-type Delays = HashMap<PathBuf, u64>;
+/// How long a thread has waited for a CPU, and how many time slices it has received.
+#[derive(Clone, Copy)]
+struct Delay {
+    total_ns: u64,
+    slices: u64,
+}
+
+/// The delay of each thread, keyed by its directory in `/proc`.
+type Delays = HashMap<PathBuf, Delay>;
+
+/// Returns the delays of the threads that run the clients. These have the name of the calling thread, because the
+/// sampler runs on the same runtime.
+///
+/// The clients can starve while the nodes get a CPU at once: nodes in control groups get their own share of the CPU
+/// time, whereas keyquake shares one with everything else in its group.
+fn client_delays() -> Delays {
+    own_delays(&[&read(Path::new("/proc/thread-self"), "comm")])
+}
 
 fn node_delays(running: &RunningCluster) -> Delays {
     let mut delays = own_delays(&io_threads(&running.plan));
@@ -190,10 +213,12 @@ fn read_delays(pid: u32, delays: &mut Delays) {
 }
 
 /// Returns a thread and its delay, or `None` if the thread has exited.
-fn with_delay(thread: PathBuf) -> Option<(PathBuf, u64)> {
+fn with_delay(thread: PathBuf) -> Option<(PathBuf, Delay)> {
     // The fields are the CPU time, the delay, and the number of time slices.
-    let delay_ns = read(&thread, "schedstat").split(' ').nth(1)?.parse().ok()?;
-    Some((thread, delay_ns))
+    let text = read(&thread, "schedstat");
+    let field = |index| text.split_whitespace().nth(index)?.parse().ok();
+    let (total_ns, slices) = (field(1)?, field(2)?);
+    Some((thread, Delay { total_ns, slices }))
 }
 
 fn read(thread: &Path, file: &str) -> String {
@@ -201,9 +226,15 @@ fn read(thread: &Path, file: &str) -> String {
 }
 
 /// Returns the longest time that any one thread waited between two samples. The sum over all threads would exceed the
-/// window even on a host with enough CPU time, because threads also wait for each other.
-fn longest_wait(before: &Delays, now: &Delays) -> u64 {
-    let wait = |(thread, total_ns): (&PathBuf, &u64)| total_ns.checked_sub(*before.get(thread)?);
+/// window even on a host with enough CPU time, because threads also wait for each other. Threads that waited less than
+/// `slice_wait_ns` per time slice are ignored.
+fn longest_wait(before: &Delays, now: &Delays, slice_wait_ns: u64) -> u64 {
+    let wait = |(thread, now): (&PathBuf, &Delay)| {
+        let before = before.get(thread)?;
+        let waited_ns = now.total_ns.checked_sub(before.total_ns)?;
+        let slices = now.slices.checked_sub(before.slices)?;
+        (waited_ns >= slices * slice_wait_ns).then_some(waited_ns)
+    };
     now.iter().filter_map(wait).max().unwrap_or(0)
 }
 
@@ -271,6 +302,41 @@ mod tests {
         assert!(!is_measured("trial", "'network-hold'"));
     }
 
+    #[test]
+    fn measures_every_worker_of_the_runtime() {
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .thread_name("client-worker")
+            .build()
+            .unwrap();
+        // A worker has its name only once it has started, so each of them must run a task.
+        let barrier = Arc::new(std::sync::Barrier::new(2));
+        let tasks = [barrier.clone(), barrier].map(|barrier| {
+            runtime.spawn(async move {
+                barrier.wait();
+                client_delays().len()
+            })
+        });
+        assert_eq!(tasks.map(|task| runtime.block_on(task).unwrap()), [2, 2]);
+    }
+
+    #[test]
+    fn a_client_starves_only_if_each_of_its_waits_is_long() {
+        const MS: u64 = 1_000_000;
+        let sample =
+            |total_ns, slices| Delays::from([(PathBuf::new(), Delay { total_ns, slices })]);
+        let wait = |slices: u64, slice_wait_ns| {
+            longest_wait(
+                &sample(100 * MS, 500),
+                &sample(1_000 * MS, 500 + slices),
+                slice_wait_ns,
+            )
+        };
+        assert_eq!(wait(35, CLIENT_SLICE_WAIT_NS), 900 * MS);
+        assert_eq!(wait(200, CLIENT_SLICE_WAIT_NS), 0);
+        assert_eq!(wait(200, 0), 900 * MS);
+    }
+
     /// Returns the starved and the busy periods of consecutive windows, in seconds. Each window is given by its length,
     /// and its delay as a percentage of a second.
     fn periods(samples: &[(u64, u64)]) -> [Vec<(u64, u64)>; 2] {
@@ -322,7 +388,7 @@ mod tests {
         read_delays(child.id(), &mut now);
         child.kill().unwrap();
         child.wait().unwrap();
-        assert_eq!((now.len(), longest_wait(&before, &now)), (1, 0));
+        assert_eq!((now.len(), longest_wait(&before, &now, 0)), (1, 0));
     }
 
     #[test]
