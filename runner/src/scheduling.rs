@@ -155,8 +155,8 @@ type Delays = HashMap<PathBuf, Delay>;
 /// Returns the delays of the threads that run the clients. These have the name of the calling thread, because the
 /// sampler runs on the same runtime.
 ///
-/// The clients can starve while the nodes get a CPU at once: nodes in control groups get their own share of the CPU
-/// time, whereas keyquake shares one with everything else in its group.
+/// The clients can starve while the nodes are scheduled immediately: nodes in control groups get their own share of
+/// the CPU time, whereas keyquake shares one with everything else in its group.
 fn client_delays() -> Delays {
     own_delays(&[&read(Path::new("/proc/thread-self"), "comm")])
 }
