@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::{Mutex as StdMutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Mutex;
+use tokio::sync::mpsc::{UnboundedSender, WeakUnboundedSender};
 
 use crate::cgroup::NodeResources;
 use crate::disk::{
@@ -21,7 +22,7 @@ use crate::network::{Capabilities, LinkRule, Network, NetworkError};
 use crate::proc::ThreadCensus;
 use crate::runtime::{Running, Runtime, RuntimeError};
 use crate::spec::NodeSpec;
-use crate::status::{Ending, NodeStatus};
+use crate::status::{Ending, NodeStatus, ProcessExit};
 use crate::write_trap::WriteTrap;
 
 use clocks::ActiveClockChange;
@@ -57,8 +58,6 @@ pub struct Cluster {
     kms: Option<Arc<Kms>>,
     nodes: Vec<Mutex<Node>>,
     ids: Vec<String>,
-    /// Notified on each start of the node at the same position.
-    started: Vec<Notify>,
     /// The intended state of the links, as set by faults.
     wanted: StdMutex<Matrix>,
 }
@@ -73,6 +72,7 @@ struct Node {
     /// The active clock change, if any.
     clocks: Option<ActiveClockChange>,
     trap: Weak<WriteTrap>,
+    subscriber: Option<WeakUnboundedSender<(u16, ProcessExit)>>,
 }
 
 impl Cluster {
@@ -93,7 +93,6 @@ impl Cluster {
         }
         Ok(Self {
             ids: specs.iter().map(|spec| spec.id.clone()).collect(),
-            started: specs.iter().map(|_| Notify::new()).collect(),
             wanted: StdMutex::new(Matrix::all_open(network.node_count())),
             nodes: specs
                 .into_iter()
@@ -105,6 +104,7 @@ impl Cluster {
                         exited: None,
                         clocks: None,
                         trap: Weak::new(),
+                        subscriber: None,
                     })
                 })
                 .collect(),
@@ -344,11 +344,20 @@ impl Cluster {
         self.runtime.liveness(self.id(node))
     }
 
-    /// Waits for a node's next start, even if that process exits immediately. Returns immediately if the node is up.
-    pub async fn wait_start(&self, node: u16) {
-        let started = self.started[usize::from(node)].notified();
-        if !self.status(node).is_up() {
-            started.await;
+    /// Sends the most recent process of each node to `subscriber`, with the node's position, and then each process that
+    /// starts until `subscriber` is dropped. This replaces any previous subscription.
+    pub async fn subscribe(&self, subscriber: &UnboundedSender<(u16, ProcessExit)>) {
+        for node in &self.nodes {
+            let mut node = node.lock().await;
+            node.subscriber = Some(subscriber.downgrade());
+            self.publish_process(&node);
+        }
+    }
+
+    fn publish_process(&self, node: &Node) {
+        let subscriber = node.subscriber.as_ref().and_then(|weak| weak.upgrade());
+        if let Some((subscriber, exit)) = subscriber.zip(self.runtime.exit(&node.spec.id)) {
+            let _ = subscriber.send((node.spec.index, exit));
         }
     }
 
@@ -417,7 +426,7 @@ impl Cluster {
         }
         let pid = self.runtime.start(&spec).await?;
         node.starts += 1;
-        self.started[usize::from(spec.index)].notify_waiters();
+        self.publish_process(node);
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
             // Failing to record the PID is harmless in most cases, because `heal` can usually find a node by its

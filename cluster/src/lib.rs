@@ -61,5 +61,5 @@ pub use runtime::{
     find_on_path,
 };
 pub use spec::{Launch, LaunchFile, NodeAddresses, NodeSpec, node_name};
-pub use status::{Ending, NodeStatus};
+pub use status::{Ending, NodeStatus, ProcessExit};
 pub use write_trap::{WriteTrap, WriteWatch};

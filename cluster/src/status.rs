@@ -5,6 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
+use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeStatus {
@@ -29,6 +30,26 @@ pub enum Ending {
     OutOfMemory,
     /// The exit status was lost.
     Unknown,
+}
+
+/// The exit of one process of a node. It keeps referring to that process after the node has restarted.
+#[derive(Clone, Debug)]
+pub struct ProcessExit(watch::Receiver<Option<Ending>>);
+
+impl ProcessExit {
+    /// Subscribes to the channel on which a runtime publishes the exit status of a process.
+    pub fn of(exited: &watch::Sender<Option<Ending>>) -> Self {
+        Self(exited.subscribe())
+    }
+
+    /// Waits for the process to exit. Returns immediately if it already has.
+    pub async fn wait(mut self) -> Ending {
+        let exited = self.0.wait_for(Option::is_some).await;
+        exited
+            .ok()
+            .and_then(|ended| *ended)
+            .unwrap_or(Ending::Unknown)
+    }
 }
 
 impl NodeStatus {

@@ -21,7 +21,7 @@ use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
 use super::evidence::{Evidence, without_keys};
-use super::exits::watch_exits;
+use super::exits::ExitWatch;
 use super::groups::keep_leaders;
 use super::overtime::overtime;
 use super::probe::Probe;
@@ -121,6 +121,7 @@ async fn phases(
     let requests = evidence.as_ref().map(Evidence::requests);
     let running = Arc::new(RunningCluster::new(environment, cluster, requests));
     let delays = DelayWatch::start(running.clone());
+    let mut exits = ExitWatch::start(running.clone()).await;
     ensure!(
         running.place_leaders(running.plan.cluster.leaders).await,
         "failed to move the Raft group leaders to their assigned nodes; see the node logs"
@@ -173,6 +174,9 @@ async fn phases(
         None => FINAL_READS_TIMEOUT,
     };
     environment.info.ended_early = early.cause().or(found);
+    // A node that is still down has either been reported or has a reason, such as a fault that could not be healed, and
+    // may exit again for that reason.
+    exits.ignore_later_starts();
     repair(environment, &running).await?;
     // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
     // ignored, since the reads themselves reveal a group that has no leader.
@@ -193,6 +197,7 @@ async fn phases(
     }
     scripts.run(&setup, Pass::AfterFaults).await?;
     let settled = wait_for_catch_up(&running).await;
+    exits.finish().await;
     let host_load = delays.load();
     report_starvation(&running, &host_load);
     let known = EvidenceIndex {
@@ -261,7 +266,6 @@ async fn main_phase(
 ) -> anyhow::Result<(RunSummary, EarlyEnd)> {
     let watches = [
         tokio::spawn(report_progress(running.clone())),
-        tokio::spawn(watch_exits(running.clone())),
         tokio::spawn(keep_leaders(running.clone())),
         tokio::spawn(running.clone().watch_snapshots()),
     ];

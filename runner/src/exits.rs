@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use elle_rs::history::{Event, ExitEvent};
-use futures_util::future::join_all;
-use keyquake_cluster::{Ending, LogTail, NodeStatus};
+use keyquake_cluster::{Ending, LogTail, NodeStatus, ProcessExit};
 use keyquake_operator::{ExitReason, is_go_segfault};
 use keyquake_record::{EventFacts, ExitFacts};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::exit_reason::{self, exit_log};
@@ -37,54 +39,90 @@ struct NodeStall {
 }
 
 /// Records in the history every node exit and stall that no fault explains.
-pub async fn watch_exits(running: Arc<RunningCluster>) {
-    let nodes = 0..running.cluster.node_count();
-    join_all(nodes.map(|node| running.watch_exits_of(node))).await;
+///
+/// Each process has its own task, so an exit is not missed even if the node has restarted by the time that task runs.
+pub struct ExitWatch {
+    subscription: Option<UnboundedSender<(u16, ProcessExit)>>,
+    finished: watch::Sender<bool>,
+    task: JoinSet<()>,
+}
+
+impl ExitWatch {
+    /// Starts to watch the current process of each node, even if it has already exited, and all later ones.
+    pub async fn start(running: Arc<RunningCluster>) -> Self {
+        let (subscription, mut started) = unbounded_channel();
+        running.cluster.subscribe(&subscription).await;
+        let (finished, is_finished) = watch::channel(false);
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let mut watches = JoinSet::new();
+            while let Some((node, exit)) = started.recv().await {
+                let (running, is_finished) = (running.clone(), is_finished.clone());
+                watches.spawn(async move { running.watch_process(node, exit, is_finished).await });
+            }
+            watches.join_all().await;
+        });
+        Self {
+            subscription: Some(subscription),
+            finished,
+            task,
+        }
+    }
+
+    /// Ignores the processes that start from now on. Those that have already started are still watched.
+    pub fn ignore_later_starts(&mut self) {
+        self.subscription = None;
+    }
+
+    /// Stops watching, and waits until all exits so far are in the history.
+    pub async fn finish(mut self) {
+        self.ignore_later_starts();
+        self.finished.send_replace(true);
+        self.task.join_all().await;
+    }
 }
 
 impl RunningCluster {
-    /// Watches one node. Returns when the history is closed.
-    async fn watch_exits_of(&self, node: u16) {
-        loop {
-            self.cluster.wait_start(node).await;
-            let exit_status = tokio::select! {
-                exit_status = self.cluster.wait_exit(node) => exit_status,
-                still = self.wait_for_stall(node) => {
-                    let is_explained = self.has_active_fault(node) || self.is_explained(node).await;
-                    if !is_explained && !self.report_exit(node, still.how, None, still.reason) {
-                        return;
-                    }
-                    // If the process exits later, that is part of the same stall and is not reported again.
-                    if self.cluster.wait_exit(node).await.is_err() {
-                        return;
-                    }
-                    continue;
+    /// Watches one process until it exits or stalls. If it exits after a stall, that is not reported again.
+    async fn watch_process(
+        &self,
+        node: u16,
+        exit: ProcessExit,
+        mut is_finished: watch::Receiver<bool>,
+    ) {
+        let finished = async { drop(is_finished.wait_for(|finished| *finished).await) };
+        tokio::select! {
+            biased;
+            exit_status = exit.wait() => self.check_exit(node, exit_status).await,
+            stall = self.wait_for_stall(node) => {
+                if !self.has_active_fault(node) && !self.is_explained(node).await {
+                    self.report_exit(node, stall.how, None, stall.reason);
                 }
-            };
-            let Ok(exit_status) = exit_status else {
-                return;
-            };
-            let faults = self.active.now();
-            let fault_explains = |cause| {
-                let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
-                of_node.any(|fault| (fault.kind.explains)(cause))
-            };
-            let is_by_fault = fault_explains(exit_status);
-            // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go binaries
-            // use the same exit code for both, so only the log distinguishes them.
-            let may_hide_segfault = exit_status == GO_PANIC && !fault_explains(SEGFAULT);
-            if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
-                continue;
             }
-            let log = exit_log(&self.specs[usize::from(node)], exit_status).await;
-            if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text)) {
-                continue;
-            }
-            let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
-            if !self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason) {
-                return;
-            }
+            () = finished => {}
         }
+    }
+
+    /// Reports an exit, unless a fault or an operator step explains it.
+    async fn check_exit(&self, node: u16, exit_status: Ending) {
+        let faults = self.active.now();
+        let fault_explains = |cause| {
+            let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
+            of_node.any(|fault| (fault.kind.explains)(cause))
+        };
+        let is_by_fault = fault_explains(exit_status);
+        // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go binaries use
+        // the same exit code for both, so only the log distinguishes them.
+        let may_hide_segfault = exit_status == GO_PANIC && !fault_explains(SEGFAULT);
+        if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
+            return;
+        }
+        let log = exit_log(&self.specs[usize::from(node)], exit_status).await;
+        if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text)) {
+            return;
+        }
+        let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
+        self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason);
     }
 
     /// Returns whether an active fault targets the node.
@@ -151,14 +189,14 @@ impl RunningCluster {
         self.rollout.explains(node)
     }
 
-    /// Records an exit in the history, with the log line that explains it. Returns `false` if the history is closed.
+    /// Records an exit in the history, with the log line that explains it.
     fn report_exit(
         &self,
         node: u16,
         how: &str,
         exit_status: Option<Ending>,
         reason: Option<ExitReason>,
-    ) -> bool {
+    ) {
         if let Some(requests) = &self.requests {
             requests.finding(format!("{} {how}", self.cluster.id(node)));
         }
@@ -187,9 +225,10 @@ impl RunningCluster {
                 ending: exit_status,
             })
         };
-        self.recorder
-            .record_with_facts(EventFacts::Exit(facts), event)
-            .is_ok()
+        // If the history cannot be written, closing it reports the error.
+        let _ = self
+            .recorder
+            .record_with_facts(EventFacts::Exit(facts), event);
     }
 }
 

@@ -1,14 +1,17 @@
 //! Runs that are terminated early, by Ctrl-C or by a `kill -9` of keyquake.
 
 use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 /// Starts a long run and waits until its clients are sending operations.
-fn start_long_run(scene: &Scene) -> Child {
+fn start_long_run(scene: &Scene, options: &[&str]) -> Child {
     let mut command = scene.keyquake(&["run", "--seed", "4", "--time", "60s"]);
     let mut child = command
+        .args(options)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -22,7 +25,7 @@ fn start_long_run(scene: &Scene) -> Child {
 #[test]
 fn ctrl_c_checks_the_partial_history() {
     let scene = Scene::new();
-    let mut child = start_long_run(&scene);
+    let mut child = start_long_run(&scene, &[]);
     signal(&child, "-INT");
     // Drain the rest of stderr, so that a full pipe cannot block the process.
     let rest = child
@@ -42,9 +45,30 @@ fn ctrl_c_checks_the_partial_history() {
 }
 
 #[test]
+fn a_node_that_exits_as_the_run_ends_is_reported() {
+    let scene = Scene::new();
+    let child = start_long_run(&scene, &["--faults", "none"]);
+    let run_dir = scene.run_dir();
+    let log = std::fs::read_to_string(run_dir.join("logs/n3.log")).expect("the log of n3");
+    let (_, rest) = log.split_once(" as pid ").expect("n3 has started");
+    let (pid, _) = rest.split_once(',').expect("a PID");
+    kill(Pid::from_raw(pid.parse().expect("a PID")), Signal::SIGKILL).expect("n3 is running");
+    signal(&child, "-INT");
+    let output = CommandOutput::of(child.wait_with_output().expect("keyquake exits"));
+    assert_eq!(output.code, 1, "{}", output.stdout);
+    let findings = scene.run(&["findings", "--json"]).json();
+    let mut findings = findings.as_array().expect("a list").iter();
+    assert!(
+        findings.any(|finding| finding["sighting"]["anomaly"] == "exit"),
+        "{}",
+        output.stdout
+    );
+}
+
+#[test]
 fn a_killed_run_leaves_no_processes_and_can_be_checked() {
     let scene = Scene::new();
-    let mut child = start_long_run(&scene);
+    let mut child = start_long_run(&scene, &[]);
     let nodes = leftovers(scene.dir.path());
     assert!(nodes.len() >= 3, "the nodes are up: {nodes:?}");
     signal(&child, "-KILL");

@@ -19,7 +19,7 @@ use crate::cgroup::NodeResources;
 use crate::journal::Undo;
 use crate::proc::ThreadCensus;
 use crate::spec::NodeSpec;
-use crate::status::{Ending, NodeStatus};
+use crate::status::{Ending, NodeStatus, ProcessExit};
 pub use checks::{check_directory, find_on_path};
 pub use clocks::{ClockCommand, ClockState, control_clocks_of_others};
 pub use log::{LINE_BYTES_MAX, NodeLog};
@@ -124,8 +124,18 @@ pub trait Runtime: Send + Sync {
         }
     }
 
+    /// Returns the exit of the node's most recent process, or `None` if the node was never started.
+    fn exit(&self, node: &str) -> Option<ProcessExit>;
+
     /// Waits for the node to exit. Returns immediately if it already has.
-    async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError>;
+    async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError> {
+        let exit = self.exit(node).ok_or_else(|| RuntimeError::NotUp {
+            node: node.to_owned(),
+            done: "waited for",
+            status: NodeStatus::NeverStarted,
+        })?;
+        Ok(exit.wait().await)
+    }
 
     /// Changes or restores the clocks of a node's processes.
     async fn control_clocks(

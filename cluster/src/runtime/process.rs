@@ -32,7 +32,7 @@ use crate::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use crate::network::Network;
 use crate::proc::{self, ThreadCensus};
 use crate::spec::NodeSpec;
-use crate::status::{Ending, NodeStatus};
+use crate::status::{Ending, NodeStatus, ProcessExit};
 
 const SIGKILL: i32 = Signal::SIGKILL as i32;
 
@@ -258,7 +258,7 @@ impl Runtime for ProcessRuntime {
             Err(Errno::ESRCH) => {
                 // The node has just exited by itself. Wait for its exit status so that the error can include it.
                 let limit = Duration::from_secs(EFFECT_SECONDS);
-                let _ = tokio::time::timeout(limit, process.end()).await;
+                let _ = tokio::time::timeout(limit, process.exit().wait()).await;
                 Err(RuntimeError::NotUp {
                     node: node.to_owned(),
                     done,
@@ -340,14 +340,8 @@ impl Runtime for ProcessRuntime {
         read.map_err(grouped(node, "read the limits of"))
     }
 
-    async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError> {
-        let never = || RuntimeError::NotUp {
-            node: node.to_owned(),
-            done: "waited for",
-            status: NodeStatus::NeverStarted,
-        };
-        let process = self.process(node).ok_or_else(never)?;
-        process.end().await.ok_or_else(never)
+    fn exit(&self, node: &str) -> Option<ProcessExit> {
+        self.process(node).map(|process| process.exit())
     }
 }
 
@@ -436,9 +430,8 @@ impl NodeProcess {
             .map_or(NodeStatus::Running { pid }, NodeStatus::Exited)
     }
 
-    async fn end(&self) -> Option<Ending> {
-        let mut exit_rx = self.exited.subscribe();
-        *exit_rx.wait_for(Option::is_some).await.ok()?
+    fn exit(&self) -> ProcessExit {
+        ProcessExit::of(&self.exited)
     }
 }
 

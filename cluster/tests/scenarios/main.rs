@@ -35,6 +35,7 @@ const ANYWHERE: &[Scenario] = &[
     ("namespace_survives_node_restart", nodes::namespace_survives),
     ("start_kill_stop_restart", nodes::lifecycle),
     ("exit_is_detected_and_logged", nodes::own_end),
+    ("late_subscriber_sees_every_exit", nodes::late_subscriber),
     ("freeze_and_thaw", nodes::frozen),
     ("pause_stops_every_thread", nodes::pause),
     (

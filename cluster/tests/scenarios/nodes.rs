@@ -118,6 +118,33 @@ pub fn lifecycle() {
     });
 }
 
+pub fn late_subscriber() {
+    let kind = loopback();
+    block_on(async {
+        let fixture = Fixture::new(&kind, 2, launch_shell(SLEEP)).await;
+        let cluster = &fixture.cluster;
+        cluster.start(0).await.unwrap();
+        cluster.kill(0).await.unwrap();
+        let (subscription, mut started) = tokio::sync::mpsc::unbounded_channel();
+        cluster.subscribe(&subscription).await;
+        for code in [2, 3] {
+            let mut spec = cluster.spec(0).await.unwrap();
+            spec.launch = launch_shell(&format!("exit {code}"));
+            cluster.restart(0, spec).await.unwrap();
+            cluster.wait_exit(0).await.unwrap();
+        }
+        drop(subscription);
+        cluster.start_all().await.unwrap();
+
+        for expected in [Ending::Signal(9), Ending::Code(2), Ending::Code(3)] {
+            let (node, exit) = started.recv().await.unwrap();
+            assert_eq!((node, exit.wait().await), (0, expected));
+        }
+        assert!(started.recv().await.is_none());
+        fixture.end().await;
+    });
+}
+
 pub fn own_end() {
     let kind = loopback();
     block_on(async {

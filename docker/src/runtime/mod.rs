@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use keyquake_cluster::{
-    ClockCommand, ClockState, EFFECT_SECONDS, Ending, NodeLog, NodeResources, NodeSpec, NodeStatus,
-    Running, Runtime, RuntimeError, ThreadCensus, check_directory, done_by,
+    ClockCommand, ClockState, EFFECT_SECONDS, NodeLog, NodeResources, NodeSpec, NodeStatus,
+    ProcessExit, Running, Runtime, RuntimeError, ThreadCensus, check_directory, done_by,
 };
 use nix::sys::signal::Signal;
 
@@ -247,7 +247,7 @@ impl Runtime for ContainerRuntime {
         }
         // The container has just exited by itself. Wait for its exit status so that the error can include it.
         let limit = Duration::from_secs(EFFECT_SECONDS);
-        let _ = tokio::time::timeout(limit, container.end()).await;
+        let _ = tokio::time::timeout(limit, container.exit().wait()).await;
         Err(RuntimeError::NotUp {
             node: node.to_owned(),
             done,
@@ -314,13 +314,7 @@ impl Runtime for ContainerRuntime {
         self.read_allowance(node).await
     }
 
-    async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError> {
-        let never = || RuntimeError::NotUp {
-            node: node.to_owned(),
-            done: "waited for",
-            status: NodeStatus::NeverStarted,
-        };
-        let container = self.container(node).ok_or_else(never)?;
-        container.end().await.ok_or_else(never)
+    fn exit(&self, node: &str) -> Option<ProcessExit> {
+        self.container(node).map(|container| container.exit())
     }
 }

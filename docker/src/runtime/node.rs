@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
-use keyquake_cluster::{Ending, LINE_BYTES_MAX, NodeLog};
+use keyquake_cluster::{Ending, LINE_BYTES_MAX, NodeLog, ProcessExit};
 use tokio::sync::watch;
 
 use crate::engine::{ContainerState, Engine, Output};
@@ -52,9 +52,8 @@ impl NodeContainer {
         *self.exited.borrow()
     }
 
-    pub(super) async fn end(&self) -> Option<Ending> {
-        let mut exit_rx = self.exited.subscribe();
-        *exit_rx.wait_for(Option::is_some).await.ok()?
+    pub(super) fn exit(&self) -> ProcessExit {
+        ProcessExit::of(&self.exited)
     }
 
     /// Waits for the container to exit and publishes its exit status. Keeps retrying if the daemon restarts.
