@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use keyquake_record::{PROCESS_STARTED, node_output, node_position, read_node_log};
+use keyquake_record::{LogLevel, PROCESS_STARTED, node_output, node_position, read_node_log};
 
 use crate::log_template::{json_message, log_template};
 
-/// The maximum number of words in a logger's prefix, including the level.
-const PREFIX_WORDS_MAX: usize = 5;
 /// A warning counts as an error if it contains one of these.
 const FAILURES: [&str; 8] = [
     "error",
@@ -105,7 +103,7 @@ pub fn parse(node: u16, log: &str) -> Vec<ProcessLog> {
         else {
             continue;
         };
-        if level == Level::Info && !is_snapshot_installation(&text) {
+        if level == LogLevel::Info && !is_snapshot_installation(&text) {
             continue;
         }
         if is_dropped_append(output) {
@@ -121,7 +119,7 @@ pub fn parse(node: u16, log: &str) -> Vec<ProcessLog> {
             template: log_template(&masked),
             is_specific: is_specific(level, &masked),
         };
-        if level == Level::Info {
+        if level == LogLevel::Info {
             process.snapshots.push(message);
         } else if seen.insert((message.template.clone(), message.is_specific)) {
             process.problems.push(message);
@@ -145,13 +143,13 @@ pub fn error_message(line: &str) -> Option<String> {
     Some(without_values(&message)).filter(|message| is_specific(level, message))
 }
 
-fn is_specific(level: Level, message: &str) -> bool {
+fn is_specific(level: LogLevel, message: &str) -> bool {
     // A path may contain any word.
     let text = Vec::from_iter(message.split(' ').filter(|word| !word.contains('/')))
         .join(" ")
         .to_lowercase();
     let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
-    let is_error = level == Level::Error || level == Level::Warning && has(&FAILURES);
+    let is_error = level >= LogLevel::Error || level == LogLevel::Warning && has(&FAILURES);
     is_error && !has(&EFFECTS)
 }
 
@@ -166,38 +164,12 @@ fn is_snapshot_installation(message: &str) -> bool {
             .any(|verb| message.to_lowercase().contains(verb))
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Level {
-    Info,
-    Warning,
-    Error,
-}
-
-impl Level {
-    fn parse(word: &str) -> Option<Level> {
-        let name = word
-            .trim_start_matches("level=")
-            .trim_matches(['[', ']', ':']);
-        match name.to_ascii_lowercase().as_str() {
-            "i" | "inf" | "info" | "dbg" | "debug" | "trc" | "trace" => Some(Level::Info),
-            "w" | "wrn" | "warn" | "warning" => Some(Level::Warning),
-            "e" | "err" | "error" | "ftl" | "fatal" => Some(Level::Error),
-            _ => None,
-        }
-    }
-}
-
-fn level_and_message(line: &str) -> Option<(Level, String)> {
-    let (level, message) = if let Some(message) = json_message(line) {
-        let fields: serde_json::Value = serde_json::from_str(line).ok()?;
-        (Level::parse(fields["level"].as_str()?)?, message)
+fn level_and_message(line: &str) -> Option<(LogLevel, String)> {
+    let (level, text) = LogLevel::split(line)?;
+    let message = if text == line {
+        json_message(line)?
     } else {
-        let mut words = line.split_whitespace();
-        let level = words
-            .by_ref()
-            .take(PREFIX_WORDS_MAX)
-            .find_map(Level::parse)?;
-        (level, Vec::from_iter(words).join(" "))
+        Vec::from_iter(text.split_whitespace()).join(" ")
     };
     // Structured loggers append stack traces after an escaped line break.
     Some((level, message.split("\\n").next()?.to_owned()))

@@ -15,6 +15,7 @@ mod evidence;
 mod facts;
 mod finding_facts;
 pub mod legacy;
+mod log_level;
 mod node;
 mod node_log;
 mod object_entry;
@@ -50,6 +51,7 @@ pub use facts::{
     UnrecoveredNode, facts_line, facts_path,
 };
 pub use finding_facts::{FindingFacts, ReaderRole};
+pub use log_level::LogLevel;
 pub use node::node_position;
 pub use node_log::{PROCESS_STARTED, last_error, node_output, read_node_log, reports_panic};
 pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 /// The marker that keyquake writes to the log when it starts a process.
 pub const PROCESS_STARTED: &str = " --- started ";
-/// The ways in which common loggers mark an error.
+/// The ways in which common loggers mark an error. Released finding IDs depend on this list, so it is not `LogLevel`.
 const ERROR_LEVELS: [&str; 7] = [
     "ERROR",
     "FATAL",

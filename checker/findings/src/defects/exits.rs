@@ -205,7 +205,11 @@ fn message(line: &str) -> String {
     let line = json_message(line).unwrap_or_else(|| line.to_owned());
     let words = line.split_whitespace().skip_while(|word| {
         let is_tag = word.starts_with('[') && word.ends_with(']');
-        is_tag || is_of_logger(word) || word.starts_with(|first: char| first.is_ascii_digit())
+        let is_letter_level = ["C", "E", "W", "N", "I", "|"].contains(word) && line.contains(" | ");
+        is_tag
+            || is_letter_level
+            || is_of_logger(word)
+            || word.starts_with(|first: char| first.is_ascii_digit())
     });
     Vec::from_iter(words).join(" ")
 }

@@ -1,18 +1,21 @@
 //! Finds the log line that explains why a node's last process exited. This must work for any store, so it searches
-//! for common keywords.
+//! for common log levels and keywords.
 
 use std::time::Duration;
 
 use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::Context;
-use keyquake_record::{PROCESS_STARTED, node_output, read_node_log, reports_panic};
+use keyquake_record::{LogLevel, PROCESS_STARTED, node_output, read_node_log, reports_panic};
 
 /// How long a process's final output may take to reach the log after the process exits.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-/// Keywords that mark the reason for an exit without a panic, most informative first.
-const EXIT_KEYWORDS: [&[&str]; 2] = [
-    &["fatal", "[ftl]"],
-    &["error", "[err]", "can't", "cannot", "failed"],
+/// The levels and keywords that mark the reason for an exit without a panic, most informative first.
+const EXIT_MARKERS: [(LogLevel, &[&str]); 2] = [
+    (LogLevel::Fatal, &["fatal", "[ftl]"]),
+    (
+        LogLevel::Error,
+        &["error", "[err]", "can't", "cannot", "failed"],
+    ),
 ];
 
 pub(super) async fn of_node(context: &Context<'_>, node: u16) -> Option<String> {
@@ -55,15 +58,26 @@ pub fn find_exit_line(log: &str) -> Option<&str> {
         .filter_map(node_output)
         .filter(|line| !line.is_empty())
         .collect();
-    let has = |line: &str, needles: &[&str]| {
-        let line = line.to_lowercase();
-        needles.iter().any(|needle| line.contains(needle))
-    };
+    let mut candidates = Vec::from_iter(
+        lines
+            .into_iter()
+            .map(|line| (line, LogLevel::split(line).map(|(level, _)| level))),
+    );
+    // A process continues after a routine line, whatever that says. The final line is an exception, because Go's
+    // `log.Fatal` writes at the info level if the store uses `slog`.
+    let last = candidates.pop()?;
+    candidates.retain(|(_, level)| *level != Some(LogLevel::Info));
+    candidates.push(last);
     // The lines after a panic are only its stack trace.
-    let first = lines.iter().find(|line| reports_panic(line));
-    let last = |needles: &&[&str]| lines.iter().rfind(|line| has(line, needles));
-    let found = first.or_else(|| EXIT_KEYWORDS.iter().find_map(last));
-    found.or(lines.last()).copied()
+    let panic = candidates.iter().find(|(line, _)| reports_panic(line));
+    let last_with = |(marker, keywords): &(LogLevel, &[&str])| {
+        candidates.iter().rfind(|(line, level)| {
+            let line = line.to_lowercase();
+            *level == Some(*marker) || keywords.iter().any(|keyword| line.contains(keyword))
+        })
+    };
+    let found = panic.or_else(|| EXIT_MARKERS.iter().find_map(last_with));
+    Some(found.unwrap_or(&last).0)
 }
 
 /// Checks whether the log of a process contains the line that the Go runtime prints for a segmentation fault.
@@ -118,6 +132,30 @@ mod tests {
                     "  1.0 --- started n1\n  1.1 err {harmless}\n  1.2 err {reason}\n  1.3 err bye\n"
                 );
                 assert_eq!(find_exit_line(&log), Some(reason), "{harmless}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_level_of_a_line_outranks_its_words() {
+        for routine in [
+            "2027-01-03 15:52:39.3 N | etcdmain: failed to detect default host",
+            "[7] 2027/01/03 15:52:39.3 [INF] recovered from a panic",
+            r#"{"level":"info","msg":"no fatal errors"}"#,
+            "I0103 15:52:39.3 7 main.go:9] cannot preallocate",
+        ] {
+            for ending in [
+                &["2027-01-03 15:52:39.4 C | etcdmain: wal: too large"][..],
+                &["2027-01-03 15:52:39.4 C | no key", "error: shutting down"],
+                &["2027-01-03 15:52:39.4 E | no key", routine, "bye"],
+                &["F0103 15:52:39.4 7 main.go:9] no key", "goroutine 1"],
+                &["time=2027-01-03T15:52:39Z level=INFO msg=\"no key\""],
+                &["no key"],
+            ] {
+                let lines = std::iter::once(&routine).chain(ending);
+                let output = String::from_iter(lines.map(|line| format!("  1.1 err {line}\n")));
+                let log = format!("  1.0 --- started n1\n{output}");
+                assert_eq!(find_exit_line(&log), Some(ending[0]), "{routine}");
             }
         }
     }

@@ -186,6 +186,15 @@ fn outages_keep_their_released_ids() {
 }
 
 #[test]
+fn a_title_omits_a_one_letter_level() {
+    let line = "2027-01-03 15:52:39.335224 C | etcdmain: wal: max entry size limit exceeded";
+    assert_eq!(
+        occurrences(&[exit("n1", 3, line)])[0].title(),
+        "Node fails: etcdmain: wal: max entry size limit exceeded"
+    );
+}
+
+#[test]
 fn a_shortened_error_shows_where_numbers_were() {
     let line = "ERROR the log entry cannot be decoded, so the node stops applying entries index=1685 \
                 err=\"decode entry: got 9 bytes, want >= 34";
