@@ -72,6 +72,7 @@ struct Node {
     /// The active clock change, if any.
     clocks: Option<ActiveClockChange>,
     trap: Weak<WriteTrap>,
+    /// Kept under the node's lock, so that a process that starts during [`Cluster::subscribe`] is sent exactly once.
     subscriber: Option<WeakUnboundedSender<(u16, ProcessExit)>>,
 }
 

@@ -57,6 +57,10 @@ impl ExitWatch {
         task.spawn(async move {
             let mut watches = JoinSet::new();
             while let Some((node, exit)) = started.recv().await {
+                // A crash loop starts thousands of processes, and a finished task holds its memory until it is joined.
+                while let Some(finished) = watches.try_join_next() {
+                    finished.expect("watching a process does not panic");
+                }
                 let (running, is_finished) = (running.clone(), is_finished.clone());
                 watches.spawn(async move { running.watch_process(node, exit, is_finished).await });
             }
