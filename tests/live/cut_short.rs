@@ -48,10 +48,9 @@ fn ctrl_c_checks_the_partial_history() {
 fn a_node_that_exits_as_the_run_ends_is_reported() {
     let scene = Scene::new();
     let child = start_long_run(&scene, &["--faults", "none"]);
-    let run_dir = scene.run_dir();
-    let log = std::fs::read_to_string(run_dir.join("logs/n3.log")).expect("the log of n3");
-    let (_, rest) = log.split_once(" as pid ").expect("n3 has started");
-    let (pid, _) = rest.split_once(',').expect("a PID");
+    let processes = leftovers(scene.dir.path());
+    let node = processes.iter().find(|one| one.contains(" --raftId=n3 "));
+    let (pid, _) = node.and_then(|one| one.split_once(':')).expect("n3 is up");
     kill(Pid::from_raw(pid.parse().expect("a PID")), Signal::SIGKILL).expect("n3 is running");
     signal(&child, "-INT");
     let output = CommandOutput::of(child.wait_with_output().expect("keyquake exits"));
