@@ -101,12 +101,12 @@ pub fn harm_under_another_form_is_not_forgotten(cli: &FakeCli) {
 }
 
 pub fn a_plan_that_misses_its_situation_does_not_count(cli: &FakeCli) {
-    write_gate(cli, "torn-write", "valid", "valid");
+    write_gate(cli, "membership", "valid", "valid");
     let gate = cli.run(GATE);
     let report = gate.json();
     assert_eq!(
         (gate.code, blind_spots(&report)),
-        (3, vec!["Node recovered from a torn last log record"])
+        (3, vec!["Member joined a cluster that has data"])
     );
     assert_eq!(report["plans"][0]["result"], "not-tested");
 }
