@@ -186,6 +186,22 @@ pub struct WorkloadStats {
     pub contended: u64,
 }
 
+impl WorkloadStats {
+    /// Adds the counts of another workload, which has its own keys and clients.
+    pub(crate) fn add(&mut self, other: &WorkloadStats) {
+        self.invoked += other.invoked;
+        self.ok += other.ok;
+        self.fail += other.fail;
+        self.info += other.info;
+        self.open += other.open;
+        self.ok_reads += other.ok_reads;
+        self.ok_writes += other.ok_writes;
+        self.keys += other.keys;
+        self.concurrency = self.concurrency.max(other.concurrency);
+        self.contended += other.contended;
+    }
+}
+
 /// The number of faults in each state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultStats {

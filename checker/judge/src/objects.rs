@@ -57,6 +57,7 @@ pub struct ObjectHistory {
 pub struct ObjectVerdicts {
     /// The verdicts. Some are for invariants that are also checked on the main history.
     pub invariants: Vec<InvariantVerdict>,
+    /// The sums over the workloads of each name.
     pub stats: BTreeMap<String, WorkloadStats>,
     pub(crate) service: Service,
 }
@@ -174,11 +175,12 @@ impl ObjectHistory {
         verdicts
             .invariants
             .extend(survey.malformed.verdict(Some(&self.name)));
+        let total = verdicts.stats.entry(self.workload.to_owned()).or_default();
+        total.add(&survey.stats);
         let stats = BTreeMap::from([(self.workload.to_owned(), survey.stats)]);
         verdicts
             .invariants
             .extend(nonempty::too_few(&stats, expectations));
-        verdicts.stats.extend(stats);
         let unreadable = unreadable::of_objects(&self.path, &context.timeline, expectations)?;
         verdicts
             .invariants

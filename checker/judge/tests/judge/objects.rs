@@ -84,6 +84,20 @@ pub fn lines(operations: &[(&str, &str, &str, &str)]) -> String {
 }
 
 #[test]
+fn adds_up_the_statistics_of_workloads_with_the_same_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let add = ("add", "1", "ok", r#""value":true"#);
+    let read = ("read", "null", "ok", r#""value":[1]"#);
+    let histories = [("2", &[add, read][..]), ("3", &[add, read, read])].map(|(name, all)| {
+        let path = directory.path().join(name).with_extension("jsonl");
+        fs::write(&path, lines(all)).unwrap();
+        history("set", &path, "numbers")
+    });
+    let stats = &check_objects(&histories, &[START], &expectations()).stats["numbers"];
+    assert_eq!((stats.ok, stats.ok_reads, stats.ok_writes), (5, 3, 2));
+}
+
+#[test]
 fn each_model_detects_violations_and_names_the_file() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("2.jsonl");
