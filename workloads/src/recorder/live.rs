@@ -22,7 +22,7 @@ pub struct Live {
 pub struct WorkloadLive {
     /// The number of operations that took effect.
     pub ok: u64,
-    /// How many of them were writes.
+    /// How many of them were writes, not counting compare-and-set mismatches.
     pub ok_writes: u64,
     /// The number of operations that definitely did not take effect.
     pub fail: u64,
@@ -144,7 +144,9 @@ pub(super) struct Counters {
 }
 
 struct Workload {
+    /// Includes the `mismatches`.
     ok_writes: u64,
+    mismatches: u64,
     open: u64,
     kinds: Vec<(OpName, [u64; 3], Times)>,
     lag: Times,
@@ -160,6 +162,7 @@ impl Counters {
         while self.workloads.len() <= position {
             self.workloads.push(Workload {
                 ok_writes: 0,
+                mismatches: 0,
                 open: 0,
                 kinds: Vec::new(),
                 lag: Times::new(),
@@ -173,7 +176,13 @@ impl Counters {
         self.workload(request.workload).open += 1;
     }
 
-    pub(super) fn completed(&mut self, request: &Invocation, kind: Kind, now_ns: u64) {
+    pub(super) fn completed(
+        &mut self,
+        request: &Invocation,
+        kind: Kind,
+        is_mismatch: bool,
+        now_ns: u64,
+    ) {
         self.unserved.completed(request, kind == Kind::Ok, now_ns);
         let name = OpName::of(&request.operation);
         let workload = self.workload(request.workload);
@@ -190,6 +199,7 @@ impl Counters {
             Kind::Ok => {
                 counts[0] += 1;
                 workload.ok_writes += u64::from(request.operation.changed().is_some());
+                workload.mismatches += u64::from(is_mismatch);
                 times.add(now_ns - request.time_ns);
             }
             Kind::Fail => counts[1] += 1,
@@ -224,7 +234,7 @@ impl Counters {
             kinds.sort_by_key(|kind| kind.name);
             WorkloadLive {
                 ok: kinds.iter().map(|kind| kind.ok).sum(),
-                ok_writes: workload.ok_writes,
+                ok_writes: workload.ok_writes - workload.mismatches,
                 fail: kinds.iter().map(|kind| kind.fail).sum(),
                 info: kinds.iter().map(|kind| kind.info).sum(),
                 open: workload.open,

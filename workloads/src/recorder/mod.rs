@@ -16,7 +16,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use elle_rs::history::{Event, Kind, Op, OutageEvent, Phase, PhaseEvent};
+use elle_rs::history::{Action, Event, Kind, Op, OutageEvent, Phase, PhaseEvent};
 use keyquake_record::{EventFacts, RevisionEntry, RevisionLine, WatchLag, WatchStall};
 use tokio::sync::watch;
 
@@ -276,7 +276,12 @@ impl Recorder {
             Completion::Fail(error) | Completion::Info(error) => (None, Some(error.to_string())),
         };
         let (process, node) = (invocation.process, invocation.node);
-        let recorded = match completed.map_or_else(|| invocation.operation.clone(), Into::into) {
+        let operation = completed.map_or_else(|| invocation.operation.clone(), Into::into);
+        let is_mismatch = matches!(
+            operation,
+            Operation::Action(Action::Cas { swapped: false, .. })
+        );
+        let recorded = match operation {
             Operation::Action(action) => self.shared.record(|index, time_ns| {
                 Event::Op(Op {
                     index,
@@ -300,7 +305,7 @@ impl Recorder {
         };
         let (index, time_ns) = recorded?;
         self.shared.completed.fetch_add(1, Ordering::Relaxed);
-        lock(&self.shared.live).completed(&invocation, kind, time_ns);
+        lock(&self.shared.live).completed(&invocation, kind, is_mismatch, time_ns);
         Ok(index)
     }
 
@@ -372,6 +377,7 @@ impl Recorder {
         self.shared.completed.load(Ordering::Relaxed)
     }
 
+    /// Returns the run's progress as plans record it, which counts compare-and-set mismatches as writes.
     pub fn acknowledged_writes(&self) -> u64 {
         lock(&self.shared.live).acknowledged_writes()
     }
