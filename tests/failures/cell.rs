@@ -55,7 +55,7 @@ fn is_starved(outcome: &Outcome, expected: &[Anomaly]) -> bool {
         .any(|one| is_expected(one, expected));
     !is_found
         && outcome.inconclusive.iter().any(|(id, reason)| {
-            expected.iter().any(|(invariant, _)| invariant == id)
+            (id == "SELF-NONEMPTY" || expected.iter().any(|(invariant, _)| invariant == id))
                 && reason.contains("the host was overloaded")
         })
 }

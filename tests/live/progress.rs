@@ -26,6 +26,26 @@ workloads = [{ name = "register", clients = 1, keys = 1, rate = 8 }]
 }
 
 #[test]
+fn a_run_makes_up_for_the_writes_that_backoff_skipped() {
+    let scene = Scene::new();
+    // Two clients cannot sustain this rate on any host.
+    let plan = scene.file(
+        "plan.toml",
+        r#"
+format = 1
+seed = 1
+time = "1s"
+cluster = { system = "reference", nodes = 3 }
+workloads = [{ name = "register", rate = 10000, backoff = true, clients = 2, readers = 0 }]
+"#,
+    );
+    let result = scene.run(&["run", "--plan", &plan, "--json"]).json();
+    assert_eq!(verdict_of(&result, "SELF-NONEMPTY"), "valid");
+    let stats = &result["stats"]["workloads"]["register"];
+    assert!(stats["ok_writes"].as_u64() >= Some(400), "{stats}");
+}
+
+#[test]
 fn a_slow_restart_delays_later_faults_and_the_timeout_of_its_trigger() {
     let scene = Scene::new();
     let launcher = scene.file(

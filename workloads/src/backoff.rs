@@ -50,6 +50,7 @@ struct Limits {
     workload_silence_max: Duration,
     held_until: Option<Instant>,
     counts: BackoffCounts,
+    skipped: u64,
     next_id: u64,
     write_limit: Option<u64>,
 }
@@ -89,6 +90,11 @@ impl Backoff {
         std::mem::take(&mut self.limits().counts)
     }
 
+    /// Returns how many arrivals the whole run has skipped.
+    pub fn skipped(&self) -> u64 {
+        self.limits().skipped
+    }
+
     /// Checks whether a workload may send an operation to a node now.
     pub(crate) fn admits(&self, workload: u16, node: u16) -> bool {
         let limits = self.limits();
@@ -115,9 +121,10 @@ impl Backoff {
 
     /// Counts an arrival as sent or skipped.
     pub(crate) fn count_arrival(&self, is_sent: bool) {
-        let counts = &mut self.limits().counts;
-        counts.sent += u64::from(is_sent);
-        counts.skipped += u64::from(!is_sent);
+        let mut limits = self.limits();
+        limits.counts.sent += u64::from(is_sent);
+        limits.counts.skipped += u64::from(!is_sent);
+        limits.skipped += u64::from(!is_sent);
     }
 
     /// Counts an operation against its node's limit until the result is dropped.

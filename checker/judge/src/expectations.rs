@@ -27,6 +27,8 @@ pub struct Expectations {
     pub last_workload_start_ns: u64,
     /// The periods in which clients sent less than the planned load, because the store could not keep up.
     pub reduced_load_ns: Vec<Range<u64>>,
+    /// The number of planned operations that the clients skipped in those periods.
+    pub skipped_operations: u64,
     /// Whether the planned load rises throughout the run.
     pub has_rising_load: bool,
     pub terminating_faults: TerminatingFaults,
@@ -197,6 +199,7 @@ impl Expectations {
             has_objects: false,
             last_workload_start_ns: 0,
             reduced_load_ns: Vec::new(),
+            skipped_operations: 0,
             has_rising_load: false,
             terminating_faults,
             fault_effects: Vec::new(),

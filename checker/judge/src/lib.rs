@@ -51,6 +51,7 @@ mod phantoms;
 mod pipeline;
 mod queues;
 mod recorded;
+mod reduced_load;
 mod register_steps;
 mod register_views;
 mod restart;
@@ -81,6 +82,7 @@ pub use keyquake_record::{
 };
 pub use objects::{ObjectHistory, ObjectVerdicts};
 pub use pipeline::{DiskResults, check, check_events, check_file, check_objects, recovery_starts};
+pub use reduced_load::min_writes;
 pub use rollout::{intended_outcome, step_subject};
 pub use severity::Severity;
 pub use stale_read::REPLICA_LAG;

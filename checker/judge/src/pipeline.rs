@@ -13,7 +13,7 @@ use crate::former_leader::{self, WithoutLateReads};
 use crate::judgement::Judgement;
 use crate::objects::{self, ObjectHistory, ObjectVerdicts};
 use crate::recorded::{InMemory, Recorded};
-use crate::{lost_writes, operations, revisions};
+use crate::{lost_writes, operations, reduced_load, revisions};
 
 /// The results of the disk audit that contribute to a verdict.
 #[derive(Clone, Debug, Default)]
@@ -132,6 +132,9 @@ fn histories<H: Recorded + ?Sized>(
     let result = &mut checked.judgement;
     add_verdicts(result, objects.invariants);
     result.stats.workloads.extend(objects.stats);
+    let starved = &run.observations.starved;
+    let shortage = reduced_load::check(&result.stats, starved, expectations);
+    add_verdicts(result, shortage);
     add_verdicts(result, context.survey.malformed_responses.verdict(None));
     add_verdicts(result, revisions::check(run, &context, expectations));
     Ok(checked)

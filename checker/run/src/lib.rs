@@ -117,6 +117,7 @@ impl StoredRun {
         let mut expectations = run_expectations(&self.plan, &self.history);
         if let Ok(info) = &self.info {
             expectations.reduced_load_ns = expectations::reduced_load_ns(info);
+            expectations.skipped_operations = info.backoff.iter().map(|one| one.skipped).sum();
         }
         let mut audit = None;
         let mut checked = thread::scope(|scope| {

@@ -1,6 +1,6 @@
 //! Keeps the clients running after the planned end of a run, until its history can decide the verdict.
 //!
-//! That takes longer if the store has an [outage](outages), or if a workload has too few [operations].
+//! That takes longer if the store has an [outage](outages), or if too few [operations] have succeeded.
 
 mod operations;
 mod outages;

@@ -1,13 +1,13 @@
-//! Finds the workloads that have too few successful operations for a verdict, and can still get enough.
+//! Determines whether a run has too few successful operations for a verdict, and can still get enough.
 
 use std::time::Duration;
 
-use keyquake_judge::Expectations;
+use keyquake_judge::{Expectations, min_writes};
 use keyquake_workloads::COMMANDS;
 
 use crate::running_cluster::RunningCluster;
 
-/// Describes the first workload that needs more operations, and can send them in the time that is `left`.
+/// Describes the first lack of operations that the clients can make up for in the time that is `left`.
 pub(super) fn shortage(
     running: &RunningCluster,
     expectations: &Expectations,
@@ -15,7 +15,18 @@ pub(super) fn shortage(
 ) -> Option<String> {
     let (workloads, live) = (&running.plan.workloads, running.recorder.snapshot());
     let unserved = running.recorder.unserved();
-    (0..).zip(workloads).find_map(|(position, options)| {
+    let has_outage = |position: u16| {
+        unserved.iter().any(|one| {
+            (one.workload, one.node, &one.command) == (position, None, &None)
+                && one.failed_ns.is_some_and(|(first, last)| {
+                    last - first > expectations.promises.recovery_bound_ns
+                })
+        })
+    };
+    let mut served = (0..)
+        .zip(workloads)
+        .filter(|(position, options)| options.name != &COMMANDS && !has_outage(*position));
+    let of_workload = served.clone().find_map(|(position, options)| {
         let (mut ok, mut writes, mut rate) = (0, 0, 0.0);
         for (index, other) in workloads.iter().enumerate() {
             // The checker adds up the workloads of the same name in `history.kqh`.
@@ -32,19 +43,18 @@ pub(super) fn shortage(
         let missing = wanted
             .saturating_sub(ok)
             .max(wanted_writes.saturating_sub(writes));
-        let has_outage = unserved.iter().any(|one| {
-            (one.workload, one.node, &one.command) == (position, None, &None)
-                && one.failed_ns.is_some_and(|(first, last)| {
-                    last - first > expectations.promises.recovery_bound_ns
-                })
-        });
-        let can_catch_up =
-            options.name != &COMMANDS && !has_outage && missing as f64 <= rate * left.as_secs_f64();
-        (missing > 0 && can_catch_up).then(|| {
+        (missing > 0 && missing as f64 <= rate * left.as_secs_f64()).then(|| {
             format!(
                 "the {} workload has too few successful operations",
                 options.name
             )
         })
+    });
+    of_workload.or_else(|| {
+        let writes: u64 = live.workloads.iter().map(|one| one.ok_writes).sum();
+        // The margin covers the arrivals that are skipped until the clients have stopped.
+        let wanted = min_writes(running.load.skipped() * 5 / 4);
+        (writes < wanted && served.next().is_some())
+            .then(|| "the reduced load has left too few successful writes".to_owned())
     })
 }

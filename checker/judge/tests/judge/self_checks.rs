@@ -4,6 +4,7 @@ use elle_rs::history::FaultStep::{Armed, Effective, Healed, Ineffective};
 use elle_rs::history::file::TornTail;
 use elle_rs::history::{Event, Kind, Phase};
 use keyquake_judge::{Expectations, Verdict, check_events};
+use keyquake_record::{Observations, StarvedTime};
 
 use crate::build::{
     History, append, assert_inconclusive, assert_valid, assert_violated, list, on, read,
@@ -135,6 +136,39 @@ fn reports_requested_faults_that_were_not_injected() {
     expectations.untried = Some("not tried: `pause`".to_owned());
     let result = check_events(&history.events, None, &expectations).judgement;
     assert_inconclusive(&result, "SELF-NONEMPTY", "not tried: `pause`");
+}
+
+#[test]
+fn a_reduced_load_must_leave_enough_writes() {
+    let check = |writes, skipped_operations, starved: &[StarvedTime]| {
+        let mut history = History::new();
+        for value in 1..=writes {
+            history.ok(write(1, value));
+        }
+        history.phase(Phase::Final).ok(read(1, Some(writes)));
+        history.phase(Phase::End);
+        let expectations = Expectations {
+            skipped_operations,
+            ..small_expectations()
+        };
+        let observed = Observations {
+            starved: starved.to_vec(),
+            ..Observations::default()
+        };
+        history.check_observed(&expectations, &observed)
+    };
+    const ID: &str = "SELF-NONEMPTY";
+    assert_valid(&check(20, 0, &[]), ID);
+    assert_valid(&check(20, 200, &[]), ID);
+    let advice = "20 successful writes (minimum 30); increase `--time`";
+    assert_inconclusive(&check(20, 300, &[]), ID, advice);
+    assert_inconclusive(&check(399, 15_000, &[]), ID, "(minimum 400)");
+    assert_valid(&check(400, 15_000, &[]), ID);
+    let starved = StarvedTime {
+        from_ns: 0,
+        until_ns: 1,
+    };
+    assert_inconclusive(&check(20, 300, &[starved]), ID, "overloaded");
 }
 
 #[test]
