@@ -7,7 +7,7 @@ use elle_rs::history::file::Writer;
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 
 use keyquake_test_support::recorded::{run_id, unpack};
-use keyquake_test_support::{Scene, anomalies_of};
+use keyquake_test_support::{Scene, anomalies_of, verdict_of};
 
 #[test]
 fn a_stored_run_is_listed_checked_and_reported_again() {
@@ -177,6 +177,24 @@ fn unavailable_node_after_a_full_disk_is_a_failed_restart() {
     assert_eq!(output.code, 1);
     let found = anomalies_of(&output.json(), "ROL-RESTART");
     assert_eq!(found, ["failed-restart"]);
+}
+
+#[test]
+fn a_stored_run_with_few_writes_is_inconclusive_if_its_load_backed_off() {
+    let scene = Scene::new();
+    let path = unpack("valid-packed", &scene.dir.path().join("runs")).join("run.json");
+    assert_eq!(scene.run(&["check", "latest"]).code, 0);
+
+    let mut info: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    info["backoff"] = serde_json::json!([
+        { "from_ms": 1_000, "until_ms": 3_000, "sent": 100, "skipped": 5_000 }
+    ]);
+    std::fs::write(&path, info.to_string()).unwrap();
+    let output = scene.run(&["check", "latest", "--json"]);
+    assert_eq!(verdict_of(&output.json(), "SELF-NONEMPTY"), "inconclusive");
+    let reason = "backed off by 5,000 operations";
+    assert!(output.stdout.contains(reason), "{}", output.stdout);
 }
 
 #[test]
