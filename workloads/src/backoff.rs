@@ -28,8 +28,9 @@ const NODE_SILENCE_MAX: Duration = Duration::from_millis(200);
 /// How often each workload may exceed a node's limit within the store's recovery bound, so that an outage has enough
 /// failed attempts to be reported.
 const ATTEMPTS_PER_BOUND: u32 = 5;
-/// During a fault, a node that has served no request of this age is considered to be affected by it.
-const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
+/// During a fault, a node that has served no request for this long may be affected by it. This is well below the length
+/// of a stall, so that a reader can show in time whether the node still responds.
+const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(200);
 
 /// The limits that the workloads of a run share. Clones share the same state.
 #[derive(Clone)]
@@ -110,7 +111,7 @@ impl Backoff {
         let limits = self.limits();
         limits.nodes.get(&node).is_none_or(|node| {
             node.has_capacity()
-                || limits.is_held() && is_older(node.last_served.as_ref(), UNRESPONSIVE_AFTER)
+                || limits.is_held() && is_older(node.last_success.as_ref(), UNRESPONSIVE_AFTER)
         })
     }
 
@@ -204,6 +205,8 @@ struct NodeLimit {
     last_sent: BTreeMap<u16, Instant>,
     /// The time at which the most recent of the successful requests was sent.
     last_served: Option<Instant>,
+    /// The time at which a request last succeeded.
+    last_success: Option<Instant>,
     mean_latency: Duration,
     /// The decaying sums of the concurrency and the latency of completed requests.
     concurrency: f64,
@@ -217,6 +220,7 @@ impl NodeLimit {
             pending: BTreeMap::new(),
             last_sent: BTreeMap::new(),
             last_served: None,
+            last_success: None,
             mean_latency: Duration::ZERO,
             concurrency: INITIAL_LIMIT,
             latency: TARGET,
@@ -242,6 +246,7 @@ impl NodeLimit {
         let latency = request.latency(now);
         if is_ok {
             self.last_served = self.last_served.max(Some(request.at));
+            self.last_success = Some(now);
         } else if latency < TARGET || self.last_served <= Some(request.at) {
             // The request was rejected immediately, or the node is unavailable rather than overloaded.
             return None;
@@ -261,4 +266,24 @@ impl NodeLimit {
 /// Checks whether an event occurred at least `age` ago, or never.
 fn is_older(event: Option<&Instant>, age: Duration) -> bool {
     event.is_none_or(|at| at.elapsed() >= age)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reader_queries_a_blocked_node_before_it_counts_as_stalled() {
+        let (second, ms) = (Duration::from_secs(1), Duration::from_millis);
+        let backoff = Backoff::new(5 * second);
+        backoff.hold(5 * second);
+        backoff.track(0, 0, second).complete(true);
+        let _blocked = [0; 3].map(|_| backoff.track(0, 0, second));
+        advance(ms(100)).await;
+        assert!(!backoff.admits_reader(0));
+        advance(ms(150)).await;
+        assert!(backoff.admits_reader(0));
+    }
 }
