@@ -38,7 +38,7 @@ pub(crate) use self::health::requirements;
 pub(crate) use self::rejections::Rejections;
 pub(crate) use self::requirements::Requirements;
 use self::slowdowns::Slowdowns;
-use self::stalls::{StallCertainty, Stalls};
+use self::stalls::{STALLED, Stalls};
 pub(crate) use self::starvation::too_busy;
 pub(crate) use self::times::Times;
 use crate::certified::Certified;
@@ -75,7 +75,7 @@ impl<'a> Availability<'a> {
             workloads: BTreeMap::new(),
             rejections: BTreeMap::new(),
             expectations: expectations.clone(),
-            stalls: Stalls::new(required, expectations.largest_values.clone()),
+            stalls: Stalls::new(required, expectations),
             slowdowns: Slowdowns::new(required, run, expectations),
             is_final: false,
         }
@@ -162,9 +162,7 @@ impl Checker for Availability<'_> {
         let (certain, starved): (Vec<_>, Vec<_>) = outages::outages(&measured, required.bound_ns)
             .into_iter()
             .partition(|outage| outage.first.verdict == Verdict::Violated);
-        let stalls = self
-            .stalls
-            .findings(&required.starved, StallCertainty::Certain);
+        let (stalls, possible_stalls) = self.stalls.finish(&run.observed.busy);
         let (slower, possibly_slower) = self.slowdowns.finish(&run.observed.leaders);
 
         let (bound, mut reasons) = (seconds(required.bound_ns), Vec::new());
@@ -177,8 +175,7 @@ impl Checker for Availability<'_> {
         if !service.rejections.is_empty() {
             reasons.push("The store repeatedly rejected valid requests".to_owned());
         }
-        let stalled = "The store or one of its nodes stalled repeatedly";
-        reasons.extend(stalls.first().map(|_| stalled.to_owned()));
+        reasons.extend(stalls.first().map(|_| STALLED.to_owned()));
         reasons.extend(
             slower
                 .first()
@@ -192,22 +189,7 @@ impl Checker for Availability<'_> {
             );
             reasons.push(too_busy(&found, &required.starved));
         }
-        if stalls.is_empty() {
-            let may_stall = |ignored: &Times| {
-                !self
-                    .stalls
-                    .findings(ignored, StallCertainty::Possible)
-                    .is_empty()
-            };
-            if may_stall(&required.starved) {
-                reasons.push(format!(
-                    "{stalled}, but most other requests were slow too, so the host may be at fault. Repeat the run on \
-                     a less loaded host"
-                ));
-            } else if may_stall(&Times::default()) {
-                reasons.push(too_busy(stalled, &required.starved));
-            }
-        }
+        reasons.extend(possible_stalls);
         reasons.extend(possibly_slower);
         if reasons.is_empty() && measured.iter().any(|one| one.is_unresolved(required)) {
             reasons.push(format!(

@@ -8,12 +8,16 @@ use std::ops::Range;
 
 use elle_rs::history::{Action, Kind, Op, Value, words};
 use keyquake_invariants::Anomaly;
-use keyquake_record::{Location, Violation};
+use keyquake_record::{Location, StarvedTime, Violation};
 use rustc_hash::FxHashMap;
 
 use super::requirements::{Demand, Period, Requirements};
+use super::starvation::too_busy;
 use super::times::Times;
+use crate::expectations::Expectations;
 use crate::run::seconds;
+
+pub(super) const STALLED: &str = "The store or one of its nodes stalled repeatedly";
 
 /// The minimum duration of a stall.
 const STALL_NS: u64 = 500_000_000;
@@ -34,8 +38,11 @@ const PAUSE_NS: u64 = 250_000_000;
 /// The maximum number of stalls that are kept.
 const KEPT_MAX: usize = 1_000;
 
-#[derive(Clone, Copy)]
-pub(super) enum StallCertainty {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StallCertainty {
+    /// Includes the stalls that a reduced load may have caused. A few slow requests can use up a node's limit, and the
+    /// clients then send nothing that the node could serve.
+    Unproven,
     Possible,
     Certain,
 }
@@ -46,11 +53,17 @@ struct Stall {
     lasted_ns: u64,
     /// The number of requests that were in flight at some point during the stall.
     requests: usize,
+    /// Whether the request that ended the stall was sent after a pause, so that it says nothing about the earlier time.
+    ends_after_pause: bool,
 }
 
 impl Stall {
     fn time(&self) -> Range<u64> {
         self.since_ns..self.since_ns + self.lasted_ns
+    }
+
+    fn is_unproven(&self, reduced_load: &Times) -> bool {
+        (self.requests == 1 || self.ends_after_pause) && reduced_load.overlap_ns(self.time()) > 0
     }
 }
 
@@ -68,6 +81,10 @@ struct StallTracker {
     failures: usize,
     /// The time at which the last operation in flight failed, leaving none pending.
     failed_ns: Option<u64>,
+    /// The time of the last invocation.
+    invoked_ns: u64,
+    /// The last period longer than [`PAUSE_NS`] in which no request was sent.
+    pause: Range<u64>,
     /// The start of the current period in which the store must be available.
     due_since_ns: Option<u64>,
     /// The start of the most recent period of required availability in which an operation succeeded, and the time of
@@ -99,6 +116,10 @@ impl StallTracker {
         }
         if op.kind == Kind::Invoke {
             self.open.insert(op.process, now_ns);
+            if now_ns.saturating_sub(self.invoked_ns) > PAUSE_NS {
+                self.pause = self.invoked_ns..now_ns;
+            }
+            self.invoked_ns = now_ns;
             let failed_ns = self.failed_ns.take();
             if failed_ns.is_some_and(|failed_ns| now_ns - failed_ns > PAUSE_NS) {
                 self.waiting_ns = None;
@@ -124,6 +145,8 @@ impl StallTracker {
                 since_ns,
                 lasted_ns,
                 requests: 1 + self.failures + self.open.len(),
+                ends_after_pause: invoked_ns >= Some(self.pause.end)
+                    && self.pause.end > self.pause.start.max(since_ns) + PAUSE_NS,
             });
         }
         self.failures = 0;
@@ -147,17 +170,21 @@ impl StallTracker {
         &self,
         node: Option<u16>,
         ignored: &Times,
+        reduced_load: &Times,
         certainty: StallCertainty,
     ) -> Option<Violation> {
         let possible_ns = TIMES * self.latency_ns(50);
         let least_ns = match certainty {
-            StallCertainty::Possible => possible_ns,
+            StallCertainty::Unproven | StallCertainty::Possible => possible_ns,
             StallCertainty::Certain => possible_ns.max(CERTAIN_TIMES * self.latency_ns(25)),
         };
         let stalls: Vec<&Stall> = self
             .found
             .iter()
             .filter(|stall| stall.lasted_ns >= least_ns && ignored.overlap_ns(stall.time()) == 0)
+            .filter(|stall| {
+                certainty == StallCertainty::Unproven || !stall.is_unproven(reduced_load)
+            })
             .collect();
         let is_close = |stalls: &[&Stall]| match stalls {
             [first, .., last] => last.since_ns - first.since_ns <= WITHIN_NS,
@@ -206,16 +233,18 @@ pub(crate) struct Stalls<'a> {
     largest_values: Vec<Range<Value>>,
     /// When such a value was in flight. The entries after it in the log have to wait.
     large_transfers: Vec<Range<u64>>,
+    reduced_load: Times,
 }
 
 impl<'a> Stalls<'a> {
-    pub fn new(required: &'a Requirements, largest_values: Vec<Range<Value>>) -> Self {
+    pub fn new(required: &'a Requirements, expectations: &Expectations) -> Self {
         Stalls {
             required,
             all: StallTracker::default(),
             nodes: BTreeMap::new(),
-            largest_values,
+            largest_values: expectations.largest_values.clone(),
             large_transfers: Vec::new(),
+            reduced_load: expectations.reduced_load_ns.iter().cloned().collect(),
         }
     }
 
@@ -257,24 +286,50 @@ impl<'a> Stalls<'a> {
     }
 
     /// Returns a violation for the whole store if it stalls repeatedly, and one for each node that does so at other
-    /// times. Stalls during the `starved` times or large transfers, or shortly after them, are ignored.
-    pub(super) fn findings(&self, starved: &Times, certainty: StallCertainty) -> Vec<Violation> {
-        let busy = starved
+    /// times. Stalls during the `overloaded` times or large transfers, or shortly after them, are ignored.
+    fn findings(&self, overloaded: &Times, certainty: StallCertainty) -> Vec<Violation> {
+        let busy = overloaded
             .iter()
             .chain(&self.large_transfers)
             .map(|time| time.start..time.end.saturating_add(SETTLED_NS));
         // If the whole cluster had only one request, that request may simply be expensive, such as a large write.
         let single = self.all.found.iter().filter(|stall| stall.requests == 1);
         let explained = busy.chain(single.map(Stall::time));
-        let of_store = self
-            .all
-            .violation(None, &explained.clone().collect(), certainty);
+        let violation = |stalls: &StallTracker, node, ignored: &Times| {
+            stalls.violation(node, ignored, &self.reduced_load, certainty)
+        };
+        let of_store = violation(&self.all, None, &explained.clone().collect());
         let reported = self.all.found.iter().filter(|_| of_store.is_some());
         let ignored = explained.chain(reported.map(Stall::time)).collect();
         let of_nodes = self
             .nodes
             .iter()
-            .filter_map(|(node, stalls)| stalls.violation(Some(*node), &ignored, certainty));
+            .filter_map(|(node, stalls)| violation(stalls, Some(*node), &ignored));
         of_store.into_iter().chain(of_nodes).collect()
+    }
+
+    /// Returns the violations, or else the reason why repeated stalls make the verdict inconclusive.
+    pub(super) fn finish(&self, busy: &[StarvedTime]) -> (Vec<Violation>, Option<String>) {
+        let busy = Times::from(busy);
+        let overloaded = Times::from_iter(busy.iter().chain(self.required.starved.iter()).cloned());
+        let certain = self.findings(&overloaded, StallCertainty::Certain);
+        let stalls = |ignored, certainty| !self.findings(ignored, certainty).is_empty();
+        let doubt = if !certain.is_empty() {
+            None
+        } else if stalls(&overloaded, StallCertainty::Possible) {
+            Some(format!(
+                "{STALLED}, but most other requests were slow too, so the host may be at fault. Repeat the run on a \
+                 less loaded host"
+            ))
+        } else if stalls(&overloaded, StallCertainty::Unproven) {
+            Some(format!(
+                "{STALLED}, but the load had backed off, and too few requests were sent to prove it. Repeat the run \
+                 with a `--rate` that the store can sustain"
+            ))
+        } else {
+            stalls(&Times::default(), StallCertainty::Unproven)
+                .then(|| too_busy(STALLED, &overloaded))
+        };
+        (certain, doubt)
     }
 }

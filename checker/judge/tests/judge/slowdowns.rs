@@ -199,19 +199,24 @@ fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64
     }
 }
 
+/// Returns expectations under which a stall is no outage.
+fn stall_expectations() -> Expectations {
+    Expectations {
+        promises: Promises {
+            recovery_bound_ns: 5_000 * MILLISECOND,
+            ..small_promises()
+        },
+        ..small_expectations()
+    }
+}
+
 #[test]
 fn detects_repeated_stalls() {
     let run_check = |seconds, stops: (&[u16], u64)| {
         let mut history = History::new();
         history.ok(write(1, 10));
         stopping(&mut history, seconds, stops);
-        history.check_with(&Expectations {
-            promises: Promises {
-                recovery_bound_ns: 5_000 * MILLISECOND,
-                ..small_promises()
-            },
-            ..small_expectations()
-        })
+        history.check_with(&stall_expectations())
     };
     for (nodes, what) in [(&ALL[..], "the store stalled"), (&[1], "n2 stalled")] {
         let result = run_check(9, (nodes, 700));
@@ -240,17 +245,60 @@ fn stalls_are_inconclusive_if_all_requests_are_slow() {
                 history.end(one, Kind::Ok);
             }
         }
-        history.check_with(&Expectations {
-            promises: Promises {
-                recovery_bound_ns: 5_000 * MILLISECOND,
-                ..small_promises()
-            },
-            ..small_expectations()
-        })
+        history.check_with(&stall_expectations())
     };
     assert_inconclusive(&run_check(100, 700), "AVAIL", "other requests were slow");
     assert_violated(&run_check(10, 700), "AVAIL", &["stalls"]);
     assert_violated(&run_check(100, 2_000), "AVAIL", &["stalls"]);
+}
+
+#[test]
+fn stalls_on_a_busy_host_are_inconclusive() {
+    let mut history = History::new();
+    history.ok(write(1, 10));
+    stopping(&mut history, 9, (&ALL, 700));
+    let busy = StarvedTime {
+        from_ns: 0,
+        until_ns: 9_000 * MILLISECOND,
+    };
+    let observed = Observations {
+        busy: vec![busy],
+        ..Observations::default()
+    };
+    let result = history.check_observed(&stall_expectations(), &observed);
+    assert_inconclusive(&result, "AVAIL", "overloaded");
+}
+
+#[test]
+fn requests_that_backoff_withheld_do_not_prove_a_stall() {
+    // Two requests are slow. Others follow at this interval, and the last of them succeeds at once.
+    let check = |interval_ms: u64, has_backed_off: bool| {
+        let mut history = History::new();
+        for round in 1..=6 {
+            run_clients(&mut history, 400, 10_000 * round, (&[], 0));
+            let mut values = 10_000 * round + 9_000..;
+            let mut send =
+                |history: &mut History| history.start_operation(write(1, values.next().unwrap()));
+            let mut pending = vec![send(&mut history), send(&mut history)];
+            for _ in 0..600 / interval_ms {
+                history.wait(interval_ms);
+                pending.push(send(&mut history));
+            }
+            for one in pending.iter().rev() {
+                history.end(one, Kind::Ok);
+            }
+        }
+        history.check_with(&Expectations {
+            reduced_load_ns: Vec::from_iter(has_backed_off.then_some(0..u64::MAX)),
+            ..stall_expectations()
+        })
+    };
+    assert_inconclusive(&check(600, true), "AVAIL", "had backed off");
+    for (interval_ms, has_backed_off) in [(600, false), (200, true)] {
+        let result = check(interval_ms, has_backed_off);
+        let findings = &on(&result, "AVAIL").findings;
+        assert!(findings.iter().any(|one| one.anomaly == "stalls"));
+    }
 }
 
 #[test]
