@@ -46,8 +46,8 @@ fn is_expected(finding: &Finding, expected: &[Anomaly]) -> bool {
     expected.contains(&(&finding.invariant, &finding.anomaly))
 }
 
-/// Returns whether an overloaded host kept the expected invariants from having a finding. Any other inconclusive
-/// verdict is a miss, and is not retried.
+/// Returns whether an overloaded host prevented the failure, or a finding of the expected invariants. Any other
+/// inconclusive verdict is a miss, and is not retried.
 fn is_starved(outcome: &Outcome, expected: &[Anomaly]) -> bool {
     let is_found = outcome
         .findings
@@ -55,8 +55,10 @@ fn is_starved(outcome: &Outcome, expected: &[Anomaly]) -> bool {
         .any(|one| is_expected(one, expected));
     !is_found
         && outcome.inconclusive.iter().any(|(id, reason)| {
-            (id == "SELF-NONEMPTY" || expected.iter().any(|(invariant, _)| invariant == id))
-                && reason.contains("the host was overloaded")
+            let is_relevant = !outcome.is_triggered
+                || id == "SELF-NONEMPTY"
+                || expected.iter().any(|(invariant, _)| invariant == id);
+            is_relevant && reason.contains("the host was overloaded")
         })
 }
 
