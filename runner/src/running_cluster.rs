@@ -16,6 +16,7 @@ use keyquake_operator::{
     LeaderKeeper, Maintained, Operator, Outcome, Release, Rollout, Rotations, Supervision,
 };
 use keyquake_plan::Plan;
+use keyquake_plan::generate::long_fault_delay;
 use keyquake_record::{EventFacts, RotationFacts, TimeApart};
 use keyquake_systems::{LeaderWatch, System};
 use keyquake_workloads::{Backoff, LeaderHint, Recorder};
@@ -248,6 +249,12 @@ impl Watcher for RunningCluster {
 
     fn store_progress(&self) -> StoreProgress {
         self.progress.now(self.leader.leader())
+    }
+
+    fn recovery_delay(&self, entry: usize) -> Duration {
+        let backoff = Duration::from_nanos(self.reconnected_ns().saturating_sub(self.now_ns()));
+        let bound = self.system.facts().recovery_bound;
+        long_fault_delay(&self.plan.faults, entry, backoff, bound)
     }
 
     fn limit_writes(&self, limit: Option<u64>) {

@@ -1,7 +1,6 @@
 //! Runs that take longer than planned, because they follow the store's progress.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 
 use elle_rs::history::file::Reader;
 use elle_rs::history::{Event, FaultStep};
@@ -46,17 +45,41 @@ workloads = [{ name = "bank", keys = 200, rate = 10000, backoff = true, clients 
     assert!(info["backoff"][0]["skipped"].as_u64() > Some(0), "{info}");
 }
 
+/// Writes a script that starts the reference store after a delay.
+fn slow_launcher(scene: &Scene, seconds: u64) -> String {
+    let node = binary().display();
+    let script = format!("#!/bin/sh\nsleep {seconds}\necho awake\nexec '{node}' node \"$@\"\n");
+    scene.executable("launcher", script)
+}
+
+#[test]
+fn a_long_fault_tests_failover_even_after_a_slow_restart() {
+    let scene = Scene::new();
+    let launcher = slow_launcher(&scene, 7);
+    let plan = scene.file(
+        "plan.toml",
+        r#"
+format = 1
+seed = 1
+time = "22s"
+cluster = { system = "elastickv", release = "6f", nodes = 3 }
+workloads = [{ name = "register", rate = 30 }]
+faults = [
+  { at = "100ms", for = "100ms", fault = "kill", target = "all" },
+  { at = "500ms", for = "19.4s", fault = "pause", target = "leader" },
+]
+"#,
+    );
+    let output = scene.conclusive(&["run", "--plan", &plan, "--binary", &launcher, "--json"]);
+    assert_eq!(output.code, 0, "{}", output.stdout);
+    let is_untested = output.stdout.contains("the leader was never away");
+    assert!(!is_untested, "{}", output.stdout);
+}
+
 #[test]
 fn a_slow_restart_delays_later_faults_and_the_timeout_of_its_trigger() {
     let scene = Scene::new();
-    let launcher = scene.file(
-        "launcher",
-        format!(
-            "#!/bin/sh\nsleep 3\necho awake\nexec '{}' node \"$@\"\n",
-            binary().display()
-        ),
-    );
-    fs::set_permissions(&launcher, Permissions::from_mode(0o755)).unwrap();
+    let launcher = slow_launcher(&scene, 3);
     let plan = scene.file(
         "plan.toml",
         r#"

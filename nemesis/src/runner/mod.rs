@@ -199,6 +199,10 @@ impl Runner<'_> {
             Some(when) => self.ready_when(number, when).await,
             None => {
                 self.pace.wait_for_turn(number).await;
+                let delay = self.watcher.recovery_delay(number);
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
                 let is_overlapping = self.active.now().iter().any(|fault| !fault.kind.step);
                 self.replay.wait_for(planned, is_overlapping).await;
                 // A triggered step may have started in the meantime.

@@ -116,6 +116,11 @@ pub trait Watcher: Send + Sync {
         StoreProgress::default()
     }
 
+    /// Returns how long the entry at this position must still wait, because the store has recovered later than planned.
+    fn recovery_delay(&self, _entry: usize) -> Duration {
+        Duration::ZERO
+    }
+
     /// Makes the workloads wait once this many writes have been acknowledged, until the limit is removed.
     fn limit_writes(&self, _limit: Option<u64>) {}
 

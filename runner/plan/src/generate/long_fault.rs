@@ -18,6 +18,27 @@ pub fn long_hold(recovery_bound: Duration) -> Duration {
     recovery_bound + MARGIN
 }
 
+/// Returns how long the fault at `position` must wait, if the nodes may need `backoff` to reconnect. A slow restart causes
+/// more backoff than the plan allows for, and a long fault would then end before the recovery bound has expired.
+pub fn long_fault_delay(
+    faults: &[PlannedFault],
+    position: usize,
+    backoff: Duration,
+    recovery_bound: Duration,
+) -> Duration {
+    let planned = &faults[position];
+    if planned.kind.isolates.is_some() && planned.hold >= long_hold(recovery_bound) {
+        backoff.saturating_sub(longest_backoff(faults, position))
+    } else {
+        Duration::ZERO
+    }
+}
+
+/// Returns the longest backoff that the faults before `position` cause if they keep to the plan.
+fn longest_backoff(faults: &[PlannedFault], position: usize) -> Duration {
+    faults[position].at.saturating_sub(faults[0].at)
+}
+
 /// Makes the first fault that isolates a single node a long one, and drops the faults that would overlap it. Returns
 /// the schedule and the run's duration, which exceeds `time` only if it `may_extend`. Returns `None` if no fault fits.
 pub fn with_long_fault(
@@ -37,7 +58,7 @@ pub fn with_long_fault(
     })?;
     let at = faults[position].at;
     // The bound starts only once the nodes have reconnected after the earlier faults.
-    let backoff = store.max_backoff.min(at - faults[0].at);
+    let backoff = store.max_backoff.min(longest_backoff(faults, position));
     let bound = store.recovery_bound;
     // An outage counts only while clients send requests. The margin covers one pause, but a longer fault has several.
     let pauses = if has_pauses {
@@ -65,6 +86,19 @@ mod tests {
     use keyquake_nemesis::{KILL, PARTITION_HALVES};
 
     use super::*;
+
+    #[test]
+    fn only_a_long_fault_waits_and_only_for_unplanned_backoff() {
+        let seconds = Duration::from_secs;
+        let delay = |hold, backoff| {
+            let faults = [(2_000, 1_000), (9_000, hold)]
+                .map(|(at, hold)| PlannedFault::held(at, hold, &KILL, Target::Leader));
+            long_fault_delay(&faults, 1, seconds(backoff), seconds(15))
+        };
+        assert_eq!(delay(26_000, 18), seconds(11));
+        assert_eq!(delay(26_000, 7), seconds(0));
+        assert_eq!(delay(3_000, 18), seconds(0));
+    }
 
     #[test]
     fn extends_one_fault_and_drops_overlapping_ones() {
