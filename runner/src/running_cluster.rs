@@ -217,6 +217,15 @@ impl LeaderFinder for RunningCluster {
             None => self.leader().await,
         }
     }
+
+    async fn slow_leader_of(&self, group: u16) -> Option<u16> {
+        const TIMEOUT: Duration = Duration::from_secs(2);
+        if group == 1 {
+            self.system.leader_within(&self.specs, TIMEOUT).await
+        } else {
+            None
+        }
+    }
 }
 
 #[async_trait]

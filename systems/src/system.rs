@@ -22,6 +22,9 @@ pub(crate) const NODES: &str = "nodes";
 
 /// How long a new cluster may take to serve clients, unless its store sets another timeout.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// The usual timeout for a query. Nodes respond in a millisecond or two, and a paused or partitioned node must not delay
+/// the caller.
+pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The maximum number of nodes in a plan.
 const NODES_MAX: u16 = 9;
@@ -221,7 +224,12 @@ pub trait System: Send + Sync {
 
     /// Returns the current leader as the nodes report it. If they disagree, the report with the highest term is used.
     /// This is fast, because nodes that don't respond promptly are skipped.
-    async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16>;
+    async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
+        self.leader_within(nodes, QUERY_TIMEOUT).await
+    }
+
+    /// Like [`System::leader`], but gives each node this long to respond.
+    async fn leader_within(&self, nodes: &[NodeSpec], timeout: Duration) -> Option<u16>;
 
     /// Returns a connector for these nodes. Its clients write each value with its canary and connect on their first
     /// operation.

@@ -84,6 +84,11 @@ pub trait LeaderFinder: Send + Sync {
     async fn leader_of(&self, _group: u16) -> Option<u16> {
         self.leader().await
     }
+
+    /// Asks once more for the leader of a Raft group, and waits for nodes that respond slowly.
+    async fn slow_leader_of(&self, _group: u16) -> Option<u16> {
+        None
+    }
 }
 
 #[async_trait]

@@ -96,7 +96,8 @@ impl Runner<'_> {
     }
 
     async fn find_leader(&self, group: u16, size: u16, within: Duration) -> Result<u16, String> {
-        let within = if self.is_leaderless.load(Ordering::Relaxed) {
+        let is_leaderless = self.is_leaderless.load(Ordering::Relaxed);
+        let within = if is_leaderless {
             LEADERLESS_WITHIN
         } else {
             within
@@ -108,12 +109,18 @@ impl Runner<'_> {
             let response =
                 tokio::time::timeout_at(deadline.into(), self.context.leader.leader_of(group))
                     .await;
-            match response.ok().flatten() {
+            let mut leader = response.ok().flatten();
+            let is_late = Instant::now() >= deadline;
+            if leader.is_none() && is_late && !is_leaderless {
+                // On a slow host, the leader may miss the timeout of every ordinary query.
+                leader = self.context.leader.slow_leader_of(group).await;
+            }
+            match leader {
                 Some(leader) if leader < size => {
                     self.is_leaderless.store(false, Ordering::Relaxed);
                     return Ok(leader);
                 }
-                _ if Instant::now() >= deadline => {
+                _ if is_late => {
                     // The shorter wait of a fault may end during an ordinary election.
                     self.is_leaderless
                         .fetch_or(within > LEADER_WITHIN, Ordering::Relaxed);

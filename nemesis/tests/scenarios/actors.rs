@@ -64,6 +64,20 @@ impl LeaderFinder for Leads {
     }
 }
 
+/// A leader that responds too slowly for ordinary queries.
+pub struct LeadsSlowly(pub u16);
+
+#[async_trait]
+impl LeaderFinder for LeadsSlowly {
+    async fn leader(&self) -> Option<u16> {
+        None
+    }
+
+    async fn slow_leader_of(&self, _: u16) -> Option<u16> {
+        Some(self.0)
+    }
+}
+
 /// A health check that passes if, since its last start, the node has logged that it is serving, and has not exited.
 pub struct LogHealth<'a>(pub &'a Fixture);
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use keyquake_cluster::{NetworkKind, NetworkMode, enter_own_network};
-use keyquake_nemesis::{ActiveFaults, Health, PlannedFault, ScheduleReport, run};
+use keyquake_nemesis::{ActiveFaults, Health, LeaderFinder, PlannedFault, ScheduleReport, run};
 use tokio::sync::watch;
 
-use crate::actors::{Leads, Records, probes, serving};
+use crate::actors::{Records, probes, serving};
 use crate::stage::{Fixture, block_on};
 
 pub fn enter() -> NetworkKind {
@@ -26,7 +26,7 @@ pub fn play(nodes: u16, scene: impl AsyncFnOnce(&Fixture)) {
 /// Runs one fault with this leader and these health checks.
 pub async fn perform_with(
     fixture: &Fixture,
-    leader: Leads,
+    leader: impl LeaderFinder,
     health: &dyn Health,
     planned: PlannedFault,
 ) -> (Arc<Records>, ScheduleReport) {
@@ -36,7 +36,7 @@ pub async fn perform_with(
 /// Runs a schedule with this leader and these health checks.
 pub async fn run_with(
     fixture: &Fixture,
-    leader: Leads,
+    leader: impl LeaderFinder,
     health: &dyn Health,
     schedule: &[PlannedFault],
 ) -> (Arc<Records>, ScheduleReport) {

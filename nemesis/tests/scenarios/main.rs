@@ -88,6 +88,7 @@ const ANYWHERE: &[Scenario] = &[
     ),
     ("stop_heals_active_fault_immediately", stopping::stop_heals),
     ("with_no_leader_nothing_is_hit", stopping::no_leader),
+    ("a_slow_leader_is_hit", stopping::slow_leader),
     ("a_follower_is_never_the_leader", stopping::follower),
 ];
 

@@ -7,7 +7,9 @@ use keyquake_cluster::NodeStatus;
 use keyquake_nemesis::{ActiveFaults, FaultStep, KILL, PAUSE, PlannedFault, Target, run};
 use tokio::sync::watch;
 
-use crate::actors::{HELD, INEFFECTIVE, Leads, LogHealth, Records, fault, pid, probes};
+use crate::actors::{
+    HELD, INEFFECTIVE, Leads, LeadsSlowly, LogHealth, Records, fault, pid, probes,
+};
 use crate::loopback::{perform_with, play};
 
 pub fn stop_heals() {
@@ -54,6 +56,16 @@ pub fn stop_heals() {
             fixture.cluster.status(1),
             NodeStatus::Running { .. }
         ));
+    });
+}
+
+pub fn slow_leader() {
+    play(2, async |fixture| {
+        let before = pid(fixture, 1);
+        let killed = fault(&KILL, Target::Leader, 100);
+        let (records, _) = perform_with(fixture, LeadsSlowly(1), &LogHealth(fixture), killed).await;
+        assert_eq!(records.states(), HELD);
+        assert_ne!(pid(fixture, 1), before);
     });
 }
 

@@ -49,14 +49,12 @@ use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::binaries::Programs;
 use crate::key_inspector::KeyInspector;
-use crate::system::{NODES, System, SystemError, SystemOptions, absolute};
+use crate::system::{NODES, QUERY_TIMEOUT, System, SystemError, SystemOptions, absolute};
 use crate::{StoreFacts, addresses, aws, errors, etcd, nats, resp, vault};
 
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
 
-/// The timeout for a query. It is short so that a paused node does not delay queries to the others.
-const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 /// The timeout of the `[ready]` query doubles up to this limit whenever it expires, because a slow node is still ready.
 const READY_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 /// The timeout for one probe write, after which it is retried.
@@ -410,7 +408,7 @@ impl System for DescribedSystem {
         }
     }
 
-    async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
+    async fn leader_within(&self, nodes: &[NodeSpec], timeout: Duration) -> Option<u16> {
         // In a single-node cluster, the node is the leader if it serves requests, regardless of the cluster state that
         // it reports.
         let leader = self.file().leader.as_ref();
@@ -423,9 +421,8 @@ impl System for DescribedSystem {
         let names: Vec<Names> = nodes.iter().map(|node| self.names(node)).collect();
         let port = self.client_port();
         let queries = nodes.iter().zip(&names);
-        let queries = queries.map(|(node, names)| {
-            ask::ask(&leader.ask, self.file(), port, node, names, QUERY_TIMEOUT)
-        });
+        let queries = queries
+            .map(|(node, names)| ask::ask(&leader.ask, self.file(), port, node, names, timeout));
         let responses = join_all(queries).await;
         // For each node, the highest term in which it is reported as the leader, and the number of such reports.
         let mut votes = vec![(0, 0); nodes.len()];

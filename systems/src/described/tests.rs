@@ -1,6 +1,7 @@
 //! Tests that the settings in a store file's text end up in the node specs.
 
 use std::path::Path;
+use std::time::Duration;
 
 use keyquake_cluster::{NetworkKind, NodeSpec};
 
@@ -88,6 +89,20 @@ fn writes_node_number_to_data_directory() {
     let file = &nodes[1].launch.files[0];
     assert_eq!(file.path, Path::new("/run/nodes/n2/myid"));
     assert_eq!((file.text.as_str(), file.once), ("2", true));
+}
+
+#[tokio::test]
+async fn finds_a_slow_leader_only_with_a_longer_timeout() {
+    let query = r#"
+[leader]
+ask = { command = ["sh", "-c", "sleep 2; echo 2"] }
+names = { "/0" = "{number}" }
+"#;
+    let name = parse(&format!("{STORE}{query}")).unwrap();
+    let (store, nodes) = (system(name), specs(name));
+    assert_eq!(store.leader(&nodes).await, None);
+    let timeout = Duration::from_secs(30);
+    assert_eq!(store.leader_within(&nodes, timeout).await, Some(1));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeSpec};
@@ -82,8 +83,8 @@ impl System for Elastickv {
         ready::serving(&self.status, nodes, deadline).await
     }
 
-    async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
-        ready::leader(&self.status, nodes).await
+    async fn leader_within(&self, nodes: &[NodeSpec], timeout: Duration) -> Option<u16> {
+        ready::leader(&self.status, nodes, timeout).await
     }
 
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect> {

@@ -10,11 +10,11 @@ use redis_protocol::resp2::types::BytesFrame;
 use tokio::time::Instant;
 
 use super::health;
-use super::status_client::{QUERY_TIMEOUT, StatusClient};
+use super::status_client::StatusClient;
 use crate::addresses::{self, DYNAMO, GRPC, RESP};
 use crate::errors;
 use crate::resp::{Command, Connection};
-use crate::system::SystemError;
+use crate::system::{QUERY_TIMEOUT, SystemError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The first election takes a second or two.
@@ -59,7 +59,7 @@ pub(super) async fn serving(
         result?;
     }
     loop {
-        let reason = match leaders(client, nodes).await.as_slice() {
+        let reason = match leaders(client, nodes, QUERY_TIMEOUT).await.as_slice() {
             [] => "no node reports being the leader".to_owned(),
             [(leader, _)] => {
                 let node = &nodes[usize::from(*leader)];
@@ -86,16 +86,21 @@ pub(super) async fn serving(
 }
 
 /// Returns the node that reports being the leader. If there are several, the highest term wins.
-pub(super) async fn leader(client: &StatusClient, nodes: &[NodeSpec]) -> Option<u16> {
-    let leaders = leaders(client, nodes).await;
+pub(super) async fn leader(
+    client: &StatusClient,
+    nodes: &[NodeSpec],
+    timeout: Duration,
+) -> Option<u16> {
+    let leaders = leaders(client, nodes, timeout).await;
     leaders
         .into_iter()
         .max_by_key(|(_, term)| *term)
         .map(|(leader, _)| leader)
 }
 
-async fn leaders(client: &StatusClient, nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
-    let responses = join_all(nodes.iter().map(|node| client.status(node, GRPC))).await;
+async fn leaders(client: &StatusClient, nodes: &[NodeSpec], timeout: Duration) -> Vec<(u16, u64)> {
+    let query = |node| client.status_within(node, GRPC, timeout);
+    let responses = join_all(nodes.iter().map(query)).await;
     (0..)
         .zip(responses)
         .filter_map(|(index, result)| {

@@ -11,11 +11,8 @@ use keyquake_cluster::NodeSpec;
 use keyquake_workloads::ClientError;
 use tonic::transport::Channel;
 
+use crate::system::QUERY_TIMEOUT;
 use crate::{addresses, channel, errors};
-
-/// The timeout for a query. Nodes respond in a millisecond or two, and a paused or partitioned node must not delay
-/// the caller.
-pub(super) const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Keeps a connection only after a successful query, because one that a fault has cut would stay unresponsive for a
 /// while after the fault ends.
@@ -31,10 +28,19 @@ impl StatusClient {
         node: &NodeSpec,
         port: &str,
     ) -> Result<RaftAdminStatusResponse, ClientError> {
+        self.status_within(node, port, QUERY_TIMEOUT).await
+    }
+
+    pub async fn status_within(
+        &self,
+        node: &NodeSpec,
+        port: &str,
+        timeout: Duration,
+    ) -> Result<RaftAdminStatusResponse, ClientError> {
         let address = addresses::of(node, port);
         let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         let reused = idle().remove(&address);
-        let (channel, status) = errors::within(QUERY_TIMEOUT, async {
+        let (channel, status) = errors::within(timeout, async {
             // The connection may belong to an earlier process of the node.
             if let Some(channel) = reused
                 && let Ok(result) = query(channel).await

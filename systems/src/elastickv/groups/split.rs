@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::addresses::{self, GRPC};
 use crate::elastickv::ready;
+use crate::system::QUERY_TIMEOUT;
 use crate::{channel, errors};
 
 /// The overall timeout, including retries. A leader may have to be elected first.
@@ -48,7 +49,7 @@ async fn try_split(
     key: &str,
     was_sent: &mut bool,
 ) -> Result<Option<String>, String> {
-    let leader = ready::leader(&Default::default(), nodes)
+    let leader = ready::leader(&Default::default(), nodes, QUERY_TIMEOUT)
         .await
         .ok_or("there is no leader")?;
     let leader = &nodes[usize::from(leader)];
