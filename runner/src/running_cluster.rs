@@ -16,7 +16,7 @@ use keyquake_operator::{
     LeaderKeeper, Maintained, Operator, Outcome, Release, Rollout, Rotations, Supervision,
 };
 use keyquake_plan::Plan;
-use keyquake_plan::generate::long_fault_delay;
+use keyquake_plan::generate::is_cut_short;
 use keyquake_record::{EventFacts, RotationFacts, TimeApart};
 use keyquake_systems::{LeaderWatch, System};
 use keyquake_workloads::{Backoff, LeaderHint, Recorder};
@@ -261,9 +261,14 @@ impl Watcher for RunningCluster {
     }
 
     fn recovery_delay(&self, entry: usize) -> Duration {
-        let backoff = Duration::from_nanos(self.reconnected_ns().saturating_sub(self.now_ns()));
-        let bound = self.system.facts().recovery_bound;
-        long_fault_delay(&self.plan.faults, entry, backoff, bound)
+        let (now_ns, bound) = (self.now_ns(), self.system.facts().recovery_bound);
+        let backoff = Duration::from_nanos(self.backoff().with_new_fault_ns(now_ns));
+        if is_cut_short(&self.plan.faults, entry, backoff, bound) {
+            // Until then, the fault would continue the earlier outage and increase its backoff.
+            Duration::from_nanos(self.reconnected_ns().saturating_sub(now_ns))
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn limit_writes(&self, limit: Option<u64>) {

@@ -91,6 +91,20 @@ impl ReconnectBackoff {
             .map(|lossy| lossy.reconnected_ns(MAX_TCP_BACKOFF_NS));
         all.chain(retransmitted).max().unwrap_or_default()
     }
+
+    /// Returns the longest backoff that would follow if a fault on any node started now.
+    pub fn with_new_fault_ns(&self, now_ns: u64) -> u64 {
+        let continued = self
+            .by_node
+            .values()
+            .filter(|outage| now_ns <= outage.reconnected_ns(self.max_backoff_ns))
+            .map(|outage| {
+                now_ns
+                    .saturating_sub(outage.from_ns)
+                    .min(self.max_backoff_ns)
+            });
+        continued.fold(self.reconnected_ns().saturating_sub(now_ns), u64::max)
+    }
 }
 
 impl Disconnection {
@@ -111,6 +125,7 @@ mod tests {
         backoff.start_fault(&[1, 2], 10);
         backoff.extend(&[1, 2], 30);
         assert_eq!(backoff.reconnected_ns(), 50);
+        assert_eq!([45, 51].map(|ns| backoff.with_new_fault_ns(ns)), [35, 0]);
         // Node 1 fails again before the deadline for its peers to reconnect. Node 2 fails again after that deadline.
         backoff.start_fault(&[1], 45);
         backoff.extend(&[1], 60);

@@ -9,6 +9,8 @@ use keyquake_systems::StoreFacts;
 
 /// The time by which a long fault outlasts the recovery bound.
 const MARGIN: Duration = Duration::from_secs(4);
+/// The part of the margin that unplanned reconnect backoff may use up.
+const BACKOFF_TOLERANCE: Duration = Duration::from_secs(1);
 /// The part of a default run that a long fault replaces. The run is extended by the rest of the fault.
 const SLOT: Duration = Duration::from_secs(9);
 const FAULT_GAP: Duration = Duration::from_secs(1);
@@ -18,20 +20,18 @@ pub fn long_hold(recovery_bound: Duration) -> Duration {
     recovery_bound + MARGIN
 }
 
-/// Returns how long the fault at `position` must wait, if the nodes may need `backoff` to reconnect. A slow restart causes
-/// more backoff than the plan allows for, and a long fault would then end before the recovery bound has expired.
-pub fn long_fault_delay(
+/// Returns whether the fault at `position` is a long one that `backoff` would cut short. A slow restart causes more
+/// reconnect backoff than the plan allows for, and the fault would then end before the recovery bound has expired.
+pub fn is_cut_short(
     faults: &[PlannedFault],
     position: usize,
     backoff: Duration,
     recovery_bound: Duration,
-) -> Duration {
+) -> bool {
     let planned = &faults[position];
-    if planned.kind.isolates.is_some() && planned.hold >= long_hold(recovery_bound) {
-        backoff.saturating_sub(longest_backoff(faults, position))
-    } else {
-        Duration::ZERO
-    }
+    planned.kind.isolates.is_some()
+        && planned.hold >= long_hold(recovery_bound)
+        && backoff > longest_backoff(faults, position) + BACKOFF_TOLERANCE
 }
 
 /// Returns the longest backoff that the faults before `position` cause if they keep to the plan.
@@ -88,16 +88,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_long_fault_waits_and_only_for_unplanned_backoff() {
+    fn only_unplanned_backoff_cuts_a_long_fault_short() {
         let seconds = Duration::from_secs;
-        let delay = |hold, backoff| {
+        let check = |hold, backoff| {
             let faults = [(2_000, 1_000), (9_000, hold)]
                 .map(|(at, hold)| PlannedFault::held(at, hold, &KILL, Target::Leader));
-            long_fault_delay(&faults, 1, seconds(backoff), seconds(15))
+            is_cut_short(&faults, 1, seconds(backoff), seconds(15))
         };
-        assert_eq!(delay(26_000, 18), seconds(11));
-        assert_eq!(delay(26_000, 7), seconds(0));
-        assert_eq!(delay(3_000, 18), seconds(0));
+        assert!(check(26_000, 18));
+        assert!(!check(26_000, 7));
+        assert!(!check(3_000, 18));
     }
 
     #[test]

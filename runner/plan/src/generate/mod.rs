@@ -37,7 +37,7 @@ pub use self::kind::{
 };
 pub use self::kinds::sustained_time;
 pub use self::length::plan;
-pub use self::long_fault::long_fault_delay;
+pub use self::long_fault::is_cut_short;
 pub use self::options::{HostCapabilities, PlanOptions};
 pub use self::state::FULL_SPEED;
 
