@@ -1,12 +1,13 @@
 //! Tests that the settings in a store file's text end up in the node specs.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkKind, NodeSpec};
 
 use super::store::Store;
-use crate::{Programs, SystemName, SystemOptions, system, system_of};
+use crate::{Programs, System, SystemName, SystemOptions, system, system_of};
 
 const STORE: &str = r#"
 format = 1
@@ -31,16 +32,20 @@ fn parse(text: &str) -> Result<SystemName, String> {
     Store::parse(text, None).map(SystemName::Described)
 }
 
-/// Returns the specs of two nodes.
-fn specs(name: SystemName) -> Vec<NodeSpec> {
+/// Returns a system, and the specs of the two nodes that it has prepared.
+fn prepared(name: SystemName) -> (Arc<dyn System>, Vec<NodeSpec>) {
     let binaries = Programs {
         images: true,
         ..Programs::NONE
     };
     let (network, options) = (NetworkKind::Namespace, SystemOptions::default());
-    system_of(name, binaries)
-        .prepare(2, Path::new("/run"), &network, &options)
-        .unwrap()
+    let store = system_of(name, binaries);
+    let nodes = store.prepare(2, Path::new("/run"), &network, &options);
+    (store, nodes.unwrap())
+}
+
+fn specs(name: SystemName) -> Vec<NodeSpec> {
+    prepared(name).1
 }
 
 #[test]
@@ -99,7 +104,7 @@ ask = { command = ["sh", "-c", "sleep 2; echo 2"] }
 names = { "/0" = "{number}" }
 "#;
     let name = parse(&format!("{STORE}{query}")).unwrap();
-    let (store, nodes) = (system(name), specs(name));
+    let (store, nodes) = prepared(name);
     assert_eq!(store.leader(&nodes).await, None);
     let timeout = Duration::from_secs(30);
     assert_eq!(store.leader_within(&nodes, timeout).await, Some(1));
