@@ -39,8 +39,10 @@ struct HeldKeys {
     sidecar: Option<Sidecar>,
     keys: HashMap<u32, (Purpose, Aes256Gcm)>,
     epochs: Epochs,
-    /// The keys for which this process has a committed registry row, in commit order.
+    /// The keys for which this process has a committed registry row, in the order in which it learned of them.
     registered: Vec<u32>,
+    /// The keys of the replicated state, in creation order.
+    created: Vec<u32>,
 }
 
 /// The encryption state of one node.
@@ -77,6 +79,7 @@ impl Encryption {
                 keys: HashMap::new(),
                 epochs: Epochs::default(),
                 registered: Vec::new(),
+                created: Vec::new(),
             }),
             storage_count: AtomicU64::new(0),
             raft_count: AtomicU64::new(0),
@@ -332,6 +335,7 @@ impl Encryption {
             self.hold(&mut held, key.id, key.purpose, &key.wrapped);
         }
         held.keys.retain(|id, _| !state.retired.contains(id));
+        held.created = state.keys.iter().map(|key| key.id).collect();
         Ok(())
     }
 
@@ -401,7 +405,7 @@ impl Encryption {
     }
 
     /// Returns the storage key to encrypt with. This is the active key if this process is registered for it. Otherwise,
-    /// it is the key for which the process registered most recently.
+    /// it is the newest key for which the process is registered.
     pub fn storage_key(&self) -> Option<u32> {
         let held = self.held();
         let active = held.sidecar.as_ref()?.active.storage;
@@ -413,7 +417,13 @@ impl Encryption {
                 .get(id)
                 .is_some_and(|(purpose, _)| *purpose == Purpose::Storage)
         };
-        held.registered.iter().rev().find(storage).copied()
+        // During log replay, the sidecar has keys that are newer than all those of the state.
+        let rank = |id: &&u32| held.created.iter().take_while(|one| one != id).count();
+        held.registered
+            .iter()
+            .filter(storage)
+            .max_by_key(rank)
+            .copied()
     }
 
     fn next(&self, counter: &AtomicU64) -> Result<u64, EnvelopeError> {
@@ -559,3 +569,6 @@ fn mark(held: &mut HeldKeys, dek_id: u32) {
         held.registered.push(dek_id);
     }
 }
+
+#[cfg(test)]
+mod tests;
