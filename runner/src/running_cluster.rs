@@ -220,10 +220,9 @@ impl LeaderFinder for RunningCluster {
 
     async fn slow_leader_of(&self, group: u16) -> Option<u16> {
         const TIMEOUT: Duration = Duration::from_secs(2);
-        if group == 1 {
-            self.system.leader_within(&self.specs, TIMEOUT).await
-        } else {
-            None
+        match self.several_groups() {
+            Some(groups) => groups.leader_within(group, TIMEOUT).await,
+            None => self.system.leader_within(&self.specs, TIMEOUT).await,
         }
     }
 }

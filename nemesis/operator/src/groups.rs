@@ -127,6 +127,10 @@ mod tests {
             (0..3).map(view).map(Some).collect()
         }
 
+        async fn leader_within(&self, _: u16, _: Duration) -> Option<u16> {
+            unreachable!()
+        }
+
         async fn transfer(&self, _: u16, _: u16) -> Answer {
             unreachable!()
         }

@@ -263,6 +263,9 @@ pub trait RaftGroups: Send + Sync {
     async fn leader(&self, group: u16) -> Option<u16> {
         leader_in(&self.views(group).await).map(|(node, _)| node)
     }
+
+    /// Like [`RaftGroups::leader`], but gives each node this long to respond.
+    async fn leader_within(&self, group: u16, timeout: Duration) -> Option<u16>;
 }
 
 /// Returns the leader and its term. If several nodes claim to lead, the highest term wins.

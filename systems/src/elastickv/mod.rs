@@ -11,6 +11,7 @@ use keyquake_operator::Operator;
 use keyquake_workloads::Connect;
 use tokio::time::Instant;
 
+use crate::addresses::GRPC;
 use crate::binaries::Programs;
 use crate::system::{System, SystemError, SystemOptions};
 use crate::{BuildFeature, StoreFacts, SystemName};
@@ -84,7 +85,7 @@ impl System for Elastickv {
     }
 
     async fn leader_within(&self, nodes: &[NodeSpec], timeout: Duration) -> Option<u16> {
-        ready::leader(&self.status, nodes, timeout).await
+        ready::leader(&self.status, nodes, GRPC, timeout).await
     }
 
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect> {

@@ -59,7 +59,7 @@ pub(super) async fn serving(
         result?;
     }
     loop {
-        let reason = match leaders(client, nodes, QUERY_TIMEOUT).await.as_slice() {
+        let reason = match leaders(client, nodes, GRPC, QUERY_TIMEOUT).await.as_slice() {
             [] => "no node reports being the leader".to_owned(),
             [(leader, _)] => {
                 let node = &nodes[usize::from(*leader)];
@@ -85,21 +85,27 @@ pub(super) async fn serving(
     }
 }
 
-/// Returns the node that reports being the leader. If there are several, the highest term wins.
+/// Returns the node that reports leading the group on this port. If there are several, the highest term wins.
 pub(super) async fn leader(
     client: &StatusClient,
     nodes: &[NodeSpec],
+    port: &str,
     timeout: Duration,
 ) -> Option<u16> {
-    let leaders = leaders(client, nodes, timeout).await;
+    let leaders = leaders(client, nodes, port, timeout).await;
     leaders
         .into_iter()
         .max_by_key(|(_, term)| *term)
         .map(|(leader, _)| leader)
 }
 
-async fn leaders(client: &StatusClient, nodes: &[NodeSpec], timeout: Duration) -> Vec<(u16, u64)> {
-    let query = |node| client.status_within(node, GRPC, timeout);
+async fn leaders(
+    client: &StatusClient,
+    nodes: &[NodeSpec],
+    port: &str,
+    timeout: Duration,
+) -> Vec<(u16, u64)> {
+    let query = |node| client.status_within(node, port, timeout);
     let responses = join_all(nodes.iter().map(query)).await;
     (0..)
         .zip(responses)

@@ -13,12 +13,14 @@ use elle_rs::history::file::load;
 use elle_rs::history::{Action, Event, Kind, Op, Phase, Step};
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_systems::{
-    Canary, LeaderWatch, Programs, System, SystemName, SystemOptions, system_of,
+    Canary, LeaderWatch, Programs, Sharding, System, SystemName, SystemOptions, system_of,
 };
 use keyquake_workloads::{
     APPEND, Backoff, LeaderHint, Protocol, REGISTER, Recorder, Setup, Target, WorkloadOptions,
     final_reads, run,
 };
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
@@ -50,6 +52,12 @@ impl Nodes {
         self.children[usize::from(node)].kill().await.unwrap();
     }
 
+    fn signal_all(&self, signal: Signal) {
+        for child in &self.children {
+            kill(Pid::from_raw(child.id().unwrap().cast_signed()), signal).unwrap();
+        }
+    }
+
     fn restart(&mut self, node: u16) {
         let index = usize::from(node);
         self.children[index] = spawn(&self.specs[index]);
@@ -75,13 +83,21 @@ fn spawn(spec: &NodeSpec) -> Child {
         .unwrap()
 }
 
-async fn start(name: SystemName, binary: &Path, dir: &Path) -> (Arc<dyn System>, Nodes) {
+async fn start(
+    name: SystemName,
+    binary: &Path,
+    dir: &Path,
+    groups: u16,
+) -> (Arc<dyn System>, Nodes) {
     let binaries = Programs {
         other: Some(binary.to_owned()),
         ..Programs::NONE
     };
     let system = system_of(name, binaries);
-    let options = SystemOptions::default();
+    let options = SystemOptions {
+        sharding: Sharding::in_turn(groups),
+        ..SystemOptions::default()
+    };
     let network = NetworkKind::Loopback {
         why: "test".to_owned(),
     };
@@ -131,7 +147,7 @@ fn workloads(name: SystemName) -> Vec<WorkloadOptions> {
 /// Runs all workloads for `time` while the leader is killed and restarted, and returns the recorded history.
 async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) -> Vec<Op> {
     let dir = tempfile::tempdir().unwrap();
-    let (system, mut nodes) = start(name, binary, dir.path()).await;
+    let (system, mut nodes) = start(name, binary, dir.path(), 1).await;
     let watch = Arc::new(LeaderWatch::start(
         system.clone(),
         nodes.specs.clone(),
@@ -287,6 +303,31 @@ fn assert_failures_had_no_effect(ops: &[Op]) {
                 "{read:?} comes from a failed write: {op:?}"
             );
         }
+    }
+}
+
+#[tokio::test]
+async fn the_leader_of_a_second_group_is_found_if_it_responds_slowly() {
+    let dir = tempfile::tempdir().unwrap();
+    let (name, binary) = store();
+    let (system, nodes) = start(name, &binary, dir.path(), 2).await;
+    let operator = system.operator(&nodes.specs).unwrap();
+    let groups = operator.groups().unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    // A pause can start an election, during which there is no leader to find.
+    loop {
+        nodes.signal_all(Signal::SIGSTOP);
+        let resume = async {
+            assert_eq!(groups.leader(2).await, None);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            nodes.signal_all(Signal::SIGCONT);
+        };
+        let (leader, ()) = tokio::join!(groups.leader_within(2, Duration::from_secs(30)), resume);
+        if leader.is_some() {
+            break;
+        }
+        assert!(Instant::now() < deadline, "no leader was found");
+        tokio::time::sleep(Duration::from_secs(3)).await;
     }
 }
 

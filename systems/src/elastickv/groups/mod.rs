@@ -3,12 +3,15 @@
 pub(super) mod ranges;
 mod split;
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::{Answer, GroupView, RaftGroups};
 
 use super::encryption::Membership;
+use super::ready;
 use super::status_client::StatusClient;
 use crate::addresses::GRPC;
 use crate::slots::GROUPS_MAX;
@@ -46,6 +49,10 @@ impl RaftGroups for StoreGroups {
             })
         };
         join_all(self.nodes.iter().map(view)).await
+    }
+
+    async fn leader_within(&self, group: u16, timeout: Duration) -> Option<u16> {
+        ready::leader(&self.status, &self.nodes, port(group), timeout).await
     }
 
     async fn transfer(&self, group: u16, to: u16) -> Answer {

@@ -49,7 +49,7 @@ async fn try_split(
     key: &str,
     was_sent: &mut bool,
 ) -> Result<Option<String>, String> {
-    let leader = ready::leader(&Default::default(), nodes, QUERY_TIMEOUT)
+    let leader = ready::leader(&Default::default(), nodes, GRPC, QUERY_TIMEOUT)
         .await
         .ok_or("there is no leader")?;
     let leader = &nodes[usize::from(leader)];
