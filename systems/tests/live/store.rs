@@ -20,6 +20,7 @@ use keyquake_workloads::{
     final_reads, run,
 };
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
@@ -54,7 +55,12 @@ impl Nodes {
 
     fn signal_all(&self, signal: Signal) {
         for child in &self.children {
-            kill(Pid::from_raw(child.id().unwrap().cast_signed()), signal).unwrap();
+            let pid = Pid::from_raw(child.id().unwrap().cast_signed());
+            kill(pid, signal).unwrap();
+            if signal == Signal::SIGSTOP {
+                // The node can respond until all its threads have stopped.
+                waitpid(pid, Some(WaitPidFlag::WUNTRACED)).unwrap();
+            }
         }
     }
 
