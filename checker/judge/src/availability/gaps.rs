@@ -10,6 +10,7 @@ use rustc_hash::FxHashMap;
 use super::errors::{ErrorTally, class};
 use super::requirements::{Activity, Period, Requirements};
 use super::times::Times;
+use crate::run::Workload;
 
 /// How long a failure stands for the state of the store. The rest of a longer pause between two requests is not part
 /// of a gap.
@@ -30,6 +31,17 @@ pub(super) enum Source {
         /// The position in the plan, which distinguishes the workloads that share `history.kqh`.
         position: Option<u64>,
     },
+}
+
+impl Source {
+    pub fn is_register(&self) -> bool {
+        match self {
+            Source::Probe => true,
+            Source::Workload { history, name, .. } => {
+                history.is_none() && *name == Workload::Register.name()
+            }
+        }
+    }
 }
 
 /// A class of requests.
@@ -129,13 +141,14 @@ impl<'a> GapFinder<'a> {
         history: Option<String>,
         position: Option<u64>,
     ) -> Self {
+        let source = Source::Workload {
+            history,
+            name,
+            position,
+        };
         GapFinder {
-            required,
-            source: Source::Workload {
-                history,
-                name,
-                position,
-            },
+            required: required.of(source.is_register()),
+            source,
             invocations: FxHashMap::default(),
             open: BTreeMap::new(),
             found: Service::default(),

@@ -16,6 +16,8 @@
 //! - A fault with `answers-to`, a step that halts nodes, or an outage by design: none.
 //!
 //! A node that exits by itself still has to serve while no fault or step is active.
+//!
+//! If each stream has its own leader, only that of the registers is recorded. Any node may lead the other workloads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +38,26 @@ pub(crate) fn requirements(
     voters: u16,
     expectations: &Expectations,
 ) -> Requirements {
+    let led_by = |leaders: &[Leadership]| Requirements {
+        periods: periods(run, leaders, voters, expectations),
+        starved: run.observed.starved[..].into(),
+        bound_ns: expectations.promises.recovery_bound_ns,
+        of_others: None,
+    };
+    let has_other_leaders = expectations.promises.register_stream.is_some();
+    Requirements {
+        of_others: has_other_leaders.then(|| Box::new(led_by(&[]))),
+        ..led_by(&run.observed.leaders)
+    }
+}
+
+/// If `leaders` is empty, any node may have led.
+fn periods(
+    run: &Run<'_>,
+    leaders: &[Leadership],
+    voters: u16,
+    expectations: &Expectations,
+) -> Vec<Period> {
     let mut health = Health {
         voters: (0..voters).collect(),
         backoff: ReconnectBackoff::new(expectations.promises.max_backoff_ns),
@@ -43,7 +65,7 @@ pub(crate) fn requirements(
     };
     let mut periods = Vec::new();
     let mut current = Period::default();
-    for (now_ns, change) in changes(run, expectations) {
+    for (now_ns, change) in changes(run, leaders, expectations) {
         health.apply(&change, now_ns, run, expectations);
         // A new leader is observed some time after the disruption that caused its election.
         let soon = now_ns + 1..=now_ns.saturating_add(expectations.promises.recovery_bound_ns);
@@ -53,7 +75,7 @@ pub(crate) fn requirements(
         let leader_stays = health
             .leader
             .is_some_and(|node| healthy.contains(&node) && was_member(node))
-            && !run.observed.leaders.iter().any(is_soon);
+            && !leaders.iter().any(is_soon);
         // An election alone does not restart the bound, or a store could hold elections forever instead of serving.
         let continues = leader_stays || !change.is_disruption();
         let next = Period {
@@ -72,11 +94,7 @@ pub(crate) fn requirements(
     current.time.end = u64::MAX;
     periods.push(current);
     periods.retain(|period| !period.time.is_empty());
-    Requirements {
-        periods,
-        starved: run.observed.starved[..].into(),
-        bound_ns: expectations.promises.recovery_bound_ns,
-    }
+    periods
 }
 
 /// A change in the state of the cluster.
@@ -102,7 +120,11 @@ impl Change<'_> {
 }
 
 /// Returns the changes of a run in chronological order.
-fn changes<'a>(run: &Run<'a>, expectations: &Expectations) -> Vec<(u64, Change<'a>)> {
+fn changes<'a>(
+    run: &Run<'a>,
+    leaders: &[Leadership],
+    expectations: &Expectations,
+) -> Vec<(u64, Change<'a>)> {
     let mut all = Vec::from_iter(
         run.events
             .iter()
@@ -111,7 +133,7 @@ fn changes<'a>(run: &Run<'a>, expectations: &Expectations) -> Vec<(u64, Change<'
     for outcome in &run.timeline.outcomes {
         all.push((outcome.event.time_ns, Change::Outcome(outcome)));
     }
-    for leader in &run.observed.leaders {
+    for leader in leaders {
         all.push((leader.since_ns, Change::Leader(leader.node)));
     }
     for down in run.observed.probes.iter().flat_map(|log| &log.downtimes) {

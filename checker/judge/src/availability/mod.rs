@@ -127,6 +127,11 @@ impl Checker for Availability<'_> {
         if self.workloads.is_empty() && !expectations.has_objects && probe.is_none() {
             return None;
         }
+        let has_others = expectations.has_objects
+            || self
+                .workloads
+                .keys()
+                .any(|(workload, _)| *workload != Workload::Register);
         self.workloads
             .into_values()
             .for_each(|finder| finder.finish(&mut service));
@@ -220,7 +225,7 @@ impl Checker for Availability<'_> {
         };
         Some(InvariantVerdict {
             exercised: Some(service.requests),
-            unchecked: unchecked::of(run, required, &service.gaps, expectations),
+            unchecked: unchecked::of(run, required, &service.gaps, has_others, expectations),
             ..verdict
         })
     }

@@ -76,6 +76,7 @@ pub(super) fn measure<'a>(
     requirements: &'a Requirements,
     healthy: &Times,
 ) -> Option<MeasuredGap<'a>> {
+    let requirements = requirements.of(gap.source.is_register());
     let (attempted, bound_ns) = (&gap.attempts.times, requirements.bound_ns);
     let unstarved = if gap.attempts.errors.are_redirects() {
         // CPU starvation can cause elections, but a node that serves the probe knows the leader.
@@ -199,6 +200,7 @@ impl MeasuredGap<'_> {
     /// most of that time, the gap is no violation, but nothing shows that the store recovered either.
     pub fn is_unresolved(&self, requirements: &Requirements) -> bool {
         let (gap, last_ns) = (self.gap, self.required.span().end);
+        let requirements = requirements.of(gap.source.is_register());
         let period = requirements.at(last_ns.saturating_sub(1));
         let is_late = |start_ns: u64| {
             let since_ns = start_ns.max(gap.attempts.times.span().start);

@@ -15,6 +15,8 @@ pub(crate) struct Requirements {
     /// The times at which the store's processes were starved of CPU.
     pub starved: Times,
     pub bound_ns: u64,
+    /// The requirements of the other workloads, if the recorded leaders are only those of the registers.
+    pub(super) of_others: Option<Box<Requirements>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,6 +87,14 @@ impl Period {
 }
 
 impl Requirements {
+    /// Returns the requirements that apply to requests on registers, or to all other requests.
+    pub(super) fn of(&self, is_register: bool) -> &Requirements {
+        match &self.of_others {
+            Some(of_others) if !is_register => of_others,
+            _ => self,
+        }
+    }
+
     /// Returns the period that contains a timestamp.
     pub(super) fn at(&self, time_ns: u64) -> &Period {
         &self.periods[self

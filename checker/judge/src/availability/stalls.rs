@@ -15,7 +15,7 @@ use super::requirements::{Demand, Period, Requirements};
 use super::starvation::too_busy;
 use super::times::Times;
 use crate::expectations::Expectations;
-use crate::run::seconds;
+use crate::run::{Workload, seconds};
 
 pub(super) const STALLED: &str = "The store or one of its nodes stalled repeatedly";
 
@@ -275,7 +275,10 @@ impl<'a> Stalls<'a> {
         let due = Some(self.required.at(op.time_ns))
             .filter(|period| matches!(period.demand, Demand::EachOf(_)));
         let of_node = op.node.map(|node| self.nodes.entry(node).or_default());
-        if due.is_some_and(|due| !due.counts_requests_to(op.node)) {
+        let required = self
+            .required
+            .of(Workload::of(&op.action) == Workload::Register);
+        if due.is_some() && !required.at(op.time_ns).counts_requests_to(op.node) {
             self.all.open.remove(&op.process);
             of_node.map(|stalls| stalls.open.remove(&op.process));
             return;

@@ -9,13 +9,24 @@ use super::times::Times;
 use crate::expectations::Expectations;
 use crate::run::{Run, percent, seconds};
 
+/// `has_others` is whether the run has workloads other than registers.
 pub(super) fn of(
     run: &Run<'_>,
     required: &Requirements,
     gaps: &[Gap],
+    has_others: bool,
     expectations: &Expectations,
 ) -> Vec<String> {
     let mut all = Vec::from_iter(time(run, required, gaps));
+    let of_registers_only = required
+        .counted(None)
+        .without(&required.of(false).counted(None));
+    if has_others && of_registers_only.total_ns() > 0 {
+        all.push(format!(
+            "service of lists and streams for {} (a fault may have impaired their leader, which is unknown)",
+            seconds(of_registers_only.total_ns())
+        ));
+    }
     let mut by_design = run.events.iter().filter_map(|event| match event {
         Event::Outage(outage) if outage.begins => Some(outage),
         _ => None,

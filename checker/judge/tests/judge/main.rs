@@ -22,5 +22,6 @@ mod rollout;
 mod self_checks;
 mod slowdowns;
 mod stored;
+mod stream_leaders;
 mod under_faults;
 mod unreadable;
