@@ -138,6 +138,7 @@ const fn refused(codes: &'static [Code], text: &'static str, refusal: Refusal) -
 pub const ROWS: &[RefusalRow] = &[
     row(ANY, "FSM-requested apply halt", Class::Halts),
     refused(&[Code::InvalidArgument], "16-bit node_id collision", Refusal::NodeIdCollision),
+    refused(&[Code::InvalidArgument], "on the uint16 narrowing", Refusal::NodeIdCollision),
     row(&[Code::InvalidArgument], "", Class::InvalidArgument),
     refused(PRECONDITION, "VerifyLeader failed", Refusal::LeaderNotVerified),
     refused(CUT_SHORT, "VerifyLeader canceled", Refusal::LeaderNotVerified),
