@@ -39,6 +39,8 @@ pub(crate) struct Planted {
     pub(crate) op: Option<u64>,
     /// Whether a read at the end of the run returned the value, in which case it must be on disk in some form.
     pub(crate) living: bool,
+    /// Whether the write failed or had an indeterminate outcome.
+    pub(crate) unacknowledged: bool,
 }
 
 impl Planted {
@@ -119,6 +121,13 @@ impl Canaries {
                     self.add(key, value, clear_allowed, Some(op.index));
                 }
             }
+            Event::Op(op) if matches!(op.kind, Kind::Fail | Kind::Info) => {
+                for write in written(&op.action) {
+                    if let Some(index) = self.places.get(&write) {
+                        self.planted[*index].unacknowledged = true;
+                    }
+                }
+            }
             Event::Op(op) if op.kind == Kind::Ok && self.reading_back => {
                 for (key, value) in read(&op.action).into_iter().filter(has_canary) {
                     if self.only_restricted && !self.places.contains_key(&(key, value)) {
@@ -167,6 +176,7 @@ impl Canaries {
             clear_allowed,
             op,
             living: false,
+            unacknowledged: false,
         });
     }
 

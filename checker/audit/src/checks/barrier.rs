@@ -1,9 +1,14 @@
 //! Checks ROL-BARRIER: a write that was blocked while Raft log encryption was being enabled is proposed only once.
+//!
+//! A follower may forward a write again after an error, which also leaves two entries in the log. The check therefore
+//! skips writes that were not acknowledged, and those that started after both cutovers. LIN and SSER detect whether
+//! such a write took effect twice.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
+use crate::canaries::ClearAllowed;
 use crate::disk::key_entry;
 use crate::inspect::DiskSnapshot;
 use crate::violation::Violations;
@@ -36,7 +41,13 @@ impl InvariantChecker for Barrier {
         let entries = disk.entries().filter(|(_, entry)| {
             cutover != 0 && !entry.overwritten && after_cutover.contains(&entry.index)
         });
-        for (item, entry) in entries.filter(|(item, _)| disk.unique_write(item).is_some()) {
+        let is_checked = |canary: usize| {
+            let write = &disk.known.planted()[canary];
+            !write.unacknowledged && write.clear_allowed != ClearAllowed::Nowhere
+        };
+        for (item, entry) in
+            entries.filter(|(item, _)| disk.unique_write(item).is_some_and(is_checked))
+        {
             let payload = item
                 .payload()
                 .filter(|payload| key_entry::parse(payload).is_none());

@@ -108,6 +108,7 @@ mod tests {
             clear_allowed: ClearAllowed::Anywhere,
             op: Some(value * 10),
             living: false,
+            unacknowledged: false,
         });
         let mut versions = Versions::default();
         let mut see = |row: &str, time_ms: u64, canary| {

@@ -505,28 +505,6 @@ fn key_entries_need_accepted_request_or_startup_rotation() {
 }
 
 #[test]
-fn detects_duplicate_write_after_cutover() {
-    let disks = registered();
-    let write = disks.clear_payload(70);
-    for node in NODES {
-        disks.edit_log(node, |rows| {
-            let sealed = disks.sealed_payload(&write, nonce(NODE_IDS[1], EPOCH, 900));
-            rows.insert(log_key(85), disks.entry(85, &sealed)).unwrap();
-        });
-    }
-    let audit = audited(&disks, evidence());
-    assert_eq!(
-        anomalies(&audit, "ROL-BARRIER"),
-        ["proposed-twice"],
-        "{audit}"
-    );
-    let mut before_the_clients = disks.subject();
-    before_the_clients.reported_cutovers.raft = Some(RAFT_CUTOVER);
-    let audit = keyquake_audit::audit(&before_the_clients).unwrap();
-    assert!(anomalies(&audit, "ROL-BARRIER").is_empty(), "{audit}");
-}
-
-#[test]
 fn finds_keys_in_responses_and_deleted_files() {
     for deleted in [false, true] {
         let disks = registered();

@@ -2,6 +2,7 @@
 //!
 //! The tests encode the formats themselves instead of using the audit's code.
 
+mod barrier;
 mod clean;
 mod compression;
 mod elastickv;
