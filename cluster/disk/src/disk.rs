@@ -1,17 +1,18 @@
 //! Mounting a disk and cutting its power.
 
-use std::ffi::CString;
-use std::os::unix::ffi::OsStrExt as _;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
-use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
+use fuser::{BackgroundSession, Config, INodeNo, Session, SessionACL};
 
 use crate::file_system::FileSystem;
 use crate::files::Files;
 use crate::loss::{Loss, Lost};
+use crate::mount::{DEVICE, force_unmount, mount_device};
 use crate::server::Server;
 use crate::watch::Watcher;
 
@@ -26,7 +27,7 @@ pub struct Disk {
 /// A mounted disk. Dropping it unmounts the disk.
 pub struct Mounted {
     session: Option<BackgroundSession>,
-    at: CString,
+    force_unmount: Box<dyn Fn() -> io::Result<()> + Send + Sync>,
     files: Arc<Files>,
 }
 
@@ -46,20 +47,30 @@ impl Disk {
     /// Mounts the disk at `at`, with `name` as its source in the mount table. The caller must be root or be in its
     /// own user and mount namespaces.
     pub fn mount(&self, name: &str, at: &Path) -> io::Result<Mounted> {
+        let at = at.canonicalize()?;
+        let device = File::options().read(true).write(true).open(DEVICE)?;
+        mount_device(&device, name, &at)?;
+        self.serve(device.into(), move || force_unmount(&at))
+    }
+
+    /// Serves the disk on a `device` that was passed to [`mount_device`], possibly by another process. This needs no
+    /// privileges. `unmount` must have the effect of [`force_unmount`] on that mount.
+    pub fn serve(
+        &self,
+        device: OwnedFd,
+        unmount: impl Fn() -> io::Result<()> + Send + Sync + 'static,
+    ) -> io::Result<Mounted> {
         keep_buffers_apart();
         let mut config = Config::default();
-        config.mount_options = vec![
-            MountOption::FSName(name.to_owned()),
-            MountOption::DefaultPermissions,
-            MountOption::NoAtime,
-        ];
-        config.acl = SessionACL::All;
+        // The threads share the descriptor, because cloning it requires access to the device file.
         config.n_threads = Some(4);
-        config.clone_fd = true;
-        let session = Session::new(Server(self.files.clone()), at, &config)?;
+        let session = Session::from_fd(Server(self.files.clone()), device, SessionACL::All, config);
+        let session = session.and_then(Session::spawn).inspect_err(|_| {
+            let _ = unmount();
+        })?;
         Ok(Mounted {
-            session: Some(session.spawn()?),
-            at: CString::new(at.canonicalize()?.as_os_str().as_bytes())?,
+            session: Some(session),
+            force_unmount: Box::new(unmount),
             files: self.files.clone(),
         })
     }
@@ -93,7 +104,7 @@ impl Mounted {
     /// Unmounts the disk. Processes that still use it get errors. The kernel may allow only root to unmount a disk
     /// that is in use.
     pub fn unmount(mut self) -> io::Result<()> {
-        self.force_unmount()?;
+        (self.force_unmount)()?;
         if let Some(session) = self.session.take() {
             let deadline = Instant::now() + UNMOUNT_TIMEOUT;
             while !session.guard.is_finished() {
@@ -121,20 +132,6 @@ impl Mounted {
             let _ = notifier.inval_inode(INodeNo(node.id), 0, 0);
         }
     }
-
-    /// Unmounts the disk and aborts in-flight requests. Otherwise a thread of this process that waits for such a
-    /// request would block forever.
-    fn force_unmount(&self) -> io::Result<()> {
-        // SAFETY: the path is NUL-terminated.
-        let unmount = |flags| match unsafe { libc::umount2(self.at.as_ptr(), flags) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        };
-        match unmount(libc::MNT_FORCE | libc::MNT_DETACH) {
-            Err(error) if error.raw_os_error() == Some(libc::EPERM) => unmount(libc::MNT_DETACH),
-            taken_away => taken_away,
-        }
-    }
 }
 
 /// Makes glibc allocate FUSE buffers with `mmap`.
@@ -155,7 +152,7 @@ impl Drop for Mounted {
     fn drop(&mut self) {
         if self.session.is_some() {
             // Unmount even if a process still uses the disk, so that no mount is leaked.
-            let _ = self.force_unmount();
+            let _ = (self.force_unmount)();
         }
     }
 }
